@@ -17,6 +17,7 @@ mod pages;
 mod propagation;
 mod receiver_tests;
 mod recovery;
+mod recovery_time;
 mod registry;
 mod resources;
 mod revisions;
@@ -99,6 +100,7 @@ fn entry(context: &Context, status: &ServiceStatus) -> pb::ServiceEntry {
         spec: Some(check_secrets::shown(&status.spec, sealer).to_proto()),
         revision: status.revision,
         status: Some(service_status(status)),
+        recovery_shortfall: recovery_time::arithmetic(context, &status.spec),
     }
 }
 

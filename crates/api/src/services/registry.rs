@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1::registry_service_server::RegistryService;
 use holdfast_wire::{Convert as _, DecodeError};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{check_secrets, entry, in_namespace, named, page_size, service_id};
+use super::{check_secrets, entry, in_namespace, named, page_size, recovery_time, service_id};
 use crate::caller::Call;
 use crate::context::{Context, at};
 use crate::refusal::Refusal;
@@ -40,7 +40,10 @@ impl Registry {
     ) -> Result<pb::ApplyServiceResponse, Status> {
         let service = declared(call.body.service.clone())
             .and_then(|service| self.passable(&service).map(|()| service))
+            .and_then(|service| recovery_time::check(&self.0, &service).map(|()| service))
             .and_then(|service| self.with_sealed_secrets(service));
+        let arithmetic = |service: &Service| recovery_time::arithmetic(&self.0, service);
+        let recovery_shortfall = service.as_ref().map(arithmetic).unwrap_or_default();
         let secrets_in_clear = service.as_ref().map(check_secrets::in_clear).unwrap_or_default();
         let if_revision = call.body.if_revision;
         // Before a change there is no knowing what it takes away.
@@ -69,6 +72,7 @@ impl Registry {
                 endpoints_gone,
                 blind_after: blind_after(&view, &service.quorum),
                 secrets_in_clear,
+                recovery_shortfall,
             });
         }
         let rule = service.as_ref().map(|service| service.quorum).unwrap_or_default();
@@ -88,6 +92,7 @@ impl Registry {
             endpoints_gone,
             blind_after,
             secrets_in_clear,
+            recovery_shortfall,
         })
     }
 

@@ -19,6 +19,7 @@ mod maintenance;
 mod membership;
 mod pages;
 mod patches;
+mod recovery_time;
 mod refusals;
 mod registry;
 mod released;

@@ -20,7 +20,7 @@ mod send;
 use std::path::PathBuf;
 
 use holdfast_core::revision::DeclarationKey;
-use holdfast_core::spec::Zone;
+use holdfast_core::spec::{RecoveryObjectives, Redundancy, Zone};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
@@ -29,6 +29,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
 use crate::session::{Outcome, Session};
+use crate::survey::knowing;
 use crate::words;
 
 use batch::Sent;
@@ -36,6 +37,9 @@ use batch::Sent;
 pub(crate) use bindings::{Outdone, outdone};
 pub(crate) use doubts::{MAX_ASKED, missing_key, without_target};
 pub(crate) use files::{Values, documents, name_of, sorted};
+
+/// Logic version from which a service has `objectives` and `redundancy`.
+const RESILIENCE: u32 = 11;
 
 /// Arguments of `apply`.
 #[derive(Debug, clap::Args)]
@@ -126,7 +130,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return check_warned(args, page.warned()).map(|()| Exit::Success);
     }
     let validate_only = args.dry_run == Some(DryRun::Server);
-    let client = session.client()?;
+    let client = able(session.client()?, &documents).await?;
     let note = note_of(args, &client);
     let client = history::noting(client, note).await?;
     let surplus = match args.prune {
@@ -166,6 +170,16 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     printed?;
     check_warned(args, warned)?;
     Ok(if args.exit_code && changed { Exit::Differs } else { Exit::Success })
+}
+
+/// A client of the members that know every key of these documents; an older one would drop it.
+async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure> {
+    let is_new = |document: &Manifest| {
+        matches!(document, Manifest::Service(service)
+            if service.context.objectives != RecoveryObjectives::default()
+                || service.context.redundancy != Redundancy::default())
+    };
+    if documents.iter().any(is_new) { knowing(&client, RESILIENCE).await } else { Ok(client) }
 }
 
 /// Counts warnings as errors where `--strict` says so.

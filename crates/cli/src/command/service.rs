@@ -479,7 +479,12 @@ mod tests {
             endpoints: vec![judged("e1", pb::Verdict::Down), judged("e2", pb::Verdict::Up)],
             ..pb::ServiceStatus::default()
         };
-        pb::ServiceEntry { spec: Some(spec), revision: 7, status: Some(status) }
+        pb::ServiceEntry {
+            spec: Some(spec),
+            revision: 7,
+            status: Some(status),
+            ..Default::default()
+        }
     }
 
     #[test]

@@ -50,6 +50,7 @@ pub(super) fn context(owner: Option<OwnerForm>, needed: Vec<DependencyForm>) -> 
     ServiceContext {
         owner: ServiceOwner { team, escalation, runbook, chat, steward, runbook_reviewed },
         depends_on: needed.into_iter().map(need).collect(),
+        ..ServiceContext::default()
     }
 }
 

@@ -21,6 +21,7 @@ mod other;
 mod places;
 mod policy;
 mod primaries;
+mod resilience;
 #[cfg(test)]
 mod round_trip_tests;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use holdfast_core::spec::{
     AllDown, Endpoint, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Service,
-    ServiceBinding, ServiceDns, SpecError, Tier, default_ttl,
+    ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
 };
 use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ServiceId};
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,7 @@ use super::check::CheckForm;
 use super::context::{self, DependencyForm, OwnerForm};
 use super::duration::Span;
 use super::policy::PolicyForm;
+use super::resilience::{self, ObjectivesForm, RedundancyForm};
 use super::text::EndpointAddress;
 
 /// Between the priorities of pools that give none, so that one fits in between later.
@@ -33,6 +34,10 @@ pub(super) struct ServiceForm {
     quorum: QuorumForm,
     #[serde(default)]
     failover: FailoverForm,
+    #[serde(default, skip_serializing_if = "resilience::is_empty")]
+    objectives: ObjectivesForm,
+    #[serde(default, skip_serializing_if = "resilience::is_empty")]
+    redundancy: RedundancyForm,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     owner: Option<OwnerForm>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -181,7 +186,11 @@ impl ServiceForm {
             checks: checks?,
             quorum: self.quorum.into(),
             failover: self.failover.into(),
-            context: context::context(self.owner, self.depends_on),
+            context: ServiceContext {
+                objectives: self.objectives.into(),
+                redundancy: self.redundancy.into(),
+                ..context::context(self.owner, self.depends_on)
+            },
         };
         service.validate()?;
         Ok(service)
@@ -271,6 +280,8 @@ impl From<&Service> for ServiceForm {
             checks: service.checks.iter().map(CheckForm::from).collect(),
             quorum: QuorumForm::from(&service.quorum),
             failover: FailoverForm::from(&service.failover),
+            objectives: service.context.objectives.into(),
+            redundancy: service.context.redundancy.clone().into(),
             owner,
             depends_on,
         }

@@ -65,7 +65,7 @@ pub enum AlertFamily {
     QuorumAtRisk,
     /// A receiver accepts no notification.
     ReceiverFails,
-    /// A single endpoint of a service is up, and all others are down.
+    /// A single endpoint of a service is up, or fewer than its redundancy policy asks for.
     RedundancyLost,
     /// Almost every service has lost its endpoints in a region.
     RegionDown,

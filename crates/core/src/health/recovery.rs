@@ -15,13 +15,15 @@
 //!
 //! Nothing is measured here; the events hold the real duration of a failover.
 
+use core::fmt;
 use core::time::Duration;
 
 use crate::id::CheckName;
 use crate::spec::{Check, CheckKind, Service};
+use crate::ttl::calm_ttl;
 
 /// Times that the group adds to every failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct GroupTimes {
     /// Longest election timeout.
     pub election: Duration,
@@ -125,6 +127,41 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
     let publish = Term { worst: group.publish, median: group.publish };
     let ttl = Term { worst: old_ttl, median: old_ttl / 2 };
     Recovery { check, by_heartbeat, terms: [detection, commit, publish, ttl] }
+}
+
+/// A recovery time objective that the declaration of a service cannot reach.
+///
+/// It is displayed with its arithmetic and a remedy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shortfall {
+    rto: Duration,
+    recovery: Recovery,
+}
+
+impl Shortfall {
+    /// Returns the time by which the worst recovery exceeds the objective.
+    pub fn excess(&self) -> Duration {
+        self.recovery.total().worst.saturating_sub(self.rto)
+    }
+}
+
+impl fmt::Display for Shortfall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} cannot be reached: ", self.rto)?;
+        for (part, term) in Part::ALL.into_iter().zip(&self.recovery.terms) {
+            let plus = if part == Part::Detection { "" } else { " + " };
+            write!(f, "{plus}{} {:?}", part.label(), term.worst)?;
+        }
+        let (total, remedy) = (self.recovery.total().worst, self.recovery.remedy());
+        write!(f, " = {total:?} at the worst; it needs {remedy}, or a longer rto")
+    }
+}
+
+/// Returns by what a service misses its recovery time objective, under this floor of TTLs.
+pub fn shortfall(service: &Service, floor: Duration, group: GroupTimes) -> Option<Shortfall> {
+    let rto = service.context.objectives.rto?;
+    let recovery = predict(service, calm_ttl(&service.dns, floor), group);
+    (recovery.total().worst > rto).then_some(Shortfall { rto, recovery })
 }
 
 /// Returns the time until an observer calls a dead endpoint down.

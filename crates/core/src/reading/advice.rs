@@ -85,6 +85,18 @@ fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport) -> Advice {
     Advice { summary, reason, next_step: format!("holdfast alert show {key}"), runbook }
 }
 
+/// Says what a service has left that has lost its redundancy.
+fn what_is_left(view: &View, key: &AlertKey, service: &str) -> String {
+    let status = key.service().and_then(|id| view.services.get(&id));
+    let redundancy = status.map(|status| &status.spec.context.redundancy);
+    match redundancy.and_then(|declared| Some((declared.policy?.label(), declared.wanted()))) {
+        Some((policy, wanted)) => {
+            format!("{service} is at risk: its policy {policy} asks for {wanted} endpoints up")
+        }
+        None => format!("a single endpoint of {service} is up"),
+    }
+}
+
 fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
     use AlertFamily as F;
     let (service, part) = subject.split_once(':').unwrap_or((subject, ""));
@@ -125,7 +137,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::PoolDown) => format!("pool {part} of {service} is down, and cannot take over"),
         Some(F::QuorumAtRisk) => "without one more voter, the group cannot decide".into(),
         Some(F::ReceiverFails) => format!("receiver {subject} accepts no notifications"),
-        Some(F::RedundancyLost) => format!("a single endpoint of {service} is up"),
+        Some(F::RedundancyLost) => what_is_left(view, key, service),
         Some(F::RegionDown) => format!("almost every endpoint in region {subject} is down"),
         Some(F::ResolutionLate) => format!("incident {subject} is open for too long"),
         Some(F::ResponseLate) => format!("nobody has responded to incident {subject} in time"),

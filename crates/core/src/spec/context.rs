@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{SpecError, spec_error};
+use super::{RecoveryObjectives, Redundancy, SpecError, spec_error};
 use crate::id::ServiceId;
 use crate::time::Timestamp;
 
@@ -17,13 +17,17 @@ const LONGEST_TEXT: usize = 255;
 /// Longest URL of a runbook, in bytes.
 const LONGEST_URL: usize = 2048;
 
-/// Owner and dependencies of a service.
+/// Owner, dependencies and objectives of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceContext {
     /// People who keep the service running.
     pub owner: ServiceOwner,
     /// Services that this one needs, each once; at most [`ServiceContext::MOST_DEPENDENCIES`].
     pub depends_on: Vec<Dependency>,
+    /// Objectives for the recovery of the service.
+    pub objectives: RecoveryObjectives,
+    /// Spare endpoints of the service.
+    pub redundancy: Redundancy,
 }
 
 /// People who keep a service running. Each text may be empty.
@@ -59,6 +63,8 @@ impl ServiceContext {
     /// Checks the context of the service with this id. Errors: the first invalid field.
     pub(super) fn validate(&self, id: &ServiceId) -> Result<(), SpecError> {
         self.owner.validate()?;
+        self.objectives.validate()?;
+        self.redundancy.validate()?;
         if self.depends_on.len() > Self::MOST_DEPENDENCIES {
             let problem = format!("at most {}", Self::MOST_DEPENDENCIES);
             return Err(spec_error("depends_on", problem));

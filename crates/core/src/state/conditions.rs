@@ -214,7 +214,8 @@ impl OfService<'_> {
                 }
             }
         }
-        if up == 1 && down > 0 && up + down == service.endpoints.len() {
+        let wanted = service.spec.context.redundancy.wanted();
+        if (1..wanted).contains(&up) && down > 0 && up + down == service.endpoints.len() {
             self.holds(AlertFamily::RedundancyLost, "", &[]);
         }
     }

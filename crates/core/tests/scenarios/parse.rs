@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use holdfast_core::spec::{
     Address, AllDown, Check, CheckKind, Dependency, Endpoint, Failback, FailoverRules,
-    HeartbeatCheck, Mode, NameServer, Policy, Pool, Quorum, RegionRule, Service, ServiceContext,
-    ServiceDns, Soa, TcpCheck, Zone,
+    HeartbeatCheck, Mode, NameServer, Policy, Pool, Quorum, Redundancy, RedundancyPolicy,
+    RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
 use holdfast_core::{DnsName, ServiceId};
 
@@ -149,7 +149,17 @@ fn context(words: &Words) -> ServiceContext {
         Dependency { service: parse(name), soft: name != word }
     };
     let needed = words.key("needs").unwrap_or_default().split_whitespace();
-    ServiceContext { depends_on: needed.map(need).collect(), ..ServiceContext::default() }
+    let depends_on = needed.map(need).collect();
+    let redundancy = words.key("redundancy").map(redundancy).unwrap_or_default();
+    ServiceContext { depends_on, redundancy, ..ServiceContext::default() }
+}
+
+/// `redundancy=N+1:3`: a policy with its N.
+fn redundancy(text: &str) -> Redundancy {
+    let (policy, needs) = text.split_once(':').expect("a policy and its N");
+    let policies = [RedundancyPolicy::OneSpare, RedundancyPolicy::Double];
+    let policy = policies.into_iter().find(|known| known.label() == policy);
+    Redundancy { policy, needs: Some(parse(needs)), ..Redundancy::default() }
 }
 
 fn policy(text: &str) -> Policy {

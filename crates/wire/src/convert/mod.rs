@@ -23,6 +23,7 @@ mod policy;
 mod primitive;
 mod reason;
 mod record;
+mod resilience;
 mod resource;
 mod revision;
 mod sealed;

@@ -2,7 +2,7 @@
 
 use holdfast_core::spec::{
     Address, AllDown, Dependency, Endpoint, Failback, FailoverRules, Mode, Pool, Quorum,
-    RegionRule, Service, ServiceContext, ServiceDns, ServiceOwner,
+    RecoveryObjectives, Redundancy, RegionRule, Service, ServiceContext, ServiceDns, ServiceOwner,
 };
 
 use holdfast_core::spec::{Tier, default_ttl};
@@ -33,6 +33,10 @@ impl Convert for Service {
             owner: (self.context.owner != ServiceOwner::default())
                 .then(|| self.context.owner.to_proto()),
             depends_on: list(&self.context.depends_on),
+            objectives: (self.context.objectives != RecoveryObjectives::default())
+                .then(|| self.context.objectives.to_proto()),
+            redundancy: (self.context.redundancy != Redundancy::default())
+                .then(|| self.context.redundancy.to_proto()),
         }
     }
 
@@ -48,6 +52,8 @@ impl Convert for Service {
             context: ServiceContext {
                 owner: optional("owner", proto.owner)?.unwrap_or_default(),
                 depends_on: from_list("depends_on", proto.depends_on)?,
+                objectives: optional("objectives", proto.objectives)?.unwrap_or_default(),
+                redundancy: optional("redundancy", proto.redundancy)?.unwrap_or_default(),
             },
         })
     }

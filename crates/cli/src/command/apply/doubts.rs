@@ -7,6 +7,7 @@ mod targets;
 
 use std::time::Duration;
 
+use holdfast_core::recovery::{GroupTimes, shortfall};
 use holdfast_core::spec::{Address, CheckKind, Endpoint, FLOOR, Pool, Service, Zone};
 use holdfast_core::time::millis;
 use holdfast_seal::hidden_in_path;
@@ -40,6 +41,12 @@ pub(super) enum Floor {
 pub(super) fn of_service(service: &Service, floor: Floor) -> Vec<String> {
     let mut doubts = short_ttls(service, floor);
     doubts.extend(mixed(service));
+    // A cluster that is asked says it with its own times, which come on top.
+    if floor == Floor::Usual
+        && let Some(missed) = shortfall(service, FLOOR, GroupTimes::default())
+    {
+        doubts.extend(too_slow(&service.id, &missed.to_string()));
+    }
     let idle = service.checks.iter().map(|check| (&check.name, idle_keys(check)));
     doubts.extend(idle.filter(|(_, keys)| !keys.is_empty()).map(|(check, keys)| {
         let (id, keys) = (&service.id, keys.join(", "));
@@ -140,6 +147,11 @@ pub(super) fn gone(service: impl std::fmt::Display, endpoints: &[String]) -> Opt
     ))
 }
 
+/// That a service misses its recovery time objective, where there is such arithmetic.
+pub(super) fn too_slow(service: impl std::fmt::Display, arithmetic: &str) -> Option<String> {
+    (!arithmetic.is_empty()).then(|| format!("service {service}: objectives.rto: {arithmetic}"))
+}
+
 /// That the cluster stores secrets of checks in plain text.
 pub(super) fn in_clear(service: impl std::fmt::Display, secrets: &[String]) -> Option<String> {
     let named = words::first(secrets, MAX_NAMED);
@@ -188,6 +200,17 @@ mod tests {
         assert_eq!(of_service(&service(&text), Floor::Usual), [expected]);
         let owner = "owner: { team: pay, runbook: https://wiki.example/shop }";
         assert_eq!(of_service(&service(&format!("{text}  {owner}\n")), Floor::Usual), [""; 0]);
+    }
+
+    #[test]
+    fn an_objective_that_no_cluster_could_reach_is_told_without_asking_one() {
+        let told = |rto: &str| {
+            let text = format!("{SERVICE}  objectives: {{ rto: {rto} }}\n");
+            of_service(&service(&text), Floor::Usual)
+        };
+        assert_eq!(told("50s"), [""; 0]);
+        let start = "service shop: objectives.rto: 49s cannot be reached: detection 20s + ";
+        assert!(told("49s")[0].starts_with(start), "{:?}", told("49s"));
     }
 
     #[test]

@@ -206,6 +206,7 @@ async fn service(
     let mut warnings = doubts::of_service(service, floor);
     warnings.extend(doubts::gone(&service.id, &answer.endpoints_gone));
     warnings.extend(doubts::in_clear(&service.id, &answer.secrets_in_clear));
+    warnings.extend(doubts::too_slow(&service.id, &answer.recovery_shortfall));
     if !answer.blind_after.is_empty() {
         let losses = answer.blind_after.join(", or of ");
         warnings.push(format!(

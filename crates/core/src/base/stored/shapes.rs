@@ -316,6 +316,9 @@ const SHAPES: &[Shape] = shapes! {
     RecordData [ A Aaaa Cname Srv { priority weight port target } Txt Ns Mx { preference exchange } Caa { flags tag
         value } Ptr Svcb Https Alias Dname Ds { key_tag algorithm digest_type digest } Other { kind data } ]
     RecordSet { ttl pick records }
+    RecoveryObjectives { rto rpo mtd }
+    Redundancy { policy needs anti_affinity }
+    RedundancyPolicy [ OneSpare Double ]
     RegionRule [ Any Majority All AtLeast Percent ]
     Registers { pool port }
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner
@@ -341,7 +344,7 @@ const SHAPES: &[Shape] = shapes! {
     Served { pool endpoint address port weight }
     Service { id dns policy pools checks quorum failover context @9 }
     ServiceBinding { params }
-    ServiceContext { owner depends_on }
+    ServiceContext { owner depends_on objectives @11 redundancy @11 }
     ServiceDns { name ttl ttl_min tier txt https }
     ServiceOwner { team escalation runbook chat steward runbook_reviewed @10 }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at

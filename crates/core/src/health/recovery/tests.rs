@@ -118,3 +118,17 @@ fn a_slow_detection_is_mended_by_the_settings_that_count_for_its_check() {
         assert_eq!((recovery.dominant(), recovery.remedy()), (Part::Detection, remedy));
     }
 }
+
+#[test]
+fn an_objective_that_cannot_be_reached_comes_with_its_arithmetic() {
+    let missed = |rto, floor| {
+        let mut declared = service(Vec::from([check("http", (10, 4), 3, 1)]));
+        declared.context.objectives.rto = Some(seconds(rto));
+        shortfall(&declared, seconds(floor), GROUP).map(|missed| alloc::format!("{missed}"))
+    };
+    assert_eq!(missed(53, 5), None);
+    let expected = "52s cannot be reached: detection 20s + commit 2s + publish 1s + ttl 30s = 53s \
+        at the worst; it needs a shorter dns.ttl, or a longer rto";
+    assert_eq!(missed(52, 5).as_deref(), Some(expected));
+    assert!(missed(53, 31).is_some(), "the floor outranks the declared TTL");
+}

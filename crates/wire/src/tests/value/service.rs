@@ -154,15 +154,30 @@ pub(in crate::tests) fn policy() -> impl Strategy<Value = Policy> {
 }
 
 prop_compose! {
+    fn redundancy()(
+        policy in of(select(vec![RedundancyPolicy::OneSpare, RedundancyPolicy::Double])),
+        needs: Option<u16>,
+        labels in vec((text(), vec((endpoint_name(), text()), 1..3)), 0..3),
+    ) -> Redundancy {
+        let labels = labels.into_iter().map(|(label, values)| (label, values.into_iter().collect()));
+        Redundancy { policy, needs, anti_affinity: labels.collect() }
+    }
+}
+
+prop_compose! {
     pub(in crate::tests) fn service_context()(
         (team, escalation, runbook) in (text(), text(), text()),
         (chat, steward, runbook_reviewed) in (text(), text(), text()),
         needed in vec((service_id(), any::<bool>()), 0..3),
+        (rto, rpo, mtd) in (of(ms()), of(ms()), of(ms())),
+        redundancy in redundancy().boxed(),
     ) -> ServiceContext {
         let need = |(service, soft)| Dependency { service, soft };
         ServiceContext {
             owner: ServiceOwner { team, escalation, runbook, chat, steward, runbook_reviewed },
             depends_on: needed.into_iter().map(need).collect(),
+            objectives: RecoveryObjectives { rto, rpo, mtd },
+            redundancy,
         }
     }
 }
