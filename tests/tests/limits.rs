@@ -201,6 +201,10 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("core/src/spec/context.rs", "MOST_DEPENDENCIES", "")],
     ),
     (
+        "labels for the anti-affinity of a service",
+        &[("core/src/spec/resilience.rs", "MOST_LABELS", "")],
+    ),
+    (
         "bytes of a header of a check; a [sealed secret](manifests.md#service-checks) has room for 3,026",
         &[("core/src/spec/bounds.rs", "LONGEST_TEXT", "")],
     ),
