@@ -17,6 +17,8 @@ mod parse;
 mod placements;
 #[path = "scenarios/plans.rs"]
 mod plans;
+#[path = "scenarios/replays.rs"]
+mod replays;
 #[path = "scenarios/resources.rs"]
 mod resources;
 #[path = "scenarios/revisions.rs"]

@@ -164,7 +164,7 @@ impl<'a> Dependencies<'a> {
 }
 
 /// Returns `true` if all endpoints of a service are in one region, or in one pool.
-fn is_in_one_place(service: &Service) -> bool {
+pub fn is_in_one_place(service: &Service) -> bool {
     let pools = service.pools.iter().filter(|pool| !pool.endpoints.is_empty());
     let places = pools.map(|pool| match &pool.region {
         Some(region) => (true, region.as_str()),

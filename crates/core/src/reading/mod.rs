@@ -10,6 +10,7 @@ pub mod impact;
 pub mod invariant;
 pub mod muting;
 pub mod placement;
+pub mod policy_replay;
 pub mod prospects;
 pub mod steering_windows;
 pub mod timeline;

@@ -43,7 +43,7 @@ pub use service::{Service, ServiceDns};
 pub use settings::{Settings, SettingsChange};
 pub use steered::{ClientRegion, GeoRule, Match, MatchError, Spread, Steered};
 pub use svcb::{Binding, SvcKey, SvcParams};
-pub use tier::{FLOOR, Tier, default_ttl};
+pub use tier::{FLOOR, Tier, default_ttl, drill_cadence};
 pub use transfer::{NotifyTarget, Prefix, PrefixError, Transfer};
 pub use update_rule::{Registers, UpdateRule};
 pub(crate) use zone::SERIALS_GO_ON;

@@ -39,3 +39,11 @@ impl Tier {
 pub fn default_ttl(tier: Option<Tier>) -> Duration {
     tier.map_or(Duration::from_secs(30), Tier::ttl)
 }
+
+/// Returns the longest time between two drills of a failover; tier 4 needs none.
+///
+/// A service without a tier counts as one in tier 1.
+pub fn drill_cadence(tier: Option<Tier>) -> Option<Duration> {
+    let days = [30, 90, 180, 365].get(usize::from(tier.map_or(1, Tier::number))).copied()?;
+    Some(Duration::from_secs(days * 86_400))
+}

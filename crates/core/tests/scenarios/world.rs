@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_core::answer::{Kind, answer};
+use holdfast_core::audit::Record;
 use holdfast_core::explain::explain;
 use holdfast_core::invariant::{Checker, Witness};
 use holdfast_core::membership::{Member, MembershipChange};
@@ -62,7 +63,9 @@ pub(crate) struct World {
     pub(crate) state: State,
     /// Every entry with its index; `None` once something happened that is no entry.
     pub(crate) log: Option<Vec<(u64, Entry)>>,
-    now: Timestamp,
+    /// The audit log.
+    pub(crate) records: Vec<Record>,
+    pub(crate) now: Timestamp,
     index: u64,
     observers: BTreeMap<String, Observer>,
     checker: Checker,
@@ -89,6 +92,7 @@ impl World {
         Self {
             state: under(State::LOGIC_VERSION),
             log: Some(Vec::new()),
+            records: Vec::new(),
             now: trace::START,
             index: 0,
             observers: BTreeMap::new(),
@@ -645,6 +649,7 @@ impl World {
         let happened = applied.records.iter().filter_map(|record| trace::record(&view, record));
         let lines = happened.chain(trace::outcome(&applied.outcome));
         self.trace.extend(lines.map(|line| format!("{prefix}{line}")));
+        self.records.extend(applied.records);
     }
 }
 
