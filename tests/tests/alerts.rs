@@ -11,6 +11,11 @@ fn read(path: &str) -> String {
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
+/// Both files of rules for Prometheus.
+fn rules() -> String {
+    read("deploy/prometheus/holdfast.rules.yml") + &read("deploy/prometheus/holdfast.recording.yml")
+}
+
 /// The name of an alert, and the lines of its rule.
 fn alerts(rules: &str) -> Vec<(&str, &str)> {
     let rules = rules.split("- alert: ").skip(1);
@@ -30,13 +35,13 @@ fn runbook_of(alert: &str) -> String {
 /// The names of metrics in a text.
 fn metrics(text: &str) -> BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-    words.filter(|word| word.starts_with("holdfast_")).collect()
+    let names = words.filter(|word| word.starts_with("holdfast_"));
+    names.map(|name| name.trim_end_matches("_bucket").trim_end_matches("_count")).collect()
 }
 
 #[test]
 fn each_alert_has_a_runbook_and_a_row_in_the_manual() {
-    let (rules, guide) =
-        (read("deploy/prometheus/holdfast.rules.yml"), read("docs/guides/set-up-alerts.md"));
+    let (rules, guide) = (rules(), read("docs/guides/set-up-alerts.md"));
     let mut runbooks = BTreeSet::new();
     for (alert, rule) in alerts(&rules) {
         let runbook = runbook_of(alert);
@@ -81,7 +86,7 @@ fn each_alert_that_holdfast_raises_has_a_runbook_and_a_row_in_the_manual() {
 
 #[test]
 fn alerts_use_metrics_that_the_manual_describes() {
-    let (rules, manual) = (read("deploy/prometheus/holdfast.rules.yml"), read("docs/metrics.md"));
+    let (rules, manual) = (rules(), read("docs/metrics.md"));
     let used = metrics(&rules);
     assert!(used.len() > 8, "{used:?}");
     assert_eq!(used.difference(&metrics(&manual)).collect::<Vec<_>>(), Vec::<&&str>::new());

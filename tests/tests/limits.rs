@@ -11,6 +11,7 @@ const ARRIVAL: &str = "api/src/arrival.rs";
 const PLACES: &str = "api/src/places.rs";
 const SERVER: &str = "api/src/server.rs";
 const PEERS: &str = "wire/src/peer/server.rs";
+const FAILOVERS: &str = "agent/src/failovers";
 const HTTP: &str = "agent/src/http.rs";
 const CALLS: &str = "api/src/calls/mod.rs";
 const CALLS_PORT: &str = "api/src/calls/entrance.rs";
@@ -100,6 +101,10 @@ const ROWS: &[(&str, &[Value])] = &[
             (CALLS_PORT, "SILENCE", ""),
         ],
     ),
+    ("failovers that wait for DNS to serve them", &[(FAILOVERS, "mod.rs/MOST_WAITING", "")]),
+    ("spans that wait for the collector", &[(FAILOVERS, "export.rs/MOST_SPANS", "")]),
+    ("spans of one request", &[(FAILOVERS, "export.rs/BATCH", "")]),
+    ("time for which a request is sent again", &[(FAILOVERS, "export.rs/PATIENCE", "")]),
     ("bytes of a call", &[(CALLS, "MOST_BYTES", "")]),
     ("alerts of a call", &[("api/src/calls/report.rs", "MOST_ALERTS", "")]),
     ("calls at once of programs with a token", &[(CALLS, "MOST_AT_ONCE", "")]),

@@ -27,6 +27,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::failovers::Tap;
 use crate::telemetry::UNSETTLED;
 
 /// Batches that wait at the most.
@@ -96,13 +97,19 @@ pub(crate) struct AuditBridge {
     filled: Arc<Notify>,
     /// The log index through which a quorum of the members holds all records.
     on_quorum: Arc<AtomicU64>,
+    tap: Tap,
 }
 
 impl AuditBridge {
     /// A bridge to `log`; [`AuditBridge::run`] carries.
     pub(crate) fn new(log: AuditLog) -> Self {
         let buffer = Arc::new(Mutex::new(Buffer::after(log.head())));
-        Self { log, buffer, filled: Arc::default(), on_quorum: Arc::default() }
+        Self { log, buffer, filled: Arc::default(), on_quorum: Arc::default(), tap: Tap::default() }
+    }
+
+    /// What sees each record before the store does.
+    pub(crate) fn tap(&self) -> &Tap {
+        &self.tap
     }
 
     /// Notes that a quorum of the members holds all records through this log index.
@@ -340,6 +347,7 @@ impl AuditSink for AuditBridge {
     fn append(&self, records: Vec<Record>) {
         if !records.is_empty() {
             self.count_unsettled(&records);
+            self.tap.notice(&records);
             let bytes = records.iter().map(|record| record.as_bytes().len()).sum();
             self.put(Parcel::Records(records.into(), bytes));
         }

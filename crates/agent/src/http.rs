@@ -18,10 +18,11 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::serve::Listener;
 use holdfast_wire::door::{Connection, ConnectionLimits, Door, Port};
-use metrics_exporter_prometheus::PrometheusHandle;
 use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+
+use crate::telemetry::Exposition;
 
 /// Connections at once.
 pub(crate) const CONNECTIONS: ConnectionLimits =
@@ -51,18 +52,18 @@ pub(crate) async fn serve(
     listener: TcpListener,
     readiness: impl Fn() -> Vec<HealthPart> + Send + Sync + 'static,
     measure: impl Fn() + Send + Sync + 'static,
-    metrics: Option<PrometheusHandle>,
+    metrics: Option<Exposition>,
     cancel: CancellationToken,
 ) {
     let readiness: Arc<dyn Fn() -> Vec<HealthPart> + Send + Sync> = Arc::new(readiness);
     let parts = Arc::clone(&readiness);
-    let render = |handle: PrometheusHandle| {
+    let render = |page: Exposition| {
         let render = move || {
             measure();
             for HealthPart { part, ready, .. } in parts() {
                 metrics::gauge!("holdfast_ready", "part" => part).set(f64::from(u8::from(ready)));
             }
-            handle.render()
+            page.render()
         };
         Arc::new(render) as Arc<dyn Fn() -> String + Send + Sync>
     };

@@ -43,6 +43,7 @@ use crate::certificate::certificate;
 use crate::config::{AgentConfig, Tls};
 use crate::effects;
 use crate::facts::{self, AgentFacts, Sources};
+use crate::failovers;
 use crate::handover::{Station, Successor, Waits, released};
 use crate::http;
 use crate::late::Starting;
@@ -52,7 +53,7 @@ use crate::pages;
 use crate::renewal::Renewal;
 use crate::run::{AgentError, last_known_good};
 use crate::seams::{SystemClock, SystemEntropy};
-use crate::telemetry;
+use crate::telemetry::Exposition;
 use crate::troubles;
 use crate::unsealing::Unsealing;
 use crate::updates::Updates;
@@ -270,7 +271,8 @@ impl Inside<'_> {
             facts::stopped(served, dns.as_ref(), &why)
         };
         let stop = CancellationToken::new();
-        let said = http::serve(listener, parts, || {}, telemetry::metrics(), stop.clone());
+        let metrics = Exposition::of(&self.config.metrics, None);
+        let said = http::serve(listener, parts, || {}, metrics, stop.clone());
         let ending = async {
             sleep(pause).await;
             stop.cancel();
@@ -375,6 +377,7 @@ impl Inside<'_> {
         agent.begin_copying(&self.transfers, dns_addresses, Arc::new(SystemEntropy), policy);
         agent.begin_converging(self.clock.clone());
         effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
+        failovers::begin(agent, self.clock.clone(), config, policy);
         windows::begin(&agent.tasks, &agent.group);
         pages::begin(agent, self.clock.clone(), &self.keys, config, policy);
     }
@@ -576,8 +579,9 @@ async fn serve_http(
     stop: CancellationToken,
 ) -> Result<(), AgentError> {
     let measured = facts.clone();
+    let metrics = Exposition::of(&facts.config().metrics, Some(facts.group().view()));
     let (readiness, measure) = (move || facts.readiness(), move || measured.measure());
-    http::serve(listener, readiness, measure, telemetry::metrics(), stop.clone()).await;
+    http::serve(listener, readiness, measure, metrics, stop.clone()).await;
     stop.cancelled().await;
     Ok(())
 }

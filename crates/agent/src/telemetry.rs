@@ -1,15 +1,23 @@
 //! Logs and metrics: set up once per process, before anything else runs.
 
+mod exposition;
+mod help;
+mod services;
+
+use std::cell::Cell;
 use std::io::IsTerminal as _;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use holdfast_core::propagation::LONGEST;
-use metrics_exporter_prometheus::{BuildError, Matcher, PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::{
+    BuildError, Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder,
+};
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::Telemetry;
+pub(crate) use exposition::Exposition;
 
 /// hickory logs every query at INFO; under a flood its log would be the outage.
 const ALWAYS: &str =
@@ -72,9 +80,14 @@ pub fn start_logs(config: &Telemetry) -> Result<(), TelemetryError> {
 /// Set once, by the process that runs one agent.
 static METRICS: OnceLock<PrometheusHandle> = OnceLock::new();
 
-/// What `/metrics` shows, if this process collects metrics.
-pub(crate) fn metrics() -> Option<PrometheusHandle> {
-    METRICS.get().cloned()
+thread_local! {
+    /// Set in each thread of an agent that shares its process with others.
+    static OWN: Cell<Option<OwnMetrics>> = const { Cell::new(None) };
+}
+
+/// What this agent has recorded, if it collects metrics.
+fn metrics() -> Option<PrometheusHandle> {
+    OWN.get().map(|own| own.0.handle()).or_else(|| METRICS.get().cloned())
 }
 
 /// Puts samples into their buckets until cancelled: those of histograms pile up until somebody reads them, and nobody
@@ -93,24 +106,34 @@ fn exporter() -> Result<PrometheusBuilder, BuildError> {
         .set_buckets_for_metric(Matcher::Full(CONVERGED.into()), &TTLS)
 }
 
+fn unusable(error: impl std::fmt::Display) -> TelemetryError {
+    TelemetryError { key: "metrics", problem: error.to_string() }
+}
+
 /// Collects metrics for `/metrics`. Errors: the process collects them already.
 pub fn start_metrics() -> Result<(), TelemetryError> {
-    let problem = |error: &dyn std::fmt::Display| TelemetryError {
-        key: "metrics",
-        problem: error.to_string(),
-    };
-    let handle = exporter()
-        .and_then(PrometheusBuilder::install_recorder)
-        .map_err(|error| problem(&error))?;
-    metrics::gauge!("holdfast_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
-    holdfast_probe::describe_metrics();
-    metrics::describe_counter!(UNSETTLED, "Decisions whose rules did not settle");
-    // Prometheus notices an increase only after a first value.
-    metrics::counter!(UNSETTLED).increment(0);
-    if METRICS.set(handle).is_err() {
-        return Err(problem(&"the process collects metrics already"));
+    let handle = exporter().and_then(PrometheusBuilder::install_recorder).map_err(unusable)?;
+    help::describe();
+    METRICS.set(handle).map_err(|_| unusable("the process collects metrics already"))
+}
+
+/// The metrics of one agent among several in a process. Its memory is never given back.
+#[derive(Debug, Clone, Copy)]
+pub struct OwnMetrics(&'static PrometheusRecorder);
+
+impl OwnMetrics {
+    /// Makes an empty set of metrics. Errors: the exporter refuses its buckets.
+    pub fn new() -> Result<Self, TelemetryError> {
+        let recorder = exporter().map_err(unusable)?.build_recorder();
+        metrics::with_local_recorder(&recorder, help::describe);
+        Ok(Self(Box::leak(Box::new(recorder))))
     }
-    Ok(())
+
+    /// Collects here what the calling thread records, until the thread ends.
+    pub fn enter(self) {
+        std::mem::forget(metrics::set_default_local_recorder(self.0));
+        OWN.set(Some(self));
+    }
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use holdfast_core::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, NameServer, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
 };
-use holdfast_core::{AgentId, GroupId};
+use holdfast_core::{Actor, AgentId, Command, Entry, GroupId, State, Timestamp, View};
 use holdfast_wire::peer::{Message, PeerAddress, Wire, WireError};
 
 use crate::seams::{SystemClock, SystemEntropy};
@@ -78,6 +78,18 @@ pub(crate) fn service(ttl: Duration, pools: Vec<Pool>) -> Service {
         },
         context: ServiceContext::default(),
     }
+}
+
+/// The view of a state with the zone and these services.
+pub(crate) fn view_of(services: impl IntoIterator<Item = Service>) -> View {
+    let mut state = State::new(GroupId(1));
+    let declare = |service| Command::ApplyService { service, if_revision: None };
+    let zone = Command::ApplyZone { zone: zone(), if_revision: None };
+    for command in [zone].into_iter().chain(services.into_iter().map(declare)) {
+        let entry = Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command };
+        state.apply(state.index() + 1, &entry).outcome.result.expect("it is possible");
+    }
+    View::clone(&state.view())
 }
 
 /// A wire without anybody at its other end.

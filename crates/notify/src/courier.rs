@@ -10,6 +10,7 @@ use crate::delivery::{Delivery, MessageRef};
 use crate::dial::Dialer;
 use crate::http::{Http, Post};
 use crate::notification::Notification;
+use crate::otlp::{self, SpanAttributes, SpansTaken, TraceCollector, TraceSpan};
 use crate::published_page::PublishedPage;
 use crate::receiver::{Instance, OpenReceiver};
 use crate::secret::Secret;
@@ -131,6 +132,19 @@ impl Courier {
         let post = page.post(to).map_err(Delivery::Broken)?;
         let answer = self.http.send(&post).await?;
         Ok(Instance::judge(&to, &answer))
+    }
+
+    /// Sends the spans of one process once. Errors: why the collector did not take them.
+    pub async fn export(
+        &self,
+        resource: &SpanAttributes,
+        spans: &[TraceSpan],
+        to: &TraceCollector,
+        at: Timestamp,
+    ) -> Result<SpansTaken, Delivery> {
+        let post = to.post(resource, spans, at).map_err(Delivery::Broken)?;
+        let judged = self.http.send(&post).await.and_then(|answer| otlp::judge(&answer));
+        judged.map_err(|failed| failed.without(&Vec::from_iter(&to.authorization)))
     }
 
     /// Edits the alert's message, and answers in its thread, which calls the people who follow it.

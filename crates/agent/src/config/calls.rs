@@ -93,7 +93,11 @@ fn check_own_tokens(tokens: &[CallerToken]) -> Result<(), Problem> {
     Ok(())
 }
 
-fn file(base: &Path, key: &str, text: Option<String>) -> Result<Option<PathBuf>, Problem> {
+pub(super) fn file(
+    base: &Path,
+    key: &str,
+    text: Option<String>,
+) -> Result<Option<PathBuf>, Problem> {
     let Some(text) = text else { return Ok(None) };
     let path = text.strip_prefix("file:").filter(|path| !path.is_empty());
     let wrong = "is not a file: write \"file:/path/to/secret\"";

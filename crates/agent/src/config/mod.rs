@@ -13,7 +13,9 @@ pub mod mistakes;
 mod propagation;
 mod raw;
 pub mod saved;
+mod series;
 mod sockets;
+mod traces;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,6 +29,8 @@ use holdfast_probe::AddressPolicy;
 pub use calls::Calls;
 pub use dns::DnsGuard;
 pub use duration::{format_duration, parse_duration};
+pub use series::SeriesLimits;
+pub use traces::Traces;
 
 /// A checked configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -51,6 +55,10 @@ pub struct AgentConfig {
     pub secrets: Secrets,
     /// How it logs.
     pub telemetry: Telemetry,
+    /// Which series it shows.
+    pub metrics: SeriesLimits,
+    /// Where it sends traces, if it does.
+    pub traces: Option<Traces>,
 }
 
 /// Who an agent is.

@@ -15,9 +15,10 @@ use super::dns::RawDnsGuard;
 use super::encrypted::RawDnsTls;
 use super::propagation::RawPropagation;
 use super::sockets;
+use super::traces::RawTraces;
 use super::{
-    AgentConfig, Cluster, Dns, InitialMember, Listen, Node, Probe, Raft, Secrets, Telemetry, Tls,
-    parse_duration,
+    AgentConfig, Cluster, Dns, InitialMember, Listen, Node, Probe, Raft, Secrets, SeriesLimits,
+    Telemetry, Tls, parse_duration,
 };
 
 /// The most anchors.
@@ -46,6 +47,10 @@ pub(super) struct Raw {
     secrets: RawSecrets,
     #[serde(default)]
     telemetry: RawTelemetry,
+    #[serde(default)]
+    metrics: SeriesLimits,
+    #[serde(default)]
+    traces: RawTraces,
 }
 
 #[derive(Debug, Deserialize)]
@@ -238,6 +243,8 @@ impl Raw {
             raft: self.raft.check(&cluster.members)?,
             probe: self.probe.check()?,
             telemetry: self.telemetry.check()?,
+            metrics: self.metrics.check()?,
+            traces: self.traces.check(base)?,
             dns: Dns {
                 version: self.dns.version,
                 hostname: self.dns.hostname,

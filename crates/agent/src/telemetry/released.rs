@@ -102,6 +102,39 @@ fn exported(page: &str) -> List {
 }
 
 #[test]
+fn every_metric_has_a_help_text_and_a_row_in_the_manual() {
+    let recorder = exporter().expect("buckets").build_recorder();
+    let manual = include_str!("../../../../docs/metrics.md");
+    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let (mut names, mut described) = (BTreeSet::new(), BTreeSet::new());
+    for one in std::fs::read_dir(crates).expect("the checkout has crates") {
+        let sources = sources(&one.expect("an entry can be read").path().join("src"));
+        names.extend(recorded(&sources).into_iter().map(|(_, name, _)| name));
+        // In these copies of the sources, only descriptions look like records.
+        let swapped = |text: &String| {
+            let swap = |text: String, kind| {
+                let hidden = text.replace(&format!("{kind}!("), &format!("{kind}?("));
+                hidden.replace(&format!("describe_{kind}?("), &format!("{kind}!("))
+            };
+            ["counter", "gauge", "histogram"].into_iter().fold(text.clone(), swap)
+        };
+        let swapped: Vec<String> = sources.iter().map(swapped).collect();
+        described.extend(recorded(&swapped).into_iter().map(|(_, name, _)| name));
+    }
+    metrics::with_local_recorder(&recorder, || {
+        super::help::describe();
+        names.iter().for_each(|name| metrics::gauge!(name.clone()).set(0.0));
+    });
+    let page = recorder.handle().render();
+    assert!(names.len() > 70, "{names:?}");
+    for name in names {
+        let has_help = described.contains(&name) || page.contains(&format!("# HELP {name} "));
+        assert!(has_help, "nothing describes {name}");
+        assert!(manual.contains(&format!("`{name}`")), "docs/metrics.md lacks {name}");
+    }
+}
+
+#[test]
 fn every_metric_that_there_was_is_exported_with_its_labels() {
     let recorder = exporter().expect("buckets").build_recorder();
     let crates = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");

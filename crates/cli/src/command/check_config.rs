@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use holdfast_agent::config::Tls;
-use holdfast_agent::{AgentConfig, CertificateError, ConfigError, certificate, check_calls};
+use holdfast_agent::{
+    AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_traces,
+};
 use holdfast_seal::SealingKeys;
 use holdfast_wire::tls::TlsError;
 use serde_json::json;
@@ -37,6 +39,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
         SealingKeys::read(&config.secrets.keys)
             .map_err(|error| Failure::error(format!("secrets.keys: {error}")))?;
         check_calls(&config, clock::now()).map_err(Failure::error)?;
+        check_traces(&config).map_err(Failure::error)?;
     }
     let secured = if matches!(config.tls, Tls::Plaintext) { "plaintext" } else { "mutual TLS" };
     let text = format!(

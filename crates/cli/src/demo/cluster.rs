@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use holdfast_agent::telemetry::OwnMetrics;
 use holdfast_agent::{AgentConfig, Start, SystemClock};
 use holdfast_core::Timestamp;
 use holdfast_core::seam::Clock as _;
@@ -129,9 +130,12 @@ impl Agent {
         let stop = CancellationToken::new();
         let (kill, killed) = oneshot::channel();
         let token = stop.clone();
+        let metrics = OwnMetrics::new()?;
         let thread = std::thread::Builder::new().name(self.name.into()).spawn(move || {
-            let runtime =
-                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+            metrics.enter();
+            let mut runtime = tokio::runtime::Builder::new_multi_thread();
+            runtime.worker_threads(2).on_thread_start(move || metrics.enter());
+            let runtime = runtime.enable_all().build()?;
             let result = runtime.block_on(async {
                 tokio::select! {
                     biased;
@@ -266,6 +270,13 @@ keys = ["file:seal.key"]
 
 [probe]
 allow_loopback = true
+
+# Three agents share this process, and only the threads of their runtimes count for them.
+[dns]
+threads = 0
+
+[metrics]
+endpoints = true
 "#
     )
 }

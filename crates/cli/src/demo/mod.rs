@@ -105,6 +105,10 @@ fn introduce(cluster: &Cluster) {
         );
     }
     say!("");
+    let pages =
+        cluster.agents().iter().map(|agent| format!("http://{}/metrics", agent.addresses.http));
+    say!("  For Prometheus: {}", pages.collect::<Vec<_>>().join(" "));
+    say!("");
     say!("  export HOLDFAST_CONTEXT={}", cluster.dir().join("context.toml").display());
     say!("  holdfast status; holdfast service explain shop; holdfast audit tail");
     say!("");

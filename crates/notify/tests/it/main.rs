@@ -4,6 +4,7 @@
 mod declared;
 mod fixture;
 mod http;
+mod otlp;
 mod server;
 mod slack;
 mod smtp;

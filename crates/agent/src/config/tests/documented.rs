@@ -21,6 +21,8 @@ https = ["203.0.113.11:443"]
 database = "places.mmdb"
 [dns.query_log]
 file = "queries.jsonl"
+[metrics]
+[traces]
 "#;
 
 /// What the page says in words of a default, as the value that it has in the sample.
@@ -112,7 +114,9 @@ fn value_of(default: &str) -> Option<Value> {
 
 #[test]
 fn every_key_is_documented_and_nothing_else() {
-    let (known, _) = released::keys();
+    let (mut known, _) = released::keys();
+    // Tables that no release had.
+    known.extend(crate::released_keys::known(&sample(), &|changed| read(changed).err()));
     let is_table = |key: &&String| {
         let below = [format!("{key}."), format!("{key}[].")];
         known.iter().any(|other| below.iter().any(|below| other.starts_with(below)))

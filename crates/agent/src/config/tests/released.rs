@@ -109,6 +109,8 @@ fn meant(base: &Path) -> AgentConfig {
         calls: Calls::default(),
         secrets: Secrets { keys: vec![base.join("seal.key"), "/etc/keys/former.key".into()] },
         telemetry: Telemetry { json: true, filter: "info,holdfast_dns=debug".to_owned() },
+        metrics: SeriesLimits::default(),
+        traces: None,
     }
 }
 

@@ -1,0 +1,209 @@
+//! The page of `/metrics`: what the recorder holds and what the view says of services, within the limits of `[metrics]`.
+//!
+//! The limits apply to the finished page. So they hold for every metric, and cost those who count nothing. A metric
+//! with too many series keeps the first ones in the order of their labels, so each scrape has the same ones.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use holdfast_core::View;
+use holdfast_dns::beside_other_tasks;
+use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use tokio::sync::watch;
+
+use super::services;
+use crate::config::SeriesLimits;
+
+/// Series that a scrape lacked, by metric.
+pub(super) const SERIES_DROPPED: &str = "holdfast_series_dropped_total";
+
+/// Makes the page for each scrape.
+#[derive(Debug)]
+pub(crate) struct Exposition {
+    handle: PrometheusHandle,
+    limits: SeriesLimits,
+    /// `None` while the agent does not run.
+    view: Option<watch::Receiver<Arc<View>>>,
+    /// One page is made at a time, however many clients ask.
+    turn: Mutex<()>,
+}
+
+impl Exposition {
+    /// Returns the maker of pages, if this agent collects metrics.
+    pub(crate) fn of(
+        limits: &SeriesLimits,
+        view: Option<watch::Receiver<Arc<View>>>,
+    ) -> Option<Self> {
+        Some(Self { handle: super::metrics()?, limits: limits.clone(), view, turn: Mutex::new(()) })
+    }
+
+    /// Makes the page.
+    pub(crate) fn render(&self) -> String {
+        beside_other_tasks(|| {
+            let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+            let services = self.services();
+            limited(&(self.handle.render() + &services), &self.limits)
+        })
+    }
+
+    /// A recorder never forgets a series. So each scrape gets a new one, in which deleted services are gone.
+    fn services(&self) -> String {
+        let Some(view) = self.view.as_ref().map(|view| view.borrow().clone()) else {
+            return String::new();
+        };
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let record = || services::record(&view, &self.limits);
+        let left_out = metrics::with_local_recorder(&recorder, record);
+        count_dropped(services::ENDPOINT_UP, left_out);
+        recorder.handle().render()
+    }
+}
+
+fn count_dropped(metric: &str, series: usize) {
+    metrics::counter!(SERIES_DROPPED, "metric" => metric.to_owned()).increment(series as u64);
+}
+
+/// Returns a page without the series that the limits exclude. An empty line ends each metric.
+fn limited(page: &str, limits: &SeriesLimits) -> String {
+    let mut limited = String::with_capacity(page.len());
+    for metric in page.split_terminator("\n\n") {
+        let (head, samples): (Vec<&str>, Vec<&str>) =
+            metric.lines().partition(|line| line.starts_with('#'));
+        let name = head.first().and_then(|line| line.split(' ').nth(2)).unwrap_or_default();
+        let is_allowed = |labels: &&str| service_in(labels).is_none_or(|id| limits.allows(id));
+        let all: BTreeSet<&str> =
+            samples.iter().copied().map(labels_of).filter(is_allowed).collect();
+        let most = if name == SERIES_DROPPED { usize::MAX } else { limits.max_series };
+        if all.len() > most {
+            count_dropped(name, all.len() - most);
+        }
+        let kept: BTreeSet<&str> = all.into_iter().take(most).collect();
+        let samples = samples.into_iter().filter(|sample| kept.contains(labels_of(sample)));
+        limited.extend(head.into_iter().chain(samples).chain([""]).flat_map(|line| [line, "\n"]));
+    }
+    limited
+}
+
+/// Returns the labels of a sample, without the last one of a bucket or a quantile.
+fn labels_of(sample: &str) -> &str {
+    let labels = sample.split_once('{').and_then(|(_, rest)| rest.rsplit_once('}'));
+    let labels = labels.map_or("", |(labels, _)| labels);
+    let (others, last) = labels.rsplit_once(',').unwrap_or(("", labels));
+    if last.starts_with("le=\"") || last.starts_with("quantile=\"") { others } else { labels }
+}
+
+fn service_in(labels: &str) -> Option<&str> {
+    labels.split(',').find_map(|label| label.strip_prefix("service=\"")?.strip_suffix('"'))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use holdfast_core::spec::{Pool, Service};
+
+    use super::*;
+    use crate::testing::{pool, service, view_of};
+
+    /// Services `s0`, `s1` …, each with so many endpoints.
+    fn view(services: usize, endpoints: usize) -> Arc<View> {
+        let endpoint = |number: usize| {
+            let address = format!("10.0.{}.{}", number / 250, number % 250 + 1);
+            pool("eu", 1, (&format!("e{number}"), &address)).endpoints.remove(0)
+        };
+        let endpoints = (0..endpoints).map(endpoint).collect();
+        let pool = Pool { endpoints, ..pool("eu", 1, ("e", "10.0.0.1")) };
+        let numbered = |number| -> Service {
+            let mut service = service(Duration::from_secs(5), vec![pool.clone()]);
+            service.id = format!("s{number}").parse().expect("valid");
+            service.dns.name = format!("s{number}.example.test").parse().expect("valid");
+            service
+        };
+        Arc::new(view_of((0..services).map(numbered)))
+    }
+
+    /// The page after one scrape of each view, by an agent in which `record` has counted.
+    fn scraped(limits: SeriesLimits, views: &[Arc<View>], record: fn()) -> String {
+        let recorder = super::super::exporter().expect("buckets").build_recorder();
+        let _local = metrics::set_default_local_recorder(&recorder);
+        record();
+        let (publish, view) = watch::channel(Arc::default());
+        let exposition = Exposition {
+            handle: recorder.handle(),
+            limits,
+            view: Some(view),
+            turn: Mutex::new(()),
+        };
+        let mut page = String::new();
+        for view in views {
+            publish.send_replace(view.clone());
+            page = exposition.render();
+        }
+        page
+    }
+
+    fn series<'a>(page: &'a str, start: &str) -> BTreeSet<&'a str> {
+        page.lines().filter(|line| line.starts_with(start)).collect()
+    }
+
+    #[test]
+    fn ten_thousand_endpoints_have_no_series_until_asked_and_then_no_more_than_the_limit() {
+        let views = [view(100, 100)];
+        let page = scraped(SeriesLimits::default(), &views, || {});
+        assert!(!page.contains("endpoint=\""), "{page}");
+        assert_eq!(series(&page, "holdfast_service_state{").len(), 400);
+
+        let asked = SeriesLimits { endpoints: true, ..SeriesLimits::default() };
+        let page = scraped(asked.clone(), &views, || {});
+        assert_eq!(series(&page, "holdfast_endpoint_up{").len(), 10_000);
+
+        let twice = [views[0].clone(), views[0].clone()];
+        let page = scraped(SeriesLimits { max_series: 250, ..asked }, &twice, || {});
+        for metric in ["holdfast_endpoint_up{", "holdfast_service_state{"] {
+            assert_eq!(series(&page, metric).len(), 250, "{metric}");
+        }
+        // A page tells what the scrapes before it lacked; endpoints are counted before it is made.
+        for (metric, count) in [("holdfast_endpoint_up", 2 * 9750), ("holdfast_service_state", 150)]
+        {
+            let line = format!("{SERIES_DROPPED}{{metric=\"{metric}\"}} {count}\n");
+            assert!(page.contains(&line), "{:?}", series(&page, SERIES_DROPPED));
+        }
+    }
+
+    #[test]
+    fn only_allowed_services_appear_in_any_metric_and_deleted_ones_go() {
+        let record = || {
+            for service in ["s1", "s2"] {
+                metrics::gauge!("holdfast_slo_target_ratio", "slo" => "a", "service" => service)
+                    .set(1);
+            }
+        };
+        let limits = SeriesLimits { services: vec!["s1*".into()], ..SeriesLimits::default() };
+        let services = |page: &str| -> BTreeSet<String> {
+            page.lines().map(labels_of).filter_map(service_in).map(str::to_owned).collect()
+        };
+        let page = scraped(limits.clone(), &[view(13, 1), view(11, 1)], record);
+        assert_eq!(Vec::from_iter(services(&page)), ["s1", "s10"]);
+        assert_eq!(series(&page, "holdfast_slo_target_ratio").len(), 1);
+
+        let page = scraped(SeriesLimits { max_services: 1, ..limits }, &[view(13, 1)], record);
+        assert_eq!(Vec::from_iter(services(&page)), ["s1"]);
+        assert!(page.contains("\nholdfast_services_without_series 3\n"), "{page}");
+    }
+
+    #[test]
+    fn a_histogram_stays_or_goes_with_all_its_buckets_and_the_defaults_change_no_page() {
+        let recorder = super::super::exporter().expect("buckets").build_recorder();
+        metrics::with_local_recorder(&recorder, || {
+            for kind in ["tcp", "dns", "http"] {
+                metrics::histogram!("holdfast_probe_duration_seconds", "kind" => kind).record(0.1);
+            }
+            metrics::histogram!("holdfast_raft_log_group_writes").record(1.0);
+        });
+        let page = recorder.handle().render();
+        assert_eq!(limited(&page, &SeriesLimits::default()), page);
+        let short = limited(&page, &SeriesLimits { max_series: 1, ..SeriesLimits::default() });
+        let expected = page.lines().filter(|line| !line.contains("tcp") && !line.contains("http"));
+        assert_eq!(Vec::from_iter(short.lines()), Vec::from_iter(expected));
+    }
+}

@@ -1,0 +1,39 @@
+//! The help texts of the metrics that the agent records in many places, and the first values of a process.
+
+use metrics::{describe_counter, describe_gauge, describe_histogram};
+
+use super::exposition::SERIES_DROPPED;
+use super::{CONVERGED, UNSETTLED};
+
+/// Describes metrics to the present recorder.
+pub(super) fn describe() {
+    holdfast_probe::describe_metrics();
+    holdfast_consensus::describe_metrics();
+    for (name, help) in [
+        ("holdfast_build_info", "1, with the version of the agent"),
+        ("holdfast_ready", "1 while a part of the agent is ready"),
+        ("holdfast_quorum_margin", "Voters that the group can lose; -1 without a quorum"),
+        ("holdfast_services", "Declared services"),
+        ("holdfast_services_all_down", "Services with nothing up"),
+        ("holdfast_services_undecidable", "Services whose failure the group could not decide"),
+        ("holdfast_zone_copies_failing", "Copied zones that no primary has renewed for long"),
+        ("holdfast_certificate_expiry_timestamp_seconds", "End of the agent's certificate"),
+        ("holdfast_data_disk_free_bytes", "Free space on the disk of the data directory"),
+        ("holdfast_data_disk_size_bytes", "Size of the disk of the data directory"),
+        ("holdfast_audit_divergent_peers", "Agents whose audit chain differs from this agent's"),
+        ("holdfast_state_divergent_peers", "Agents whose state differs from this agent's"),
+        ("holdfast_audit_spool_batches", "Batches of audit records on their way to the store"),
+        ("holdfast_audit_spool_bytes", "Bytes of audit records on their way to the store"),
+    ] {
+        describe_gauge!(name, help);
+    }
+    describe_counter!("holdfast_reports_failed_total", "Reports that did not reach the leader");
+    describe_counter!("holdfast_suspicions_total", "First failures that made all observers look");
+    describe_counter!("holdfast_task_restarts_total", "Background tasks that began again");
+    describe_counter!(UNSETTLED, "Decisions whose rules did not settle");
+    describe_counter!(SERIES_DROPPED, "Series that scrapes lacked because of metrics.max_series");
+    describe_histogram!(CONVERGED, "Time until all name servers or resolvers had a new answer");
+    metrics::gauge!("holdfast_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
+    // Prometheus notices an increase only after a first value.
+    metrics::counter!(UNSETTLED).increment(0);
+}

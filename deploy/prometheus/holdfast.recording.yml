@@ -1,0 +1,80 @@
+# Series for the dashboards in deploy/grafana, and Holdfast's own objectives with their alert.
+# docs/guides/see-dashboards-and-traces.md says how to load them.
+groups:
+  - name: holdfast-dashboards
+    rules:
+      # An agent that is cut off keeps an old view, so services are taken from the agent that is furthest.
+      - record: instance:holdfast_raft_applied_index:newest
+        expr: topk by (job) (1, holdfast_raft_applied_index)
+      - record: service_state:holdfast_service_state:newest
+        expr: max by (job, service, state) (holdfast_service_state and on (job, instance) instance:holdfast_raft_applied_index:newest)
+      - record: service:holdfast_service_state:rank
+        expr: |
+          sum by (job, service) (
+            1 * service_state:holdfast_service_state:newest{state="unknown"}
+            or 2 * service_state:holdfast_service_state:newest{state="degraded"}
+            or 3 * service_state:holdfast_service_state:newest{state="down"}
+          )
+      - record: service_team:holdfast_service_info:newest
+        expr: max by (job, service, team) (holdfast_service_info and on (job, instance) instance:holdfast_raft_applied_index:newest)
+      # Every agent counts each failover.
+      - record: cause:holdfast_failovers:increase1h
+        expr: max by (job, cause) (increase(holdfast_failovers_total[1h]))
+      - record: instance_rcode:holdfast_dns_queries:rate5m
+        expr: sum by (job, instance, rcode) (rate(holdfast_dns_queries_total[5m]))
+
+  - name: holdfast-own-objectives
+    rules:
+      - record: part:holdfast_ready:any
+        expr: |
+          max by (job, part) (holdfast_ready{part=~"quorum|dns"})
+          or label_replace(0 * max by (job) (up{job="holdfast"}), "part", "quorum", "", "")
+          or label_replace(0 * max by (job) (up{job="holdfast"}), "part", "dns", "", "")
+      - record: result:holdfast_dns_queries:rate5m
+        expr: |
+          label_replace(sum by (job) (rate(holdfast_dns_queries_total{rcode!="SERVFAIL"}[5m])), "result", "answered", "", "")
+          or label_replace(sum by (job) (rate(holdfast_dns_queries_total{rcode="SERVFAIL"}[5m])), "result", "failed", "", "")
+          or label_replace(sum by (job) (rate(holdfast_dns_dropped_total{why="queue"}[5m])), "result", "lost", "", "")
+
+      # The share of the time in which no agent had a quorum.
+      - record: objective:holdfast_errors:ratio5m
+        labels: { objective: decide }
+        expr: 1 - max by (job) (avg_over_time(part:holdfast_ready:any{part="quorum"}[5m]))
+      # The share of failed and lost queries. Nobody counts queries while no agent answers, so that time counts too.
+      - record: objective:holdfast_errors:ratio5m
+        labels: { objective: answer }
+        expr: |
+          max by (job) (
+            1 - avg_over_time(part:holdfast_ready:any{part="dns"}[5m])
+            or sum by (job) (result:holdfast_dns_queries:rate5m{result!="answered"}) / (sum by (job) (result:holdfast_dns_queries:rate5m) > 0)
+          )
+      # The share of probes that began more than half a second late.
+      - record: objective:holdfast_errors:ratio5m
+        labels: { objective: probe }
+        expr: |
+          1 - sum by (job) (rate(holdfast_probe_schedule_lateness_seconds_bucket{le="0.5"}[5m]))
+            / (sum by (job) (rate(holdfast_probe_schedule_lateness_seconds_count[5m])) > 0)
+
+      # Each objective is 99.9 %. A burn rate of 1 uses up its budget in exactly 30 days.
+      - record: objective:holdfast_burn:rate5m
+        expr: objective:holdfast_errors:ratio5m / (1 - 0.999)
+      - record: objective:holdfast_burn:rate30m
+        expr: avg_over_time(objective:holdfast_burn:rate5m[30m])
+      - record: objective:holdfast_burn:rate1h
+        expr: avg_over_time(objective:holdfast_burn:rate5m[1h])
+      - record: objective:holdfast_burn:rate6h
+        expr: avg_over_time(objective:holdfast_burn:rate5m[6h])
+
+      # The last line waits for an hour of history, since one election would outweigh a few minutes.
+      - alert: HoldfastOwnBudgetBurns
+        expr: |
+          (
+            objective:holdfast_burn:rate1h > 14.4 and objective:holdfast_burn:rate5m > 14.4
+            or objective:holdfast_burn:rate6h > 6 and objective:holdfast_burn:rate30m > 6
+          )
+          and last_over_time(objective:holdfast_burn:rate5m[6h] offset 1h)
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Holdfast fails to {{ $labels.objective }} {{ $value | humanize }} times as often as its objective allows"
+          runbook: docs/runbooks/own-budget-burns.md
