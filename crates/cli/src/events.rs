@@ -4,10 +4,12 @@ mod convergence;
 mod sentence;
 
 use holdfast_core::explain::too_few_can_judge;
+use holdfast_core::objective::LedgerEntry;
 use holdfast_core::overrides::with_ticket;
 use holdfast_core::spec::Settings;
 use holdfast_core::time::millis;
 use holdfast_core::{Generation, Timestamp};
+use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use pb::event::Event;
 
@@ -120,6 +122,10 @@ fn detail(event: &Event) -> String {
             with_reason(format!("{part} by {}", e.by), &e.reason)
         }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
+        Event::ObjectiveRecorded(e) => {
+            let entry = e.entry.clone().and_then(|entry| LedgerEntry::from_proto(entry).ok());
+            entry.map_or_else(|| e.slo.clone(), |entry| format!("{} {entry}", e.slo))
+        }
         Event::CheckUnjudged(e) => {
             let why = words::abstention(e.why.as_ref());
             too_few_can_judge((&e.check, &e.endpoint), e.endpoints as usize, &why)
@@ -358,7 +364,6 @@ fn all_down(e: &pb::SelectionChanged) -> String {
 mod tests {
     use holdfast_core::PoolName;
     use holdfast_core::spec::AllDown;
-    use holdfast_wire::Convert as _;
 
     use super::*;
 

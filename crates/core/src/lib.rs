@@ -23,6 +23,7 @@ pub mod base;
 pub mod health;
 pub mod incident;
 pub mod log;
+pub mod objective;
 pub mod reading;
 pub mod resource;
 pub mod served;

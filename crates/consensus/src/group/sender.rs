@@ -121,6 +121,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     }
                     | Command::ReportConditions { .. }
                     | Command::ReportAlerts { .. }
+                    | Command::RecordEvents { term: None, .. }
             )
         || matches!(
             command,

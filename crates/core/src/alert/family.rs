@@ -35,6 +35,10 @@ pub enum AlertFamily {
     AutomationPaused,
     /// Somebody used the role breakglass.
     BreakglassUsed,
+    /// The error budget of an objective burns so fast that somebody must look at once.
+    BudgetBurnsFast,
+    /// The error budget of an objective burns fast enough to be spent within its window.
+    BudgetBurnsSlowly,
     /// The certificate of an agent ends soon.
     CertificateEnds,
     /// Too few observers can judge a check.
@@ -53,6 +57,8 @@ pub enum AlertFamily {
     FailoverBlocked,
     /// Too few services of a journey work.
     JourneyFails,
+    /// An objective has had no data for long.
+    ObjectiveUnmeasured,
     /// The group no longer hears an observer.
     ObserverSilent,
     /// An override that lasted for long ends soon.
@@ -85,12 +91,14 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 31] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
         Self::AutomationPaused,
         Self::BreakglassUsed,
+        Self::BudgetBurnsFast,
+        Self::BudgetBurnsSlowly,
         Self::CertificateEnds,
         Self::CheckUnjudged,
         Self::ClockOff,
@@ -100,6 +108,7 @@ impl AlertFamily {
         Self::FailedOver,
         Self::FailoverBlocked,
         Self::JourneyFails,
+        Self::ObjectiveUnmeasured,
         Self::ObserverSilent,
         Self::OverrideEnds,
         Self::PauseEnds,
@@ -124,6 +133,8 @@ impl AlertFamily {
             Self::AuditStoreFails => "AuditStoreFails",
             Self::AutomationPaused => "AutomationPaused",
             Self::BreakglassUsed => "BreakglassUsed",
+            Self::BudgetBurnsFast => "BudgetBurnsFast",
+            Self::BudgetBurnsSlowly => "BudgetBurnsSlowly",
             Self::CertificateEnds => "CertificateEnds",
             Self::CheckUnjudged => "CheckUnjudged",
             Self::ClockOff => "ClockOff",
@@ -133,6 +144,7 @@ impl AlertFamily {
             Self::FailedOver => "FailedOver",
             Self::FailoverBlocked => "FailoverBlocked",
             Self::JourneyFails => "JourneyFails",
+            Self::ObjectiveUnmeasured => "ObjectiveUnmeasured",
             Self::ObserverSilent => "ObserverSilent",
             Self::OverrideEnds => "OverrideEnds",
             Self::PauseEnds => "PauseEnds",
@@ -158,6 +170,7 @@ impl AlertFamily {
             Self::AuditStoreFails => "docs/runbooks/audit-store-fails.md",
             Self::AutomationPaused => "docs/runbooks/automation-paused.md",
             Self::BreakglassUsed => "docs/runbooks/breakglass-used.md",
+            Self::BudgetBurnsFast | Self::BudgetBurnsSlowly => "docs/runbooks/budget-burns.md",
             Self::CertificateEnds => "docs/runbooks/certificate-ends.md",
             Self::CheckUnjudged => "docs/runbooks/service-undecided.md",
             Self::ClockOff => "docs/runbooks/clock-off.md",
@@ -167,6 +180,7 @@ impl AlertFamily {
             Self::FailedOver => "docs/runbooks/failed-over.md",
             Self::FailoverBlocked => "docs/runbooks/failover-blocked.md",
             Self::JourneyFails => "docs/runbooks/journey-fails.md",
+            Self::ObjectiveUnmeasured => "docs/runbooks/objective-unmeasured.md",
             Self::ObserverSilent => "docs/runbooks/observer-silent.md",
             Self::OverrideEnds => "docs/runbooks/override-ends.md",
             Self::PauseEnds => "docs/runbooks/pause-ends.md",
@@ -199,10 +213,13 @@ impl AlertFamily {
     pub(super) fn scope(self) -> Scope {
         match self {
             Self::AllDown
+            | Self::BudgetBurnsFast
+            | Self::BudgetBurnsSlowly
             | Self::CheckUnjudged
             | Self::EndpointDown
             | Self::FailedOver
             | Self::FailoverBlocked
+            | Self::ObjectiveUnmeasured
             | Self::OverrideEnds
             | Self::PoolDown
             | Self::RedundancyLost
@@ -237,9 +254,11 @@ impl AlertFamily {
     pub(crate) fn severity(self, tier: Option<Tier>) -> Severity {
         let outage = Severity::of_outage(tier);
         match self {
-            Self::AllDown | Self::FailoverBlocked | Self::JourneyFails | Self::ServiceDown => {
-                outage
-            }
+            Self::AllDown
+            | Self::BudgetBurnsFast
+            | Self::FailoverBlocked
+            | Self::JourneyFails
+            | Self::ServiceDown => outage,
             Self::BreakglassUsed => Severity::Critical,
             Self::CheckUnjudged
             | Self::FailedOver
@@ -255,9 +274,11 @@ impl AlertFamily {
             | Self::ResponseLate
             | Self::ZoneStale => Severity::Error,
             Self::AutomationPaused
+            | Self::BudgetBurnsSlowly
             | Self::CertificateEnds
             | Self::ClockOff
             | Self::DiskFull
+            | Self::ObjectiveUnmeasured
             | Self::ObserverSilent
             | Self::PauseEnds
             | Self::RegionDown

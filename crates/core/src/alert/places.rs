@@ -14,7 +14,7 @@ pub const SERVICE_LABELS: [&str; 4] = ["namespace", "service", "tier", "owner"];
 pub const ENDPOINT_LABELS: [&str; 7] =
     ["namespace", "service", "tier", "owner", "pool", "endpoint", "region"];
 /// Names of the labels that an alert of Holdfast can have.
-pub const ALERT_LABELS: [&str; 17] = [
+pub const ALERT_LABELS: [&str; 18] = [
     "alertname",
     "severity",
     "namespace",
@@ -32,6 +32,7 @@ pub const ALERT_LABELS: [&str; 17] = [
     "incident",
     "silence",
     "journey",
+    "slo",
 ];
 
 /// Returns the labels of a service.

@@ -152,6 +152,7 @@ impl Ask {
             }
             C::ReportChange(_) => Self { verb: Report, on: String::new() },
             C::ReportAlerts { .. } => Self::new(Report, "cluster", "alerts"),
+            C::RecordEvents { slo, term: None, .. } => Self::new(Report, "slo", slo),
             C::Noted { change, .. } => return Self::of(change, service_of),
             // Each declaration that it is about needs a right of its own.
             C::SettleChange { .. } => Self { verb: Verb::Read, on: String::new() },
@@ -176,6 +177,7 @@ impl Ask {
             | C::AdvanceTime
             | C::ReportConditions { .. }
             | C::RecordPlan { .. }
+            | C::RecordEvents { term: Some(_), .. }
             | C::RecoverGroup { .. } => return None,
         })
     }

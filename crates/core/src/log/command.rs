@@ -16,11 +16,12 @@ use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, Outside
 use crate::copied::Fetched;
 use crate::id::{
     AgentId, AgentName, BootId, EndpointName, IncidentId, OverrideId, PoolName, RegionName,
-    RequestId, ServiceId,
+    RequestId, ResourceName, ServiceId,
 };
 use crate::incident::{ChangeReport, IncidentChange, NewIncident};
 use crate::membership::MembershipChange;
 use crate::name::DnsName;
+use crate::objective::SliceCount;
 use crate::observation::{Report, Target};
 use crate::overrides::Order;
 use crate::patch::ZonePatch;
@@ -407,6 +408,15 @@ pub enum Command {
         /// Reason for ending the pause; may be empty.
         reason: String,
     },
+    /// Records good and bad events of an objective.
+    RecordEvents {
+        /// Name of the objective.
+        slo: ResourceName,
+        /// Term of the leader that asked Prometheus; `None` if a program reports the events.
+        term: Option<u64>,
+        /// Events by slice, at most [`SliceCount::MOST`].
+        slices: Vec<SliceCount>,
+    },
 }
 
 impl Command {
@@ -475,6 +485,7 @@ impl Command {
             Self::ChangeIncident { .. } => "change_incident",
             Self::ReportChange(_) => "report_change",
             Self::ReportAlerts { .. } => "report_alerts",
+            Self::RecordEvents { .. } => "record_events",
             Self::SetPause { .. } => "set_pause",
             Self::EndPause { .. } => "end_pause",
         }

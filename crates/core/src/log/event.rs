@@ -13,6 +13,7 @@ use crate::id::{
 };
 use crate::membership::MembershipChange;
 use crate::name::DnsName;
+use crate::objective::LedgerEntry;
 use crate::overrides::{Override, Pause};
 use crate::pauses::PausedPart;
 use crate::propagation::Convergence;
@@ -396,6 +397,13 @@ pub enum Event {
         /// `audit` if the actor only read something.
         command: String,
     },
+    /// An objective has a new entry in its ledger.
+    ObjectiveRecorded {
+        /// Name of the objective.
+        slo: ResourceName,
+        /// The entry.
+        entry: LedgerEntry,
+    },
 }
 
 impl Event {
@@ -455,6 +463,7 @@ impl Event {
             Self::PartPaused { .. } => "automation.part_paused",
             Self::PartResumed { .. } => "automation.part_resumed",
             Self::BreakglassUsed { .. } => "access.breakglass",
+            Self::ObjectiveRecorded { .. } => "objective.recorded",
         }
     }
 }

@@ -65,6 +65,7 @@ impl Command {
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }
+            | Self::RecordEvents { .. }
             | Self::ReportAlerts { .. } => CommandFamily::Observe,
             Self::SilenceObserver { .. }
             | Self::BeginTerm { .. }

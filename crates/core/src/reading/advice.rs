@@ -109,6 +109,10 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
             let label = |name| view.alerts.get(key).map_or("", |alert| alert.labels.get(name));
             format!("{} used the role breakglass: {}", label("user"), label("command"))
         }
+        Some(F::BudgetBurnsFast) => format!("{service} burns the budget of objective {part} fast"),
+        Some(F::BudgetBurnsSlowly) => {
+            format!("{service} burns more budget than objective {part} allows")
+        }
         Some(F::CertificateEnds) => format!("the certificate of agent {subject} ends soon"),
         Some(F::CheckUnjudged) => format!("too few observers can judge check {part} of {service}"),
         Some(F::ClockOff) => format!("the clock of agent {subject} is wrong"),
@@ -128,6 +132,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
             format!("clients of {service} stay on an endpoint that is down{why}")
         }
         Some(F::JourneyFails) => format!("too few services of journey {subject} work"),
+        Some(F::ObjectiveUnmeasured) => format!("objective {part} of {service} gets no data"),
         Some(F::ObserverSilent) => format!("the group does not hear agent {subject}"),
         Some(F::OverrideEnds) => format!("override {part} of {service} ends soon"),
         Some(F::PauseEnds) => match subject.split_once(':') {
@@ -204,6 +209,9 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             None => "holdfast resume".into(),
         },
         (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
+        (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {
+            format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
+        }
         (Some(F::OverrideEnds), _) => "holdfast override list".into(),
         (Some(F::PauseEnds), _) => match subject.split_once(':') {
             Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),

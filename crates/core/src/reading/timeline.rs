@@ -50,6 +50,8 @@ impl Incident {
         let is_ours = service.is_some_and(|service| self.services.contains(service));
         match &content.event {
             Event::IncidentChanged { incident, .. } => *incident == id && !is_note(),
+            // Verdicts and alerts tell the same, and events come each minute.
+            Event::ObjectiveRecorded { .. } => false,
             Event::AutomationPaused(_)
             | Event::AutomationResumed { .. }
             | Event::SettingsChanged { .. }

@@ -20,17 +20,22 @@ mod certificates;
 mod declaration_key;
 #[cfg(test)]
 mod dependent;
+mod exclusion;
 mod freeze;
 mod incident_rule;
 mod journey;
 mod mailbox;
 mod maintenance;
 mod matchers;
+mod percent;
 mod period;
 mod receiver;
 mod role;
 mod sealed_text;
 mod silence;
+mod slo;
+mod slo_window;
+mod slo_words;
 mod status_page;
 #[cfg(test)]
 mod tests;
@@ -46,14 +51,21 @@ pub use binding::RoleBinding;
 pub use declaration_key::DeclarationKey;
 #[cfg(test)]
 pub use dependent::Dependent;
+pub use exclusion::Exclusion;
 pub use freeze::{Freeze, Risk, Waiver};
 pub use incident_rule::{IncidentRule, incident_rules};
 pub use journey::{AlertLevel, Journey};
 pub use maintenance::{Effect, Maintenance};
+pub use percent::Percent;
 pub use period::Period;
 pub use receiver::{Receiver, ReceiverType};
 pub use role::{Role, Verb};
 pub use silence::Silence;
+pub use slo::{BurnRule, GatePolicy, GateWaiver, PrometheusSource, Slo, SloTerms};
+pub use slo_window::SloWindow;
+pub use slo_words::{
+    BudgetMethod, CalendarUnit, ExclusionMode, ExclusionType, Indicator, UnknownTime, Weighting,
+};
 pub use status_page::{PageComponent, PageGroup, PageServices, StatusPage};
 pub use timetable::Timetable;
 pub use watchdog::Watchdog;
@@ -206,6 +218,10 @@ kinds! {
     "statuspage" StatusPage(StatusPage);
     /// A journey, which takes the services that users need together as one.
     "journey" Journey(Journey);
+    /// An objective, which says how available a service has to be.
+    "slo" Slo(Slo);
+    /// An exclusion, which takes a time out of the adjusted figures of objectives.
+    "exclusion" Exclusion(Exclusion);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }

@@ -24,13 +24,14 @@ use crate::id::{
 };
 use crate::incident::{Incidents, OutsideChanges};
 use crate::name::DnsName;
+use crate::objective::{Objective, Objectives};
 use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
 use crate::pauses::{PausedPart, Pauses, pauses_of};
 use crate::plan::Plans;
 use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
-use crate::resource::Resources;
+use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
@@ -279,9 +280,25 @@ pub struct View {
     pub pauses: Pauses,
     /// Outages of each journey on the last days.
     pub journeys: SharedMap<ResourceName, Arc<Outages>>,
+    /// Objectives with their ledgers.
+    pub objectives: Objectives,
 }
 
 impl View {
+    /// Returns the declaration of an objective.
+    pub fn slo(&self, name: &ResourceName) -> Option<&Slo> {
+        Slo::named(&self.resources, name)
+    }
+
+    /// Returns the objectives of a service, each with its name and its declaration.
+    pub fn objectives_of<'a>(
+        &'a self,
+        id: &'a ServiceId,
+    ) -> impl Iterator<Item = (&'a ResourceName, &'a Slo, &'a Objective)> {
+        let own = self.objectives.iter().filter(move |(_, one)| one.terms.service == *id);
+        own.filter_map(|(name, objective)| Some((name, self.slo(name)?, &**objective)))
+    }
+
     /// Returns the pause that holds a service for longest, with its part unless it is the whole
     /// group.
     pub fn pause_of(&self, id: &ServiceId) -> Option<(Option<&PausedPart>, &Pause)> {

@@ -57,7 +57,9 @@ impl State {
         }
         let service_of = |id| Some(self.data.overrides.get(&id)?.service.clone());
         let Some(ask) = Ask::of(command, service_of) else { return Ok(None) };
-        let ask = self.ask_to_waive(command).unwrap_or(ask);
+        let ask =
+            self.ask_to_waive(command).or_else(|| self.ask_to_approve(command)).unwrap_or(ask);
+        let ask = self.ask_to_count(command).unwrap_or(ask);
         let binding = self.index.rights.check(actor, &ask)?.cloned();
         let after = match command.change() {
             Command::ApplyService { service, .. } => {
@@ -67,6 +69,7 @@ impl State {
             Command::ApplyResource { resource, .. } => {
                 self.may_announce(actor, resource)?;
                 self.may_waive(actor, resource)?;
+                self.may_approve(actor, resource)?;
                 let state = ResourceState { spec: resource.spec.clone(), revision: 0 };
                 let mut after = self.data.resources.clone();
                 after.insert(resource.key(), Arc::new(state));
@@ -103,6 +106,12 @@ impl State {
         }
         let problem = format!("after this, {} could not take it back", actor.name);
         Err(Rejection::Denied { problem, next_step })
+    }
+
+    /// Returns the right that a report of events needs: that of the objective's service.
+    fn ask_to_count(&self, command: &Command) -> Option<Ask> {
+        let Command::RecordEvents { slo, .. } = command else { return None };
+        Some(Ask::new(Verb::Report, "service", &self.data.objectives.get(slo)?.terms.service))
     }
 
     /// Returns `true` if the group itself reverts this change of rights when nobody confirms it.

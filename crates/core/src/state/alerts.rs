@@ -23,6 +23,7 @@ use crate::state::conditions::{
     Condition, Conditions, near_end, of_group, of_service, of_zone, override_ends, reminded_at,
 };
 use crate::state::journeys::alerts_above;
+use crate::state::objectives::of_objectives;
 use crate::state::regions::region_of;
 use crate::time::Timestamp;
 
@@ -38,7 +39,7 @@ pub(super) const WARNS_EARLY: u32 = 10;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unchecked {
     /// Services whose alerts are to be compared with their conditions.
-    services: BTreeSet<ServiceId>,
+    pub(super) services: BTreeSet<ServiceId>,
     /// Zones, likewise.
     zones: BTreeSet<DnsName>,
     /// Journeys, likewise.
@@ -55,6 +56,10 @@ pub(super) struct Unchecked {
     pub(super) groups: BTreeSet<GroupKey>,
     /// A silence came, changed or went.
     pub(super) silences: bool,
+    /// Objectives whose declaration came, changed or went.
+    pub(super) objectives: BTreeSet<ResourceName>,
+    /// An exclusion or a maintenance window came, changed, turned or went.
+    pub(super) exclusions: bool,
 }
 
 impl Unchecked {
@@ -98,7 +103,9 @@ impl State {
             let (orders, regions) = (self.orders_of(id), &self.index.regions);
             let holding =
                 service.map(|state| of_service(&self.data, regions, state, orders, above));
-            self.compare(work, &format!("service/{id}"), holding.unwrap_or_default());
+            let mut holding = holding.unwrap_or_default();
+            holding.extend(of_objectives(&self.data, self.index.objectives.of_service(id)));
+            self.compare(work, &format!("service/{id}"), holding);
         }
         self.compare_journeys(work, &services);
         self.compare_regions(work);

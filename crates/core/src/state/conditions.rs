@@ -14,6 +14,7 @@ use super::alerts::WARNS_EARLY;
 use super::causes::{outer_causes, own_causes};
 use super::index::{JourneyIndex, RegionIndex};
 use super::journeys::{alerts_above, journey_of, of_journey};
+use super::objectives::of_objectives;
 use super::regions::{of_region, region_down};
 use super::silence_ends::of_hidden;
 use super::{AgentState, ServiceState, Snapshot, ZoneState, breakglass, outage_of};
@@ -102,6 +103,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
         all.extend(of_region(&regions, region, worst, &rules.route));
     }
     all.extend(data.zones.values().flat_map(|zone| of_zone(data, zone)));
+    all.extend(of_objectives(data, data.objectives.keys()));
     all.extend(from_outside(data));
     all.extend(data.alerts.keys().filter_map(|key| of_hidden(data, &rules.silences, key)));
     all

@@ -29,6 +29,7 @@ mod journeys;
 mod judge;
 mod keys;
 mod notices;
+mod objectives;
 mod outages;
 mod preview;
 mod provisional;
@@ -223,7 +224,9 @@ impl State {
         let used = breakglass::next_end(&self.data);
         let used = used.map(|at| Deadline { at, reason: "the use of a role was long ago" });
         let orders = order.into_iter().chain(pause).chain(pending).chain(warning).chain(silence);
-        let orders = orders.chain(used).chain(reminder);
+        let burn = self.index.objectives.next_due();
+        let burn = burn.map(|at| Deadline { at, reason: "an objective is judged again" });
+        let orders = orders.chain(used).chain(reminder).chain(burn);
         let orders = orders.chain(notice).chain(window).chain(outside).chain(failure).chain(late);
         service.into_iter().chain(orders).chain(key).chain(end).min_by_key(|deadline| deadline.at)
     }
@@ -266,6 +269,7 @@ impl State {
             // Its own marks lead to no further zones.
             self.published.take_zone_marked();
         }
+        self.measure_objectives(&mut work);
         self.compare_alerts(&mut work);
         self.gather_incidents(&mut work);
         self.tell_people(&mut work);
@@ -368,6 +372,9 @@ impl State {
             Command::ChangeIncident { id, change } => self.change_incident(work, *id, change),
             Command::ReportChange(report) => self.report_change(work, report),
             Command::ReportAlerts { alerts } => self.report_alerts(work, alerts),
+            Command::RecordEvents { slo, term, slices } => {
+                self.record_events(work, slo, *term, slices)
+            }
             Command::RecoverGroup { generation, survivor, left_out, reason } => {
                 self.recover_group(work, *generation, (*survivor, left_out), reason)
             }

@@ -203,6 +203,7 @@ impl Published {
             outages: data.outages.clone(),
             pauses: data.pauses.clone(),
             journeys: data.journeys.clone(),
+            objectives: data.objectives.clone(),
         });
         self.view.clone()
     }

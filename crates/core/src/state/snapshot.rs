@@ -24,6 +24,7 @@ use crate::id::{
 use crate::incident::{Incidents, OutsideChanges};
 use crate::membership::Membership;
 use crate::name::DnsName;
+use crate::objective::Objectives;
 use crate::observation::{ObserverState, Target};
 use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
@@ -126,6 +127,8 @@ pub struct Snapshot {
     pub warned_at: Timestamp,
     /// Outages of each journey on the last days.
     pub journeys: SharedMap<ResourceName, Arc<Outages>>,
+    /// Objectives with their ledgers.
+    pub objectives: Objectives,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -361,6 +364,7 @@ impl Snapshot {
             pauses: Pauses::new(),
             warned_at: Timestamp(0),
             journeys: SharedMap::new(),
+            objectives: Objectives::new(),
         }
     }
 }

@@ -1,7 +1,8 @@
 //! Sum of a state: a hash whose cost depends only on the changes; equal states have equal sums.
 //!
 //! ```text
-//! sum = SHA-256( Σ SHA-256(service, zone, update, reply, revisions, owner, alert, group, plan, incident, outages),
+//! sum = SHA-256( Σ SHA-256(service, zone, update, reply, revisions, owner, alert, group, plan, incident, outages,
+//!                          objective),
 //!                everything else )
 //! ```
 //!
@@ -21,9 +22,10 @@ use super::{ServiceState, Snapshot, ZoneState};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState};
 use crate::audit::Hash;
 use crate::command::Outcome;
-use crate::id::{IncidentId, RequestId, ServiceId};
+use crate::id::{IncidentId, RequestId, ResourceName, ServiceId};
 use crate::incident::Incident;
 use crate::name::DnsName;
+use crate::objective::Objective;
 use crate::outages::Outages;
 use crate::plan::Plan;
 use crate::resource::ResourceKey;
@@ -61,6 +63,7 @@ enum Change {
     Incident(Pair<(IncidentId, Arc<Incident>)>),
     /// Outages of a service.
     Outages(Pair<(ServiceId, Arc<Outages>)>),
+    Objective(Pair<(ResourceName, Arc<Objective>)>),
 }
 
 type Pair<T> = [Option<T>; 2];
@@ -112,6 +115,10 @@ impl Sum {
             let with_id = |outages: Option<&Arc<Outages>>| Some((id.clone(), outages?.clone()));
             self.open.push(Change::Outages([with_id(old), with_id(new)]));
         }
+        for (name, old, new) in before.objectives.differences(&next.objectives) {
+            let with_name = |one: Option<&Arc<Objective>>| Some((name.clone(), one?.clone()));
+            self.open.push(Change::Objective([with_name(old), with_name(new)]));
+        }
         let gone = before.zones.iter().filter(|(apex, _)| !next.zones.contains_key(*apex));
         gone.for_each(|(_, old)| self.open.extend(of_zone([Some(old), None])));
         for (apex, new) in &next.zones {
@@ -141,6 +148,7 @@ impl Sum {
                 Change::Plan(pair) => lanes(pair, version, |plan| (9, plan)),
                 Change::Incident(pair) => lanes(pair, version, |incident| (10, incident)),
                 Change::Outages(pair) => lanes(pair, version, |outages| (11, outages)),
+                Change::Objective(pair) => lanes(pair, version, |objective| (12, objective)),
             };
             for (lane, (old, new)) in self.lanes.iter_mut().zip(old.into_iter().zip(new)) {
                 *lane = lane.wrapping_sub(old).wrapping_add(new);
@@ -169,6 +177,7 @@ impl Sum {
             plans,
             incidents,
             outages: SharedMap::new(),
+            objectives: SharedMap::new(),
             ..of.clone()
         };
         let all = (self.lanes, rest);

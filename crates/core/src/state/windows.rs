@@ -137,7 +137,7 @@ impl State {
     }
 
     /// Returns the endpoints of a service with their pools and labels.
-    fn endpoints_of<'a>(
+    pub(super) fn endpoints_of<'a>(
         &'a self,
         service: &'a Service,
     ) -> impl Iterator<Item = (&'a PoolName, &'a EndpointName, Labels)> {

@@ -134,6 +134,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             let actor = &record.content.actor.name;
             format!("{actor} breaks the glass by binding {binding}: {command}")
         }
+        Event::ObjectiveRecorded { slo, entry } => format!("objective {slo} {entry}"),
         Event::ObserverSilenced { agent } => format!("silent {}", agent_name(view, *agent)),
         Event::ObserverHeard { agent } => format!("heard {}", agent_name(view, *agent)),
         Event::AgentRemoved { agent } => format!("removed agent {agent}"),

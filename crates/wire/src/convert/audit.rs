@@ -302,6 +302,10 @@ fn to_kind(event: &Event) -> Kind {
             let (part, by, reason) = (Some(part.to_proto()), by.clone(), reason.clone());
             Kind::PartResumed(pb::PartResumed { part, by, reason })
         }
+        Event::ObjectiveRecorded { slo, entry } => {
+            let (slo, entry) = (slo.to_string(), Some(entry.to_proto()));
+            Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry })
+        }
         Event::BreakglassUsed { binding, command } => {
             let (binding, command) = (binding.to_string(), command.clone());
             Kind::BreakglassUsed(pb::BreakglassUsed { binding, command })
@@ -470,6 +474,10 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         }
         Kind::PartResumed(pb::PartResumed { part, by, reason }) => {
             Ok(Event::PartResumed { part: required("part", part)?, by, reason })
+        }
+        Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry }) => {
+            let (slo, entry) = (parse("slo", &slo)?, required("entry", entry)?);
+            Ok(Event::ObjectiveRecorded { slo, entry })
         }
         Kind::BreakglassUsed(pb::BreakglassUsed { binding, command }) => {
             Ok(Event::BreakglassUsed { binding: parse("binding", &binding)?, command })

@@ -210,6 +210,10 @@ fn to_kind(command: &Command) -> Kind {
             Kind::ChangeIncident(pb::ChangeIncident { id: id.0, change })
         }
         Command::ReportChange(report) => Kind::ReportChange(report.to_proto()),
+        Command::RecordEvents { slo, term, slices } => {
+            let (slo, term, slices) = (slo.to_string(), *term, list(slices));
+            Kind::RecordEvents(pb::RecordEvents { slo, term, slices })
+        }
         Command::ReportAlerts { alerts } => {
             Kind::ReportAlerts(pb::ReportAlerts { alerts: list(alerts) })
         }
@@ -406,6 +410,10 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
             Ok(Command::ChangeIncident { id, change })
         }
         Kind::ReportChange(proto) => ChangeReport::from_proto(proto).map(Command::ReportChange),
+        Kind::RecordEvents(pb::RecordEvents { slo, term, slices }) => {
+            let (slo, slices) = (parse("slo", &slo)?, from_list("slices", slices)?);
+            Ok(Command::RecordEvents { slo, term, slices })
+        }
         Kind::ReportAlerts(pb::ReportAlerts { alerts }) => {
             Ok(Command::ReportAlerts { alerts: from_list("alerts", alerts)? })
         }
@@ -463,6 +471,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeIncident(_) => "change_incident",
         Kind::ReportChange(_) => "report_change",
         Kind::ReportAlerts(_) => "report_alerts",
+        Kind::RecordEvents(_) => "record_events",
         Kind::SetPause(_) => "set_pause",
         Kind::EndPause(_) => "end_pause",
     }

@@ -12,6 +12,7 @@ mod convergence;
 mod copied;
 mod incident;
 mod membership;
+mod objective;
 mod observation;
 mod orders;
 mod outages;

@@ -8,33 +8,40 @@ use holdfast_core::plan::Plan;
 use holdfast_core::resource::ResourceKey;
 
 use super::Convert;
-use super::primitive::required;
+use super::primitive::{from_list, list, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
+
+impl Convert for Span {
+    type Proto = pb::Span;
+
+    fn to_proto(&self) -> pb::Span {
+        pb::Span { from_ms: self.from.0, until_ms: self.until.0 }
+    }
+
+    fn from_proto(proto: pb::Span) -> Result<Self, DecodeError> {
+        Ok(Self { from: Timestamp(proto.from_ms), until: Timestamp(proto.until_ms) })
+    }
+}
 
 impl Convert for Plan {
     type Proto = pb::Plan;
 
     fn to_proto(&self) -> pb::Plan {
-        let span = |span: &Span| pb::Span { from_ms: span.from.0, until_ms: span.until.0 };
         pb::Plan {
             declared: self.declared,
             rules: self.rules.clone(),
             until_ms: self.until.0,
-            spans: self.spans.iter().map(span).collect(),
+            spans: list(&self.spans),
         }
     }
 
     fn from_proto(proto: pb::Plan) -> Result<Self, DecodeError> {
-        let span = |span: pb::Span| Span {
-            from: Timestamp(span.from_ms),
-            until: Timestamp(span.until_ms),
-        };
         Ok(Self {
             declared: proto.declared,
             rules: proto.rules,
             until: Timestamp(proto.until_ms),
-            spans: proto.spans.into_iter().map(span).collect(),
+            spans: from_list("spans", proto.spans)?,
         })
     }
 }

@@ -25,7 +25,7 @@ use super::primitive::{
     request_id_bytes, required, stamps,
 };
 use super::revision::{from_pending, pending};
-use super::{Convert, outages, outbox, plan, tsig};
+use super::{Convert, objective, outages, outbox, plan, tsig};
 use crate::codec::SNAPSHOT_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -86,6 +86,7 @@ impl Convert for Snapshot {
             pauses: self.pauses.iter().map(part_pause).collect(),
             warned_at_ms: self.warned_at.0,
             journeys: self.journeys.iter().map(outages::outages).collect(),
+            objectives: self.objectives.iter().map(objective::state).collect(),
         }
     }
 
@@ -139,6 +140,7 @@ impl Convert for Snapshot {
             pauses: each("pauses", proto.pauses, from_part_pause)?,
             warned_at: Timestamp(proto.warned_at_ms),
             journeys: each("journeys", proto.journeys, outages::from_outages)?,
+            objectives: each("objectives", proto.objectives, objective::from_state)?,
         })
     }
 }

@@ -162,6 +162,9 @@ const SHAPES: &[Shape] = shapes! {
         Maintenance @9 ]
     Blocked { reason until wanted }
     BodyExpectation [ Contains Matches Pointer { pointer equals } ]
+    BudgetMethod [ occurrences timeslices ratio_timeslices ]
+    BurnState [ Quiet Firing Recovering ]
+    Burning { rules unmeasured due }
     Candidate { key weight }
     Cause [ Declared Ordered Failed Recovered Judged ]
     Change { name action }
@@ -184,7 +187,8 @@ const SHAPES: &[Shape] = shapes! {
         Noted @6 { note change } SettleChange @6 { id keep }
         AcknowledgeAlert @9 { key comment withdraw } ReportConditions @9 { agent reported }
         ChangeOutbox @9 { to change } RecordPlan @9 { term key plan } OpenIncident @9 ChangeIncident @9 { id change } ReportChange @9 ReportAlerts @9 { alerts }
-        SetPause @9 { part reason ticket lasting } EndPause @9 { part reason } ]
+        SetPause @9 { part reason ticket lasting } EndPause @9 { part reason }
+        RecordEvents @11 { slo term slices } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -222,8 +226,13 @@ const SHAPES: &[Shape] = shapes! {
         NoticeDropped @9 { receiver group }
         IncidentChanged @9 { incident change } OutsideChangeBegan @9 { author text link }
         OutsideChangeEnded @9 { change text } PartPaused @9 { part pause } PartResumed @9 { part by reason }
-        BreakglassUsed @10 { binding command } ]
+        BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry } ]
+    EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
+    Excluded { source kind retroactive spans }
+    Exclusion { type matchers from until reason author approved_by }
+    ExclusionMode [ neutral drop ]
+    ExclusionType [ planned_maintenance force_majeure customer_caused dependency_contractual measurement_fault ]
     Extent [ Changes Page { after last } ]
     Failback [ Auto Manual ]
     FailingReceiver { since confirmed }
@@ -234,9 +243,12 @@ const SHAPES: &[Shape] = shapes! {
         GlueMismatch DsNamesNoKey DsMistaken ]
     Fetched { since serial from mname soa ttl removed added }
     Figures { asked agreed t50 t95 t100 }
+    Fitness [ Unknown Good Bad ]
     FollowUp { number text owner due done_at added_at @10 }
     Former { peer_address @2 since @2 name @4 }
     Freeze { matchers risk reason ask start duration repeat except waivers }
+    GatePolicy { warn_below block_below risk }
+    GateWaiver { approved_by reason until }
     GeoRule { matches pools }
     Group { records nearness pick }
     GroupKey { receiver route labels }
@@ -255,10 +267,13 @@ const SHAPES: &[Shape] = shapes! {
     IncidentNote { number at by text status severity public approved_by }
     IncidentRule { matchers respond_within @10 resolve_within @10 }
     IncidentStatus [ Investigating Identified Monitoring Resolved ]
+    Indicator [ time latency events prometheus ]
     Journey { services at_least percent weights alerts }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     LastNotice { at firing acknowledged reached }
+    LedgerEntry [ Began Changed Levels Events Excluded { source kind span retroactive } Included { source from } ]
     Letter { number severity firing acknowledged }
+    LevelStep { from level }
     LostTime { partial major }
     Maintenance { matchers effects reason start duration repeat except public @9 }
     Match [ Network Continent Country Subdivision Asn ]
@@ -273,6 +288,7 @@ const SHAPES: &[Shape] = shapes! {
     NewNote { text status severity title public cause @10 }
     Note { reason ticket owner provisional takes_over }
     NotifyTarget { address key }
+    Objective { terms since ledger heard_until open excluded burning trails }
     Observation { target fingerprint state failure latency since abstention @2 }
     ObserverState [ Unknown Up Down ]
     OpinionState { state failure since band sequence boot recorded_at abstention @2 }
@@ -305,6 +321,7 @@ const SHAPES: &[Shape] = shapes! {
     Prefix { address length }
     Prerequisite { name condition }
     Primaries { addresses key }
+    PrometheusSource { url total good bad counter scrape tenant token }
     PropagationDelays { zone parent }
     Provisional { id within }
     Quorum { regions veto_percent }
@@ -330,8 +347,10 @@ const SHAPES: &[Shape] = shapes! {
     Requested { index request_id change }
     Resource { name spec }
     ResourceKey { kind name }
-    ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10 ]
-    ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10 ]
+    ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
+        Slo @11 Exclusion @11 ]
+    ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
+        Slo @11 Exclusion @11 ]
     ResourceState { spec revision }
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
@@ -356,12 +375,16 @@ const SHAPES: &[Shape] = shapes! {
     SigningChange [ Enable StartRollover NoteParent { records ttl } FinishRollover { forced } AbandonRollover {
         forced } Disable { forced } ]
     Silence { matchers comment until from @10 }
+    SliceCount { at count }
+    Slo { service owner description labels target windows indicator partial weights unknown threshold prometheus
+        method slice slice_target exclusions alerts min_bad gate waivers }
+    SloTerms { service indicator target period slice method slice_target unknown exclusions min_bad alerts }
     Slot { threshold other }
     Snapshot { group generation index at logic_version settings term warm_up_until pause audit membership agents
         zones deleted_zones tsig_keys services overrides moves replies reply_order update_order
         resources @5 bindings_used @5 revisions @6 owners @6 pending @6 deleted_serials @7
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
-        warned_at @10 journeys @10 }
+        warned_at @10 journeys @10 objectives @11 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -377,12 +400,16 @@ const SHAPES: &[Shape] = shapes! {
     TcpCheck { port send expect }
     TlsCheck { port options }
     TlsOptions { server_name ca_pem verify min_days_left client_pem @3 }
+    Trail { place turns }
+    TrailTurn { at weight fitness }
+    Trails { settled endpoints }
     Transfer { allow keys notify }
     TsigAlgorithm [ HmacSha256 HmacSha384 HmacSha512 ]
     TsigKey { algorithm secret }
     Ttl { served cause forgotten_at calm_since grown_at relapses next }
     TtlCause [ Declared Ordered Doubted AllDown HoldEnds OrderEnds Settling ]
     Undo { name before first revision owner was_up @8 }
+    UnknownTime [ exclude up down ]
     UpdateCode [ NameExists SetExists NameMissing SetMissing NotOurs NotInZone Refused ]
     UpdateRefusal { code problem }
     UpdateRule { key names types registers }
@@ -390,6 +417,7 @@ const SHAPES: &[Shape] = shapes! {
     Verdict [ Unknown Up Down ]
     Waiver { approved_by until matchers }
     Watchdog { url interval }
+    Weighting [ proportional binary statuspage ]
     Zone { name soa name_servers ttl records client_subnet transfer updates dnssec primaries }
     ZoneAnswers { zone serial negative_ttl mname signing }
     ZoneKey { algorithm public private created }

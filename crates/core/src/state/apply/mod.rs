@@ -16,6 +16,7 @@ mod patch_zone;
 mod pause;
 mod raise_logic_version;
 mod record_convergence;
+mod record_events;
 mod record_heartbeats;
 mod record_observations;
 mod record_plan;

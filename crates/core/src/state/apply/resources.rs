@@ -65,6 +65,11 @@ impl State {
             return Err(Rejection::InvalidSpec(spec_error("until", format!("{at} is past"))));
         }
         resource.spec.validate_at(self.data.at).map_err(Rejection::InvalidSpec)?;
+        if let ResourceSpec::Slo(slo) = &resource.spec
+            && let Some(service) = self.data.services.get(&slo.service)
+        {
+            slo.validate_for(&service.spec).map_err(Rejection::InvalidSpec)?;
+        }
         let of_kind = || self.data.resources.keys().filter(|known| known.kind == key.kind).count();
         if stored.is_none() && of_kind() >= ResourceKind::LIMIT {
             let (what, limit) = (format!("{}s", key.kind.noun()), ResourceKind::LIMIT);

@@ -12,6 +12,7 @@ mod alerts;
 mod groups;
 mod journeys;
 mod led_away;
+mod objectives;
 mod orders;
 mod regions;
 mod revisions;
@@ -35,6 +36,7 @@ use alloc::sync::Arc;
 use self::alerts::AlertIndex;
 use self::groups::GroupIndex;
 use self::led_away::LedAway;
+use self::objectives::{ObjectiveIndex, indexed_objective};
 use self::orders::OrderIndex;
 use self::revisions::RevisionIndex;
 use self::services::IndexedService;
@@ -86,6 +88,8 @@ pub(super) struct Index {
     pub(super) journeys: JourneyIndex,
     /// Regions by what services have there, as of the last comparison of alerts.
     pub(super) regions: RegionIndex,
+    /// Objectives by service and by deadline.
+    pub(super) objectives: ObjectiveIndex,
 }
 
 impl Index {
@@ -117,6 +121,9 @@ impl Index {
         }
         for (key, plan) in &data.plans {
             index.windows.plan_changed(key, Some(plan), data.turned_at);
+        }
+        for (name, objective) in &data.objectives {
+            index.objectives.changed(name, None, Some(indexed_objective(objective)));
         }
         index
     }

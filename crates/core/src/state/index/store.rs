@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 use core::ops::Deref;
 
 use super::Index;
+use super::objectives::indexed_objective;
 use super::services::IndexedService;
 use super::zones::IndexedZone;
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState, Outbox};
@@ -23,6 +24,7 @@ use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, Servic
 use crate::incident::{Incidents, OutsideChanges};
 use crate::membership::Membership;
 use crate::name::DnsName;
+use crate::objective::Objective;
 use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
 use crate::pauses::Pauses;
@@ -76,7 +78,7 @@ macro_rules! split_snapshot {
 
 // A new field of the snapshot must be in one of the lists.
 split_snapshot! {
-    indexed: group zones overrides resources revisions alerts groups plans turned_at;
+    indexed: group zones overrides resources revisions alerts groups plans turned_at objectives;
     unindexed:
     generation: u64,
     index: u64,
@@ -254,6 +256,7 @@ impl State {
     /// Stores when a window or freeze takes place; `None` if it is not declared any more.
     pub(in crate::state) fn put_plan(&mut self, key: &ResourceKey, plan: Option<Plan>) {
         let plan = plan.map(Arc::new);
+        self.unchecked.exclusions |= key.kind == ResourceKind::Maintenance;
         if plan.is_some() {
             // Nothing else is due: what turned until now has had its effects.
             self.data.0.turned_at = self.data.at;
@@ -272,10 +275,11 @@ impl State {
             return Vec::new();
         }
         self.data.0.turned_at = at;
+        self.unchecked.exclusions = true;
         self.index.0.windows.turn(at)
     }
 
-    /// Derives the rules about alerts again, if this resource is one.
+    /// Derives the rules about alerts again if this resource is one, and marks what it changes.
     fn index_alert_rules(&mut self, changed: &ResourceKey) {
         match changed.kind {
             // It holds notices back when these are due, and its end changes the alerts.
@@ -294,8 +298,37 @@ impl State {
             ResourceKind::Receiver => {
                 self.unchecked.parts.insert(String::new());
             }
+            ResourceKind::Slo => {
+                self.unchecked.objectives.insert(changed.name.clone());
+            }
+            ResourceKind::Exclusion | ResourceKind::Maintenance => self.unchecked.exclusions = true,
             _ => {}
         }
+    }
+
+    /// Stores a whole objective; `None` if it is not declared any more.
+    pub(in crate::state) fn put_objective(&mut self, name: &ResourceName, new: Option<Objective>) {
+        let (after, stored) = (new.as_ref().map(indexed_objective), &mut self.data.0.objectives);
+        let before = match new {
+            Some(new) => stored.insert(name.clone(), Arc::new(new)),
+            None => stored.remove(name),
+        };
+        let before = before.as_deref().map(indexed_objective);
+        before.iter().for_each(|(service, _)| self.unchecked.add_service(service));
+        self.index.0.objectives.changed(name, before, after);
+    }
+
+    /// Changes an objective in place; `None` if there is none.
+    pub(in crate::state) fn change_objective<R>(
+        &mut self,
+        name: &ResourceName,
+        change: impl FnOnce(&mut Objective) -> R,
+    ) -> Option<R> {
+        let objective = self.data.0.objectives.get_mut(name).map(Arc::make_mut)?;
+        let before = indexed_objective(objective);
+        let result = change(objective);
+        self.index.0.objectives.changed(name, Some(before), Some(indexed_objective(objective)));
+        Some(result)
     }
 
     /// Stores an alert.

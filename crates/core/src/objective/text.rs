@@ -1,0 +1,64 @@
+//! Figures of objectives as text. Nothing is rounded up, so no outage shows as 100 %.
+
+use alloc::format;
+use alloc::string::String;
+use core::time::Duration;
+
+/// Most decimals of a percentage.
+const MOST_DECIMALS: usize = 6;
+/// Part of the last decimal that a division may have lost.
+const LOST: f64 = 1e-6;
+
+/// Returns a share as a percentage without its sign, cut off after so many decimals.
+///
+/// Only a share of 1 or more gives 100, and a negative one keeps its minus.
+pub fn percent_text(share: f64, decimals: usize) -> String {
+    let decimals = decimals.min(MOST_DECIMALS);
+    let one = 10_u64.pow(decimals as u32);
+    let mut digits = (share.abs() * (100 * one) as f64 + LOST) as u64;
+    if share.abs() < 1.0 {
+        digits = digits.min(100 * one - 1);
+    }
+    let sign = if share < 0.0 { "-" } else { "" };
+    match decimals {
+        0 => format!("{sign}{digits}"),
+        _ => format!("{sign}{}.{:0decimals$}", digits / one, digits % one),
+    }
+}
+
+/// Returns a duration as hours, minutes and seconds, such as `0:43:12`.
+///
+/// A begun second counts, so no downtime shows as none.
+pub fn clock_text(duration: Duration) -> String {
+    let seconds = duration.as_millis().div_ceil(1000);
+    format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_percentage_is_never_rounded_up() {
+        for (share, decimals, text) in [
+            (0.999_949, 2, "99.99"),
+            (0.999_999_999_999_99, 2, "99.99"),
+            (1.0, 2, "100.00"),
+            (0.999, 3, "99.900"),
+            (0.29, 0, "29"),
+            (-1.255, 1, "-125.5"),
+            (-0.000_01, 1, "-0.0"),
+        ] {
+            assert_eq!(percent_text(share, decimals), text);
+        }
+    }
+
+    #[test]
+    fn downtime_has_hours_minutes_and_seconds() {
+        for (ms, text) in
+            [(0, "0:00:00"), (1, "0:00:01"), (2_592_000, "0:43:12"), (90_000_000, "25:00:00")]
+        {
+            assert_eq!(clock_text(Duration::from_millis(ms)), text);
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Exclusions (`kind: Exclusion`): times that do not count in the adjusted figures of objectives.
+//!
+//! One person declares an exclusion, and it counts once another one has approved it. It never
+//! changes what was measured.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use serde::{Deserialize, Serialize};
+
+use super::slo::check_text;
+use super::{ExclusionType, Plain, matchers};
+use crate::alert::{Matchers, Span};
+use crate::spec::{SpecError, spec_error};
+use crate::time::Moment;
+
+/// What an exclusion covers, with its labels.
+const EXCLUDED: (&str, &[&str]) = ("objectives", &["namespace", "service", "tier", "owner", "slo"]);
+
+/// An exclusion, as people declare it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Exclusion {
+    /// Why the time is excluded.
+    #[serde(rename = "type")]
+    pub kind: ExclusionType,
+    /// Matchers of the objectives, such as `service="shop"`.
+    pub matchers: Vec<String>,
+    /// Begin of the excluded time.
+    pub from: Moment,
+    /// End of the excluded time.
+    pub until: Moment,
+    /// What happened.
+    pub reason: String,
+    /// Name of the person who declares the exclusion.
+    pub author: String,
+    /// Name of the person who approves the exclusion; it does not count without one.
+    #[serde(default)]
+    pub approved_by: Option<String>,
+}
+
+impl Exclusion {
+    /// Returns the matchers of the objectives. Errors: a text is no matcher.
+    pub fn covers(&self) -> Result<Matchers, SpecError> {
+        matchers::parsed(&self.matchers)
+    }
+
+    /// Returns the excluded time.
+    pub fn span(&self) -> Span {
+        Span { from: self.from.0, until: self.until.0 }
+    }
+}
+
+impl Plain for Exclusion {
+    fn validate(&self) -> Result<(), SpecError> {
+        let covers = self.covers()?;
+        if covers.is_empty() {
+            let problem = "name the objectives, like service=\"shop\"; slo=~\".+\" means all";
+            return Err(spec_error("matchers", problem));
+        }
+        matchers::check_labels(&covers, EXCLUDED)?;
+        if self.until <= self.from {
+            return Err(spec_error("until", "must be after from"));
+        }
+        check_text("reason", &self.reason)?;
+        check_text("author", &self.author)?;
+        let Some(approver) = &self.approved_by else { return Ok(()) };
+        if *approver == self.author {
+            let problem = "nobody approves their own exclusion; ask another person";
+            return Err(spec_error("approved_by", problem));
+        }
+        check_text("approved_by", approver)
+    }
+}

@@ -1,0 +1,248 @@
+//! Objectives: the entries of their ledgers, and all that a snapshot has of them.
+
+use std::sync::Arc;
+
+use holdfast_core::alert::Span;
+use holdfast_core::objective::{
+    BurnState, Burning, EventCount, Excluded, Fitness, Ledger, LedgerEntry, LevelStep, Objective,
+    SliceCount, SloTerms, Trail, TrailTurn, Trails,
+};
+use holdfast_core::resource::{Percent, Period};
+use holdfast_core::{ResourceName, Timestamp};
+
+use super::Convert;
+use super::primitive::{from_list, from_ms, list, ms, parse, required};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as internal;
+use crate::pb::v1 as pb;
+use crate::pb::v1::objective_entry::Entry as Kind;
+
+impl Convert for SloTerms {
+    type Proto = pb::ObjectiveTerms;
+
+    fn to_proto(&self) -> pb::ObjectiveTerms {
+        pb::ObjectiveTerms {
+            service: self.service.to_string(),
+            indicator: self.indicator.to_string(),
+            target_millionths: self.target.0,
+            period_ms: ms(self.period.0),
+            slice_ms: ms(self.slice.0),
+            method: self.method.to_string(),
+            slice_target_millionths: self.slice_target.0,
+            unknown: self.unknown.to_string(),
+            exclusions: self.exclusions.to_string(),
+            min_bad: self.min_bad,
+            alerts: self.alerts,
+        }
+    }
+
+    fn from_proto(proto: pb::ObjectiveTerms) -> Result<Self, DecodeError> {
+        Ok(Self {
+            service: parse("service", &proto.service)?,
+            indicator: parse("indicator", &proto.indicator)?,
+            target: Percent(proto.target_millionths),
+            period: Period(from_ms(proto.period_ms)),
+            slice: Period(from_ms(proto.slice_ms)),
+            method: parse("method", &proto.method)?,
+            slice_target: Percent(proto.slice_target_millionths),
+            unknown: parse("unknown", &proto.unknown)?,
+            exclusions: parse("exclusions", &proto.exclusions)?,
+            min_bad: proto.min_bad,
+            alerts: proto.alerts,
+        })
+    }
+}
+
+impl Convert for LevelStep {
+    type Proto = pb::ObjectiveLevel;
+
+    fn to_proto(&self) -> pb::ObjectiveLevel {
+        pb::ObjectiveLevel { from_ms: self.from.0, bad_millionths: self.level }
+    }
+
+    fn from_proto(proto: pb::ObjectiveLevel) -> Result<Self, DecodeError> {
+        Ok(Self { from: Timestamp(proto.from_ms), level: proto.bad_millionths })
+    }
+}
+
+impl Convert for SliceCount {
+    type Proto = pb::ObjectiveSlice;
+
+    fn to_proto(&self) -> pb::ObjectiveSlice {
+        let count = self.count.map(|count| pb::ObjectiveEventCount {
+            bad_thousandths: count.bad,
+            total_thousandths: count.total,
+        });
+        pb::ObjectiveSlice { at_ms: self.at.0, count }
+    }
+
+    fn from_proto(proto: pb::ObjectiveSlice) -> Result<Self, DecodeError> {
+        let count = proto
+            .count
+            .map(|count| EventCount { bad: count.bad_thousandths, total: count.total_thousandths });
+        Ok(Self { at: Timestamp(proto.at_ms), count })
+    }
+}
+
+impl Convert for LedgerEntry {
+    type Proto = pb::ObjectiveEntry;
+
+    fn to_proto(&self) -> pb::ObjectiveEntry {
+        let entry = match self {
+            Self::Began(terms) => Kind::Began(terms.to_proto()),
+            Self::Changed(terms) => Kind::Changed(terms.to_proto()),
+            Self::Levels(steps) => Kind::Levels(pb::ObjectiveLevels { steps: list(steps) }),
+            Self::Events(slices) => Kind::Events(pb::ObjectiveSlices { slices: list(slices) }),
+            Self::Excluded { source, kind, span, retroactive } => {
+                Kind::Excluded(pb::ObjectiveExcluded {
+                    source: Some(source.to_proto()),
+                    kind: kind.to_string(),
+                    from_ms: span.from.0,
+                    until_ms: span.until.0,
+                    retroactive: *retroactive,
+                })
+            }
+            Self::Included { source, from } => {
+                let source = Some(source.to_proto());
+                Kind::Included(pb::ObjectiveIncluded { source, from_ms: from.0 })
+            }
+        };
+        pb::ObjectiveEntry { entry: Some(entry) }
+    }
+
+    fn from_proto(proto: pb::ObjectiveEntry) -> Result<Self, DecodeError> {
+        Ok(match proto.entry.ok_or_else(|| DecodeError::missing(""))? {
+            Kind::Began(terms) => Self::Began(required("began", Some(terms))?),
+            Kind::Changed(terms) => Self::Changed(required("changed", Some(terms))?),
+            Kind::Levels(levels) => Self::Levels(from_list("steps", levels.steps)?),
+            Kind::Events(events) => Self::Events(from_list("slices", events.slices)?),
+            Kind::Excluded(one) => Self::Excluded {
+                source: required("source", one.source)?,
+                kind: parse("kind", &one.kind)?,
+                span: Span { from: Timestamp(one.from_ms), until: Timestamp(one.until_ms) },
+                retroactive: one.retroactive,
+            },
+            Kind::Included(one) => Self::Included {
+                source: required("source", one.source)?,
+                from: Timestamp(one.from_ms),
+            },
+        })
+    }
+}
+
+impl Convert for Excluded {
+    type Proto = internal::ExcludedTimes;
+
+    fn to_proto(&self) -> internal::ExcludedTimes {
+        internal::ExcludedTimes {
+            source: Some(self.source.to_proto()),
+            kind: self.kind.to_string(),
+            retroactive: self.retroactive,
+            spans: list(&self.spans),
+        }
+    }
+
+    fn from_proto(proto: internal::ExcludedTimes) -> Result<Self, DecodeError> {
+        Ok(Self {
+            source: required("source", proto.source)?,
+            kind: parse("kind", &proto.kind)?,
+            retroactive: proto.retroactive,
+            spans: from_list("spans", proto.spans)?,
+        })
+    }
+}
+
+impl Convert for BurnState {
+    type Proto = internal::BurnState;
+
+    fn to_proto(&self) -> internal::BurnState {
+        let recovering_since_ms = match self {
+            Self::Recovering(since) => Some(since.0),
+            Self::Quiet | Self::Firing => None,
+        };
+        internal::BurnState { firing: self.is_firing(), recovering_since_ms }
+    }
+
+    fn from_proto(proto: internal::BurnState) -> Result<Self, DecodeError> {
+        Ok(match (proto.firing, proto.recovering_since_ms) {
+            (false, _) => Self::Quiet,
+            (true, None) => Self::Firing,
+            (true, Some(since)) => Self::Recovering(Timestamp(since)),
+        })
+    }
+}
+
+fn trail((endpoint, trail): (&String, &Trail)) -> internal::Trail {
+    let turn = |turn: &TrailTurn| internal::TrailTurn {
+        at_ms: turn.at.0,
+        weight: turn.weight,
+        good: (turn.fitness != Fitness::Unknown).then_some(turn.fitness == Fitness::Good),
+    };
+    let (endpoint, place) = (endpoint.clone(), trail.place.clone());
+    internal::Trail { endpoint, place, turns: trail.turns.iter().map(turn).collect() }
+}
+
+fn from_trail(proto: internal::Trail) -> (String, Trail) {
+    let turn = |turn: &internal::TrailTurn| TrailTurn {
+        at: Timestamp(turn.at_ms),
+        weight: turn.weight,
+        fitness: match turn.good {
+            None => Fitness::Unknown,
+            Some(true) => Fitness::Good,
+            Some(false) => Fitness::Bad,
+        },
+    };
+    (proto.endpoint, Trail { place: proto.place, turns: proto.turns.iter().map(turn).collect() })
+}
+
+/// An objective, as a snapshot has it.
+pub(super) fn state(
+    (name, objective): (&ResourceName, &Arc<Objective>),
+) -> internal::ObjectiveState {
+    let open = |(at, count): (&Timestamp, &EventCount)| {
+        SliceCount { at: *at, count: Some(*count) }.to_proto()
+    };
+    internal::ObjectiveState {
+        name: name.to_string(),
+        terms: Some(objective.terms.to_proto()),
+        since_ms: objective.since.0,
+        rows: objective.ledger.rows().flatten().collect(),
+        level: objective.ledger.level(),
+        heard_until_ms: objective.heard_until.0,
+        open: objective.open.iter().map(open).collect(),
+        excluded: list(&objective.excluded),
+        rules: list(&objective.burning.rules),
+        unmeasured: objective.burning.unmeasured,
+        due_ms: objective.burning.due.map(|due| due.0),
+        settled_ms: objective.trails.settled.0,
+        trails: objective.trails.endpoints.iter().map(trail).collect(),
+    }
+}
+
+pub(super) fn from_state(
+    proto: internal::ObjectiveState,
+) -> Result<(ResourceName, Arc<Objective>), DecodeError> {
+    let (rows, []) = proto.rows.as_chunks::<5>() else {
+        return Err(DecodeError::invalid("rows", "each mark has five numbers"));
+    };
+    let open: Vec<SliceCount> = from_list("open", proto.open)?;
+    let rules: Vec<BurnState> = from_list("rules", proto.rules)?;
+    let objective = Objective {
+        terms: required("terms", proto.terms)?,
+        since: Timestamp(proto.since_ms),
+        ledger: Ledger::from((rows.to_vec(), proto.level)),
+        heard_until: Timestamp(proto.heard_until_ms),
+        open: open.iter().map(|slice| (slice.at, slice.count.unwrap_or_default())).collect(),
+        excluded: from_list("excluded", proto.excluded)?,
+        burning: Burning {
+            rules: rules.try_into().map_err(|_| DecodeError::invalid("rules", "there are four"))?,
+            unmeasured: proto.unmeasured,
+            due: proto.due_ms.map(Timestamp),
+        },
+        trails: Trails {
+            settled: Timestamp(proto.settled_ms),
+            endpoints: proto.trails.into_iter().map(from_trail).collect(),
+        },
+    };
+    Ok((parse("name", &proto.name)?, Arc::new(objective)))
+}
