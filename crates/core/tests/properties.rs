@@ -7,6 +7,8 @@
 mod intent;
 #[path = "properties/lower.rs"]
 mod lower;
+#[path = "properties/objectives.rs"]
+mod objectives;
 #[path = "properties/secondary.rs"]
 mod secondary;
 
@@ -35,7 +37,7 @@ use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{FileFailurePersistence, TestRunner};
 
-use intent::{Intent, intents};
+use intent::{Intent, intents, intents_with_objectives};
 use lower::lower;
 use secondary::{Given, leading_away};
 
@@ -205,6 +207,11 @@ fn tick(at: Timestamp) -> Entry {
     Entry { at, request_id: None, actor: Actor::system(), command: Command::AdvanceTime }
 }
 
+/// Logs of which half have objectives.
+fn any_intents() -> impl Strategy<Value = Vec<Intent>> {
+    prop_oneof![intents(ENTRIES), intents_with_objectives(ENTRIES)]
+}
+
 proptest! {
     #![proptest_config(config())]
 
@@ -236,7 +243,7 @@ proptest! {
 
     /// A snapshot at any point and the rest of the log give what the whole log gives.
     #[test]
-    fn a_snapshot_and_the_tail_give_the_same(intents in intents(ENTRIES), at in 0usize..ENTRIES) {
+    fn a_snapshot_and_the_tail_give_the_same(intents in any_intents(), at in 0usize..ENTRIES) {
         let mut checker = Checker::new();
         let (entries, mut whole) = log_of(&intents, &mut checker)?;
         let at = at.min(entries.len());
@@ -259,6 +266,18 @@ proptest! {
         prop_assert_eq!(whole.next_deadline(), restored.state.next_deadline());
     }
 
+    /// The audit log alone gives every ledger, and no figure is impossible.
+    #[test]
+    fn the_audit_log_gives_each_ledger(intents in intents_with_objectives(ENTRIES)) {
+        let mut state = State::new(GroupId(1));
+        let mut clock = Timestamp(1_767_225_600_000);
+        let mut records = Vec::new();
+        for (index, intent) in (1..).zip(&intents) {
+            records.extend(state.apply(index, &lower(intent, &state, &mut clock)).records);
+        }
+        objectives::check(state.snapshot(), &records)?;
+    }
+
     /// A declaration that tells the difference to the stored zone leads to what the whole one leads to.
     #[test]
     fn a_patch_does_what_the_whole_zone_does(intents in intents(ENTRIES)) {
@@ -275,7 +294,7 @@ proptest! {
     /// What is due at a deadline is done once the time is there: the next deadline is later, or there is none. Else
     /// the leader's ticker would run in place.
     #[test]
-    fn a_deadline_that_has_passed_is_never_named_again(intents in intents(ENTRIES)) {
+    fn a_deadline_that_has_passed_is_never_named_again(intents in any_intents()) {
         let mut state = State::new(GroupId(1));
         let mut clock = Timestamp(1_767_225_600_000);
         for (index, intent) in (1..).zip(&intents) {
@@ -294,7 +313,7 @@ proptest! {
 
     /// After every entry, exactly those alerts fire whose conditions hold.
     #[test]
-    fn alerts_follow_from_the_state(intents in intents(ENTRIES)) {
+    fn alerts_follow_from_the_state(intents in any_intents()) {
         let mut state = State::new(GroupId(1));
         let mut clock = Timestamp(1_767_225_600_000);
         let command = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };

@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_core::objective::{Objective, Objectives};
 use holdfast_core::observation::Target;
+use holdfast_core::resource::Indicator;
 use holdfast_core::spec::{Check, CheckKind};
 use holdfast_core::view::ServiceStatus;
 use holdfast_core::{AgentName, ServiceId, SharedMap};
@@ -32,6 +34,11 @@ pub(crate) enum Change {
 /// The services of a view, by their ids.
 pub(crate) type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 
+/// Returns the service of an objective that is about latency.
+fn timed(objective: &Arc<Objective>) -> Option<&ServiceId> {
+    (objective.terms.indicator == Indicator::Latency).then_some(&objective.terms.service)
+}
+
 /// The targets of this agent, in the order in which they are due.
 #[derive(Debug)]
 pub(crate) struct Board {
@@ -42,6 +49,9 @@ pub(crate) struct Board {
     ids: BTreeMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
+    objectives: Objectives,
+    /// The services that have an objective about their latency.
+    timed: BTreeSet<ServiceId>,
     refused: BTreeMap<ServiceId, usize>,
     next_id: u64,
     /// The targets whose sampler says down.
@@ -58,6 +68,8 @@ impl Board {
             ids: BTreeMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
+            objectives: Objectives::new(),
+            timed: BTreeSet::new(),
             refused: BTreeMap::new(),
             next_id: 0,
             down: BTreeSet::new(),
@@ -86,6 +98,23 @@ impl Board {
         }
         self.retry_refused(&mut changes);
         changes
+    }
+
+    /// Has the latency of those services followed that have an objective about it.
+    pub(crate) fn follow_objectives(&mut self, objectives: &Objectives) {
+        let known = std::mem::replace(&mut self.objectives, objectives.clone());
+        let mut differences = known.differences(objectives);
+        if differences.all(|(_, old, new)| old.and_then(timed) == new.and_then(timed)) {
+            return;
+        }
+        self.timed = objectives.values().filter_map(timed).cloned().collect();
+        for (target, id) in &self.ids {
+            let status = self.services.get(&target.service);
+            let steers = status.is_some_and(|status| status.spec.policy.asks_for_latency());
+            if let Some(slot) = self.slots.get_mut(id) {
+                slot.measured = steers || self.timed.contains(&target.service);
+            }
+        }
     }
 
     /// Adds targets that were refused before, as far as there is room now.
@@ -118,7 +147,8 @@ impl Board {
             if !self.place(target.clone(), asked, changes) {
                 refused += 1;
             } else if let Some(slot) = self.ids.get(&target).and_then(|id| self.slots.get_mut(id)) {
-                slot.measured = new.spec.policy.asks_for_latency();
+                slot.measured =
+                    new.spec.policy.asks_for_latency() || self.timed.contains(&target.service);
             }
         }
         if refused == 0 {

@@ -52,7 +52,7 @@ pub(crate) struct Slot {
     sampler: Sampler,
     rhythm: Rhythm,
     burst: Option<Burst>,
-    /// True if the service's answers depend on latency.
+    /// True if the service's answers or objectives depend on latency.
     pub(crate) measured: bool,
     /// The time at which the next probe is due, or at which the running one was.
     pub(crate) due: Instant,

@@ -251,7 +251,7 @@ impl AlertFamily {
     ///
     /// A warning about another alert has the severity of that one instead. A failed region has that
     /// of the worst alert that it explains.
-    pub(crate) fn severity(self, tier: Option<Tier>) -> Severity {
+    pub fn severity(self, tier: Option<Tier>) -> Severity {
         let outage = Severity::of_outage(tier);
         match self {
             Self::AllDown

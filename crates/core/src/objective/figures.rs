@@ -83,7 +83,8 @@ impl Objective {
         self.attained_by(window, self.horizon(now))
     }
 
-    fn attained_by(&self, window: Span, end: Timestamp) -> Attainment {
+    /// Returns the figures that a window had at a time.
+    pub fn attained_by(&self, window: Span, end: Timestamp) -> Attainment {
         let from = window.from.max(self.ledger.begin());
         let elapsed = Span { from, until: window.until.min(end).max(from) };
         let all = self.counted(elapsed);

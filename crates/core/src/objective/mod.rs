@@ -18,7 +18,7 @@ mod gate;
 mod ledger;
 mod replay;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod text;
 mod trails;
 

@@ -28,8 +28,8 @@ use crate::resource::Slo;
 
 /// Time without any entry before a new term from which nobody is known to have watched.
 ///
-/// Observers send a digest each minute, so the log of a working group is never silent for so long.
-const UNWATCHED: Duration = Duration::from_secs(180);
+/// Observers send a digest every 5 min, so the log of a working group is never silent for so long.
+const UNWATCHED: Duration = Duration::from_secs(360);
 
 impl State {
     /// Brings the objectives up to date that the entry changed, or that are due.

@@ -3,9 +3,12 @@
 
 use std::time::Duration;
 
+use holdfast_core::State;
 use holdfast_core::spec::SettingsChange;
 use proptest::collection::vec;
 use proptest::prelude::*;
+
+use crate::objectives::{Measured, measured};
 
 /// How time goes on before an entry.
 #[derive(Debug, Clone, Copy)]
@@ -103,6 +106,7 @@ pub(crate) enum What {
     Settings(SettingsChange),
     Tick,
     Logic(u32),
+    Objective(Measured),
 }
 
 #[derive(Debug, Clone)]
@@ -125,6 +129,20 @@ pub(crate) fn intents(most: usize) -> impl Strategy<Value = Vec<Intent>> {
     (start, vec(more, 0..most)).prop_map(move |(mut all, more)| {
         all.extend(more.into_iter().flatten());
         all.truncate(most);
+        all
+    })
+}
+
+/// Such logs under the newest rules, with objectives and their events in between.
+pub(crate) fn intents_with_objectives(most: usize) -> impl Strategy<Value = Vec<Intent>> {
+    let more = vec((5..most, passing(), measured()), 0..most / 2);
+    (intents(most), more).prop_map(|(mut all, more)| {
+        let plain = |passing, what| Intent { passing, request: None, what };
+        let first = (0..3).map(|name| (5, Passing::By(1), Measured::Declare { name, kind: name }));
+        for (place, passing, what) in more.into_iter().chain(first) {
+            all.insert(place.min(all.len()), plain(passing, What::Objective(what)));
+        }
+        all.insert(0, plain(Passing::By(1), What::Logic(State::LOGIC_VERSION)));
         all
     })
 }

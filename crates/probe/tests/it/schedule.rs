@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use holdfast_core::decision::Selection;
+use holdfast_core::objective::{Objective, SloTerms};
 use holdfast_core::observation::{Observation, ObserverState, Target, fingerprint};
 use holdfast_core::quorum::{Share, Tally, Verdict};
+use holdfast_core::resource::{Indicator, Slo};
 use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::spec::{
     Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, HttpCheck, Policy, Pool, Quorum,
@@ -578,6 +580,25 @@ async fn a_panic_in_a_probe_says_nothing_about_the_endpoint() {
     stage.script.set("a", Does::Pass);
     sleep(3 * SECOND).await;
     assert_eq!(stage.state(&a()), Some(ObserverState::Up), "and the schedule goes on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn latency_is_followed_once_an_objective_is_about_it() {
+    let services = [service("shop", vec![place("a", 1)], vec![tcp_check()])];
+    let stage = Stage::of(&services);
+    let latency = || stage.opinion(&target("shop", "a")).map(|opinion| opinion.latency);
+    sleep(5 * SECOND).await;
+    *stage.script.latency.lock().expect("nobody panics with it") = ms(20);
+    sleep(100 * SECOND).await;
+    assert!(latency().is_some_and(|latency| latency < ms(5)), "{:?}", latency());
+    let slo = Slo { indicator: Indicator::Latency, ..Slo::new(services[0].id.clone()) };
+    let terms = SloTerms::of(&slo, holdfast_core::spec::Tier::new(1)).expect("it has a target");
+    let mut timed = view(&services);
+    let objective = Arc::new(Objective::new(terms, Timestamp(0)));
+    timed.objectives.insert("fast".parse().expect("valid"), objective);
+    stage.view.send_replace(Arc::new(timed));
+    sleep(5 * SECOND).await;
+    assert!(latency().is_some_and(|latency| latency > ms(15)), "{:?}", latency());
 }
 
 /// Twelve endpoints in four services.

@@ -123,6 +123,16 @@ proptest! {
     }
 
     #[test]
+    fn snapshots_hold_objectives(objective in value::objective()) {
+        let mut snapshot = State::new(GroupId(1)).snapshot().clone();
+        snapshot.objectives.insert("up".parse().expect("a name"), Arc::new(objective));
+        prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
+        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        prop_assert_eq!(stored.unlisted, None);
+        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+    }
+
+    #[test]
     fn snapshots_hold_incidents_and_changes_from_outside(
         id: u64, incident in value::incident(), change in value::outside_change(),
     ) {

@@ -4,6 +4,7 @@ mod command;
 mod event;
 mod incident;
 mod lookup;
+mod objective;
 mod service;
 mod zone;
 
@@ -60,6 +61,7 @@ pub(super) use self::command::*;
 pub(super) use self::event::*;
 pub(super) use self::incident::*;
 pub(super) use self::lookup::*;
+pub(super) use self::objective::*;
 pub(super) use self::service::*;
 pub(super) use self::zone::*;
 

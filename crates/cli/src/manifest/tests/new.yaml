@@ -145,6 +145,65 @@ metadata: { name: browse }
 spec: { services: [shop, search], at_least: 1 }
 ---
 apiVersion: holdfast/v1
+kind: Slo
+metadata: { name: shop-fast }
+spec:
+  service: shop
+  owner: pay
+  description: The shop answers quickly.
+  labels: { vendor: acme }
+  target: 99.95
+  windows: [28d, month Europe/Paris]
+  indicator: latency
+  threshold: 250ms
+  partial: statuspage
+  weights: { eu: 80 }
+  unknown: down
+  exclusions: drop
+  min_bad: 4
+  gate: { warn_below: 30, block_below: 5, risk: high }
+  waivers: [{ approved_by: ann, reason: the fix, until: "2099-01-01T00:00:00Z" }]
+---
+apiVersion: holdfast/v1
+kind: Slo
+metadata: { name: shop-requests }
+spec:
+  service: shop
+  indicator: prometheus
+  prometheus:
+    url: https://prometheus.example.test
+    total: sum(requests_total)
+    bad: sum(failures_total)
+    counter: true
+    scrape: 30s
+    tenant: shop
+    token: for-tests
+  method: timeslices
+  slice: 2m
+  slice_target: 95
+  alerts: false
+---
+apiVersion: holdfast/v1
+kind: Slo
+metadata: { name: shop-orders }
+spec:
+  service: shop
+  indicator: prometheus
+  prometheus: { url: "https://prometheus.example.test", total: sum(orders_total), good: sum(paid_total), counter: true }
+---
+apiVersion: holdfast/v1
+kind: Exclusion
+metadata: { name: flood }
+spec:
+  type: force_majeure
+  matchers: ['service="shop"']
+  from: "2027-03-01T10:00:00Z"
+  until: "2027-03-01T12:00:00Z"
+  reason: the data centre was flooded
+  author: bob
+  approved_by: ann
+---
+apiVersion: holdfast/v1
 kind: Service
 metadata: { name: shop }
 spec:

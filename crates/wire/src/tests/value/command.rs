@@ -191,6 +191,7 @@ pub(in crate::tests) fn client_command() -> impl Strategy<Value = Command> {
             Command::AcknowledgeAlert { key, comment, withdraw }
         }),
         new_incident().prop_map(Command::OpenIncident),
+        record_events().boxed(),
         (any::<u64>(), incident_change().boxed())
             .prop_map(|(id, change)| Command::ChangeIncident { id: IncidentId(id), change }),
         change_report().boxed().prop_map(Command::ReportChange),

@@ -189,6 +189,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         (resource_name(), text())
             .prop_map(|(binding, command)| Event::BreakglassUsed { binding, command }),
         incident_event().boxed(),
+        objective_event().boxed(),
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdrawn)| {
             Event::AlertAcknowledged { key, comment, withdrawn }
         }),
