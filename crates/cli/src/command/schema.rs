@@ -132,6 +132,7 @@ fn value_schema(key: &str, value: &str) -> Value {
             .map_or(Value::Null, |row| value_schema(key, row.value)),
         _ if is_counted && value.ends_with("addresses") => list(text()),
         _ if is_counted || value.starts_with("number") => one_of(vec![number(key), variable()]),
+        _ if value.starts_with("percentage") => json!({ "type": ["number", "string"] }),
         _ if value.starts_with("codes") => json!({ "type": ["integer", "string"] }),
         _ if value.starts_with("`[") => list(json!({ "type": ["number", "string"] })),
         _ if value.ends_with("also a list") => one_of(vec![text(), list(text())]),

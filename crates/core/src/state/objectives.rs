@@ -26,7 +26,7 @@ use crate::id::{ResourceName, ServiceId};
 use crate::objective::{LedgerEntry, LevelStep, Objective, SloTerms, Trails};
 use crate::resource::Slo;
 
-/// Time without any entry before a new term from which nobody is known to have watched.
+/// Time without any entry before a start from which nobody is known to have watched.
 ///
 /// Observers send a digest every 5 min, so the log of a working group is never silent for so long.
 const UNWATCHED: Duration = Duration::from_secs(360);
@@ -40,8 +40,7 @@ impl State {
             return;
         }
         let (at, index) = (self.data.at, &self.index.objectives);
-        let was_unwatched = matches!(work.entry.command, Command::BeginTerm { .. })
-            && at.since(self.data.warned_at) >= UNWATCHED;
+        let was_unwatched = at.since(self.data.warned_at) >= UNWATCHED && follows_a_start(work);
         let mut declared: BTreeSet<ResourceName> = names.clone();
         for id in &self.unchecked.services {
             names.extend(index.of_service(id).cloned());
@@ -152,6 +151,13 @@ impl State {
             self.change_objective(name, |objective| objective.burning = burning);
         }
     }
+}
+
+/// Returns `true` for the entries that come first when a group has started.
+fn follows_a_start(work: &Work<'_>) -> bool {
+    let mut events = work.happenings.iter().map(|(_, happening)| &happening.event);
+    matches!(work.entry.command, Command::BeginTerm { .. } | Command::ReportConditions { .. })
+        || events.any(|event| matches!(event, Event::ObserverHeard { .. }))
 }
 
 /// Returns the declaration of an objective, with its service.

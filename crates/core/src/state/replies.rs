@@ -3,7 +3,8 @@
 //! A client of the API may repeat a request for a day. A dynamic update is repeated in two ways.
 //! Its agent repeats it under the same request id for seconds. Its client can repeat the signed
 //! message while agents accept the signature: twice the longest fudge (10 min), plus the difference
-//! of their clocks. So updates are forgotten after an hour.
+//! of their clocks. So updates are forgotten after an hour. Reports of events are as frequent, and
+//! are kept with them.
 //!
 //! Invariant: updates and other requests have limits of their own, so frequent updates do not
 //! shorten the time for people's requests. A result is in exactly one of the two orders while it is
@@ -31,7 +32,7 @@ impl State {
         let data = self.data.unindexed();
         data.replies.insert(id, outcome.clone());
         let order = match entry.command {
-            Command::UpdateZone(_) => data.update_order,
+            Command::UpdateZone(_) | Command::RecordEvents { .. } => data.update_order,
             _ => data.reply_order,
         };
         order.push_back((*data.at, id));

@@ -85,9 +85,9 @@ pub struct Snapshot {
     pub moves: VecDeque<Timestamp>,
     /// Results of remembered requests, by request id.
     pub replies: SharedMap<RequestId, Outcome>,
-    /// Remembered requests except dynamic updates, oldest first.
+    /// Remembered requests except those below, oldest first.
     pub reply_order: VecDeque<(Timestamp, RequestId)>,
-    /// Remembered dynamic updates, oldest first.
+    /// Remembered dynamic updates and reports of events, oldest first.
     pub update_order: VecDeque<(Timestamp, RequestId)>,
     /// Declared resources.
     pub resources: Resources,

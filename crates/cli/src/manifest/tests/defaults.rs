@@ -1,7 +1,7 @@
 //! The defaults in docs/manifests.md are what every kind has without the key.
 
 use holdfast_core::alert::Way;
-use holdfast_core::resource::{Period, Receiver, StatusPage};
+use holdfast_core::resource::{BudgetMethod, Period, Receiver, StatusPage, Weighting};
 use serde_json::{Value, json};
 
 use super::*;
@@ -87,8 +87,13 @@ fn example_for(row: &Row) -> Value {
     let of_one_type = row.purpose.split(':').next().unwrap_or_default();
     let all = examples::manifests().into_iter().filter(|one| one["kind"] == row.kind);
     let mut specs: Vec<Value> = all.map(|mut one| one["spec"].take()).collect();
-    let place = specs.iter().position(|spec| spec["type"] == of_one_type).unwrap_or(0);
-    let mut spec = specs.swap_remove(place);
+    // Keys of an objective belong to its indicator.
+    let pointer = format!("/{}", row.key.replace('.', "/"));
+    let fits = |spec: &Value| match row.kind {
+        "Slo" => spec.pointer(&pointer).is_some(),
+        _ => spec["type"] == of_one_type,
+    };
+    let mut spec = specs.swap_remove(specs.iter().position(fits).unwrap_or(0));
     if row.key == "effects" {
         // Without an effect, a window covers nothing.
         spec["matchers"] = json!([]);
@@ -138,6 +143,13 @@ fn meant(mut manifest: Manifest) -> Manifest {
         ResourceSpec::Watchdog(one) => one.interval = Some(Period(one.interval())),
         ResourceSpec::StatusPage(one) if one.time_zone.is_empty() => {
             one.time_zone = StatusPage::USUAL_TIME_ZONE.to_owned();
+        }
+        ResourceSpec::Slo(one) => {
+            one.windows = one.windows();
+            one.partial.get_or_insert(Weighting::default());
+            one.method.get_or_insert(BudgetMethod::default());
+            one.alerts.get_or_insert(true);
+            one.prometheus.iter_mut().for_each(|one| one.scrape = Some(Period(one.scrape())));
         }
         ResourceSpec::AlertRoute(one) => {
             let usual = Way::default();
