@@ -63,6 +63,8 @@ const ROWS: &[(&str, &[Value])] = &[
     ("bytes of the ticket of an order", &[("core/src/log/revision.rs", "LONGEST_NAME", "")]),
     ("records on a page of the audit log", &[("api/src/services/mod.rs", "MAX_PAGE", "")]),
     ("bytes on a page of the audit log", &[(AUDIT, "PAGE_BYTES", "")]),
+    ("points in the series of an objective", &[("api/src/services/slos.rs", "MOST_POINTS", "")]),
+    ("events in one report to an objective", &[("api/src/services/slos.rs", "MOST_EVENTS", "")]),
     ("records that `audit tail` begins with", &[("api/src/services/audit.rs", "MAX_LAST", "")]),
     ("changes of services from which a watch resumes", &[("api/src/feed.rs", "MAX_CHANGES", "")]),
     (

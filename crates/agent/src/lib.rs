@@ -28,6 +28,7 @@ mod lag;
 mod late;
 mod life;
 mod margin;
+mod objectives;
 mod observatory;
 mod observe;
 mod onlooker;

@@ -57,7 +57,7 @@ use crate::telemetry::Exposition;
 use crate::troubles;
 use crate::unsealing::Unsealing;
 use crate::updates::Updates;
-use crate::windows;
+use crate::{objectives, windows};
 
 /// In the data directory, once an agent has lived there.
 const IDENTITY: [&str; 2] = ["raft/identity", "raft/identity.copy"];
@@ -378,6 +378,7 @@ impl Inside<'_> {
         agent.begin_converging(self.clock.clone());
         effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
         failovers::begin(agent, self.clock.clone(), config, policy);
+        objectives::begin(&agent.tasks, &agent.group, &self.keys, policy, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
         pages::begin(agent, self.clock.clone(), &self.keys, config, policy);
     }

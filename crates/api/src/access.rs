@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 69] = {
+const NEEDS: [(&str, Need); 73] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -100,6 +100,10 @@ const NEEDS: [(&str, Need); 69] = {
         ("ResourceService/ListPendingChanges", May(Read)),
         ("ResourceService/SettleChange", Change(Read, "change", &[2])),
         ("ResourceService/ListOwned", May(Read)),
+        ("SloService/ListSlos", May(Read)),
+        ("SloService/GetSlo", May(Read)),
+        ("SloService/ReportEvents", Change(Report, "slo", &[2])),
+        ("SloService/CheckGate", May(Read)),
         ("StatusService/GetStatus", May(Read)),
         ("StatusService/PreviewStatusPage", May(Read)),
         // Everybody may ask what they may do.

@@ -20,6 +20,7 @@ mod caller;
 mod calls;
 mod context;
 mod feed;
+mod gate;
 mod group;
 mod intake;
 mod limit;

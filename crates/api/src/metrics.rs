@@ -10,10 +10,13 @@ pub(crate) const STREAMS: &str = "holdfast_api_streams";
 pub(crate) const FEED_LENGTH: &str = "holdfast_api_feed_changes";
 /// Clients whose rate is kept.
 pub(crate) const CLIENTS: &str = "holdfast_api_rate_limited_clients";
+/// Answers of the gate for pipelines, by decision.
+pub(crate) const GATE_CHECKS: &str = "holdfast_gate_checks_total";
 
 /// Describes them to whoever collects.
 pub(crate) fn describe() {
     describe_counter!(REFUSALS, Unit::Count, "Requests refused, by stable reason");
+    describe_counter!(GATE_CHECKS, Unit::Count, "Answers of the gate, by decision");
     describe_gauge!(STREAMS, Unit::Count, "Open streams, by kind");
     describe_gauge!(FEED_LENGTH, Unit::Count, "Changes of services that watchers can resume from");
     describe_gauge!(CLIENTS, Unit::Count, "Clients whose rate is kept");

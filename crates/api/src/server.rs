@@ -19,6 +19,7 @@ use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
 use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
+use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
 use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
@@ -184,6 +185,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         dns,
         alerts,
         incidents,
+        slos,
         health,
     } = services::Services::new(context);
     Ok(Routes::new(capped!(HealthServer, health))
@@ -197,5 +199,6 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))
-        .add_service(capped!(IncidentServiceServer, incidents)))
+        .add_service(capped!(IncidentServiceServer, incidents))
+        .add_service(capped!(SloServiceServer, slos)))
 }

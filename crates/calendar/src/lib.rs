@@ -17,6 +17,7 @@
 
 mod feed;
 mod maintenance;
+mod period;
 mod planning;
 mod recurrence;
 mod sentence;
@@ -28,6 +29,7 @@ mod window;
 
 pub use feed::{FEED_TYPE, Planned, feed};
 pub use maintenance::maintenance_feed;
+pub use period::{CalendarPeriod, span_of};
 pub use planning::{Planning, check_declared, planning, window_of};
 pub use recurrence::Recurrence;
 pub use window::{Interval, MOST_INTERVALS, Window};

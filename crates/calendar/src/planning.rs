@@ -8,6 +8,7 @@ use holdfast_core::plan::Plan;
 use holdfast_core::resource::{ResourceSpec, ResourceState, Timetable};
 use holdfast_core::spec::SpecError;
 
+use crate::period::check_zones;
 use crate::window::{Interval, Window};
 use crate::zone_rules;
 
@@ -36,8 +37,12 @@ pub fn window_of(spec: &ResourceSpec) -> Option<Result<Window, SpecError>> {
     Some(Window::new(start, duration, repeat, except))
 }
 
-/// Checks that a new declaration takes place after `now`. Errors: the field that prevents it.
+/// Checks that a new declaration has known zones, and takes place after `now`. Errors: the field
+/// that prevents it.
 pub fn check_declared(spec: &ResourceSpec, now: Timestamp) -> Result<(), SpecError> {
+    if let ResourceSpec::Slo(slo) = spec {
+        return check_zones(&slo.windows);
+    }
     let Some(window) = window_of(spec).transpose()? else { return Ok(()) };
     window.validate()?;
     if window.is_over(now) {

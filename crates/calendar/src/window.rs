@@ -219,7 +219,7 @@ fn read_local(text: &str) -> Option<DateTime> {
     (is_all && matches!(text.len(), 16 | 19)).then_some(local)
 }
 
-fn read_zone(name: &str) -> Result<TimeZone, SpecError> {
+pub(crate) fn read_zone(name: &str) -> Result<TimeZone, SpecError> {
     let zone = TimeZone::get(name).ok().filter(|zone| !zone.is_unknown());
     zone.ok_or_else(|| {
         let problem = match name {

@@ -10,8 +10,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::{
     agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, demo, dns,
-    doctor, endpoint, events, export, freeze, incident, maintenance, man, overrides, page, pause,
-    resources, secret, service, settings, silence, status, tsig, zone,
+    doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance, man,
+    overrides, page, pause, resources, secret, service, settings, silence, slo, status, tsig, zone,
 };
 use crate::manifest;
 use crate::options::Options;
@@ -89,6 +89,15 @@ pub(crate) enum Command {
     /// Refuse declared changes of services and zones at planned times.
     #[command(subcommand)]
     Freeze(freeze::Args),
+    /// Show objectives and their error budgets.
+    #[command(subcommand)]
+    Slo(slo::Args),
+    /// Take times out of the adjusted figures of objectives.
+    #[command(subcommand)]
+    Exclusion(exclusion::Args),
+    /// Ask whether error budgets allow a change, for pipelines.
+    #[command(subcommand)]
+    Gate(gate::Args),
     /// Open, show, change and export incidents.
     #[command(subcommand)]
     Incident(incident::Args),
@@ -277,6 +286,13 @@ mod tests {
         "freeze list",
         "freeze waive peak --for 2h --match service=shop",
         "freeze end peak",
+        "slo list --service shop --condition at_risk --exit-code",
+        "slo show shop-up --points 28 --window month",
+        "slo events shop-requests --total 1200 --bad 3 --at 1m",
+        "exclusion add storm --match service=shop --type force_majeure --from 2h --reason power",
+        "exclusion approve storm",
+        "gate check eu/shop --risk high --security --require-healthy",
+        "gate waive shop-up --for 2h --reason hotfix",
         "incident open outage --service shop --service web --severity critical --since 30m",
         "incident list --all",
         "incident note 812 found --status identified --severity error --title Orders --public",

@@ -29,6 +29,7 @@ use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
+use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -142,6 +143,7 @@ stubs! {
     dns: DnsServiceClient;
     alerts: AlertServiceClient;
     incidents: IncidentServiceClient;
+    slos: SloServiceClient;
 }
 
 impl Client {

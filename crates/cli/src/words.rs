@@ -151,6 +151,10 @@ words! {
     incident_status: IncidentStatus, "INCIDENT_STATUS_";
     /// Status of a postmortem.
     postmortem_status: PostmortemStatus, "POSTMORTEM_STATUS_";
+    /// How an objective does.
+    slo_condition: SloCondition, "SLO_CONDITION_";
+    /// What the gate says of a change.
+    gate_answer: GateAnswer, "GATE_ANSWER_";
     /// What becomes of a notification.
     notification_state: NotificationState, "NOTIFICATION_STATE_";
     /// What came of a test of a receiver.

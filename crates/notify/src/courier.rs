@@ -11,6 +11,7 @@ use crate::dial::Dialer;
 use crate::http::{Http, Post};
 use crate::notification::Notification;
 use crate::otlp::{self, SpanAttributes, SpansTaken, TraceCollector, TraceSpan};
+use crate::prometheus::{PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
 use crate::published_page::PublishedPage;
 use crate::receiver::{Instance, OpenReceiver};
 use crate::secret::Secret;
@@ -68,6 +69,17 @@ impl Courier {
             Err(failed) => failed,
         };
         delivery.without(&[url])
+    }
+
+    /// Asks a server for the values of a query. Errors: why it gives no single series.
+    pub async fn query(
+        &self,
+        server: &PrometheusServer,
+        query: &str,
+        moments: QueryMoments,
+        at: Timestamp,
+    ) -> Result<QuerySeries, QueryFailure> {
+        server.query(&self.http, (query, moments), at).await
     }
 
     /// Sends alerts to every instance of an Alertmanager, and returns what came of it.

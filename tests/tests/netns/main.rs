@@ -20,6 +20,7 @@ mod hanging;
 mod kdig;
 mod leaders;
 mod lost_majority;
+mod objectives;
 mod observers;
 mod orders;
 mod packages;

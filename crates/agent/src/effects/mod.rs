@@ -52,7 +52,7 @@ use crate::tasks::Tasks;
 use agreement::{Agreement, Carrier, Latest, Unchanged};
 use lanes::{Ended, Lanes};
 use meters::Meters;
-pub(crate) use receivers::open as open_receiver;
+pub(crate) use receivers::{open as open_receiver, unsealed};
 use repeating::Repeating;
 use replicated::Replicated;
 

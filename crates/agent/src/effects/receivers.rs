@@ -33,7 +33,7 @@ pub(crate) fn open(
 /// Returns a declaration with its secrets opened.
 ///
 /// Errors: the outcome of each request that needs them.
-pub(super) fn unsealed(
+pub(crate) fn unsealed(
     key: &ResourceKey,
     spec: &ResourceSpec,
     keys: &SealingKeys,

@@ -6,6 +6,7 @@
 //!                                                      ├────▶ silences  ─▶ Command::{ApplyResource, DeleteResource}
 //!                                                      └────▶ alerts, silence_list, about ◀─ View
 //! CI ══TLS══▶ door ─▶ token ─▶ rate ─▶ changes, change_events ─▶ Command::ReportChange
+//! CI ══TLS══▶ door ─▶ token ─▶ rate ─▶ gate ◀─ View
 //! calendars ══TLS══▶ door ─▶ token ─▶ rate ─▶ calendar ◀─ View
 //! PagerDuty, Slack ══TLS══▶ door ─▶ signature ─▶ acknowledge ─▶ Command::AcknowledgeAlert
 //! ```
@@ -24,6 +25,7 @@ mod callers;
 mod change_events;
 mod changes;
 mod entrance;
+mod gate;
 mod problem;
 mod query;
 mod report;
@@ -157,6 +159,7 @@ fn routes(calls: &Arc<Calls>) -> Router {
         .route("/api/v2/receivers", get(about::receivers))
         .route("/metrics", get(about::metrics))
         .route("/changes", post(changes::take))
+        .route("/gate", get(gate::check).post(gate::check))
         .route(calendar::PATH, get(calendar::feed))
         .layer(from_fn_with_state(calls.clone(), identify))
         .layer(from_fn_with_state(Arc::new(Semaphore::new(MOST_AT_ONCE)), admit));

@@ -49,6 +49,10 @@ to_group! {
     ListOutsideChangesRequest
     BeginOutsideChangeRequest
     EndOutsideChangeRequest
+    ListSlosRequest
+    GetSloRequest
+    ReportEventsRequest
+    CheckGateRequest
     PreviewStatusPageRequest
     SetPauseRequest
     EndPauseRequest

@@ -2,7 +2,7 @@
 //!
 //! | asked for | SERVING while |
 //! |---|---|
-//! | the whole (`""`), RegistryService, OverrideService, AlertService, IncidentService, ClusterService | a leader is known and has a quorum: the part `quorum` of `/readyz`, without which changes and linearizable reads are refused |
+//! | the whole (`""`), RegistryService, OverrideService, AlertService, IncidentService, SloService, ClusterService | a leader is known and has a quorum: the part `quorum` of `/readyz`, without which changes and linearizable reads are refused |
 //! | StatusService, ExplainService, AuditService, DnsService | always: with consistency STALE they answer from what this node knows |
 //!
 //! Nothing is SERVING once the node is told to stop, and that is said before it stops to listen. Other names are

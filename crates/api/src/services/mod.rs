@@ -22,6 +22,7 @@ mod registry;
 mod resources;
 mod revisions;
 mod sealing;
+mod slos;
 mod status;
 mod tsig_keys;
 mod watch;
@@ -43,7 +44,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 10] = [
+pub(crate) const NAMES: [&str; 11] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
@@ -54,6 +55,7 @@ pub(crate) const NAMES: [&str; 10] = [
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
     "holdfast.v1.IncidentService",
+    "holdfast.v1.SloService",
 ];
 
 /// Records on a page when the client does not say, and at the most.
@@ -72,6 +74,7 @@ pub(crate) struct Services {
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
     pub(crate) incidents: incidents::Incidents,
+    pub(crate) slos: slos::Slos,
     pub(crate) health: health::Health,
 }
 
@@ -88,6 +91,7 @@ impl Services {
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),
             incidents: incidents::Incidents(context.clone()),
+            slos: slos::Slos(context.clone()),
             health: health::Health(context.clone()),
         }
     }

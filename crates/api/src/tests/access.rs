@@ -176,6 +176,10 @@ ResourceService/ListRevisions       x      x         x        x        x        
 ResourceService/ListPendingChanges  x      x         x        x        x          x       x       x     x        x
 ResourceService/SettleChange        x      x         x        x        x          x       x       x     x        x
 ResourceService/ListOwned           x      x         x        x        x          x       x       x     x        x
+SloService/ListSlos                 x      x         x        x        x          x       x       x     x        x
+SloService/GetSlo                   x      x         x        x        x          x       x       x     x        x
+SloService/ReportEvents             .      x         x        .        x          .       x       x     .        .
+SloService/CheckGate                x      x         x        x        x          x       x       x     x        x
 StatusService/GetStatus             x      x         x        x        x          x       x       x     x        x
 StatusService/PreviewStatusPage     x      x         x        x        x          x       x       x     x        x
 ";

@@ -27,6 +27,7 @@ mod reported_changes;
 mod settings;
 mod shares;
 mod signing;
+mod slos;
 mod steering;
 mod trust;
 mod watch;

@@ -24,8 +24,10 @@ pub(crate) mod dns_ttl;
 pub(crate) mod doctor;
 pub(crate) mod endpoint;
 pub(crate) mod events;
+pub(crate) mod exclusion;
 pub(crate) mod export;
 pub(crate) mod freeze;
+pub(crate) mod gate;
 pub(crate) mod history;
 pub(crate) mod incident;
 mod label_values;
@@ -41,6 +43,7 @@ pub(crate) mod secret;
 pub(crate) mod service;
 pub(crate) mod settings;
 pub(crate) mod silence;
+pub(crate) mod slo;
 pub(crate) mod status;
 pub(crate) mod tsig;
 pub(crate) mod version;
@@ -79,6 +82,9 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Silence(args) => silence::run(args, &session).await,
         Command::Maintenance(args) => maintenance::run(args, &session).await,
         Command::Freeze(args) => freeze::run(args, &session).await,
+        Command::Slo(args) => slo::run(args, &session).await,
+        Command::Exclusion(args) => exclusion::run(args, &session).await,
+        Command::Gate(args) => gate::run(args, &session).await,
         Command::Incident(args) => incident::run(args, &session).await,
         Command::Change(args) => change::run(args, &session).await,
         Command::Page(args) => page::run(args, &session).await,

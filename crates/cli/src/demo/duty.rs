@@ -127,7 +127,7 @@ impl Duty {
 }
 
 /// Declares a resource of a plain kind.
-async fn apply(api: &Api, kind: ResourceKind, name: &str, spec: Value) -> Result<()> {
+pub(super) async fn apply(api: &Api, kind: ResourceKind, name: &str, spec: Value) -> Result<()> {
     let resource = Resource { name: name.parse()?, spec: ResourceSpec::read(kind, spec)? };
     let request = pb::ApplyResourceRequest {
         request_id: uuid::Uuid::new_v4().to_string(),

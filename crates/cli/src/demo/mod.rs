@@ -110,6 +110,8 @@ fn introduce(cluster: &Cluster) {
     say!("  For Prometheus: {}", pages.collect::<Vec<_>>().join(" "));
     say!("");
     say!("  export HOLDFAST_CONTEXT={}", cluster.dir().join("context.toml").display());
-    say!("  holdfast status; holdfast service explain shop; holdfast audit tail");
+    say!(
+        "  holdfast status; holdfast service explain shop; holdfast slo list; holdfast audit tail"
+    );
     say!("");
 }

@@ -10,6 +10,7 @@ use holdfast_core::audit::Record;
 use holdfast_core::decision::Cause;
 use holdfast_core::event::Event;
 use holdfast_core::overrides::Order;
+use holdfast_core::resource::ResourceKind;
 use holdfast_core::seam::Clock as _;
 use holdfast_core::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HttpCheck, HttpVersion, NameServer, Policy,
@@ -18,11 +19,12 @@ use holdfast_core::spec::{
 use holdfast_core::{Epoch, ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
-use super::duty::Duty;
+use super::duty::{self, Duty};
 use super::report::{Phases, Report};
 use super::site::Site;
 use super::witness::{self, Api, await_answer};
@@ -31,6 +33,8 @@ use super::witness::{self, Api, await_answer};
 pub(crate) const ZONE: &str = "demo.test";
 /// The name that is failed over.
 pub(crate) const NAME: &str = "shop.demo.test";
+/// The objective of the service.
+const OBJECTIVE: &str = "shop-availability";
 /// Where the two pools are.
 const EU: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 const US: Ipv4Addr = Ipv4Addr::new(127, 0, 2, 1);
@@ -71,7 +75,7 @@ impl Story {
     /// Tells the whole story. Errors: the first step that was not seen to happen.
     pub(crate) async fn play(&mut self, report: &mut Report) -> Result<()> {
         report.step("cluster", "three agents elected a leader", self.elect().await?);
-        let text = "zone, service and receivers of alerts are declared over gRPC";
+        let text = "zone, service, objective and receivers of alerts are declared over gRPC";
         report.step("declare", text, self.declare().await?);
         report.step(
             "judge",
@@ -171,6 +175,9 @@ impl Story {
         };
         let stored = self.api.call("declaring the service", LIMIT, apply_service).await?;
         self.duty.declare(&self.api).await?;
+        // Its budget is two minutes, so that each short failover shows.
+        let objective = json!({ "service": self.service, "target": 99.995, "slice": "1s" });
+        duty::apply(&self.api, ResourceKind::Slo, OBJECTIVE, objective).await?;
         Ok(vec![("revision".into(), stored.revision.to_string()), took(began)])
     }
 

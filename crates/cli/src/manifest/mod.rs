@@ -27,6 +27,7 @@ mod round_trip_tests;
 #[cfg(test)]
 pub(crate) mod sample;
 mod service;
+mod slos;
 mod text;
 mod transfer;
 mod updates;
@@ -248,7 +249,8 @@ fn manifests_in(text: &str, format: Format, base: &Path) -> Result<Vec<Manifest>
         return Err(ManifestError::TooMany { documents: documents.len() });
     }
     let numbered = documents.into_iter().enumerate();
-    numbered.map(|(i, document)| document.into_manifest(i + 1, base)).collect()
+    let each = numbered.map(|(i, document)| document.into_manifests(i + 1, base));
+    Ok(each.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
 /// The text that reads back to `manifests`, every value written out.
@@ -588,16 +590,15 @@ fn refuse<'de, A: MapAccess<'de>>(map: &mut A, message: String) -> A::Error {
 }
 
 impl Document {
-    fn into_manifest(self, number: usize, base: &Path) -> Result<Manifest, ManifestError> {
+    fn into_manifests(self, number: usize, base: &Path) -> Result<Vec<Manifest>, ManifestError> {
         let what = format!("{} {}", self.kind.label(), self.metadata.name);
         let impossible =
             |error| ManifestError::Impossible { number, what, error: wrong::explained(error) };
         let manifest = match self.spec {
-            Form::Service(form) => self
-                .metadata
-                .service_id()
-                .and_then(|id| form.into_service(id, base))
-                .map(Manifest::Service),
+            Form::Service(form) => {
+                let all = self.metadata.service_id().and_then(|id| form.into_manifests(id, base));
+                return all.map_err(impossible);
+            }
             Form::Zone(form) => {
                 self.metadata.zone_name().and_then(|name| form.into_zone(name)).map(Manifest::Zone)
             }
@@ -609,7 +610,7 @@ impl Document {
                 }
             }),
         };
-        manifest.map_err(impossible)
+        manifest.map(|one| vec![one]).map_err(impossible)
     }
 }
 

@@ -9,11 +9,13 @@ use holdfast_core::spec::{
 use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ServiceId};
 use serde::{Deserialize, Serialize};
 
+use super::Manifest;
 use super::check::CheckForm;
 use super::context::{self, DependencyForm, OwnerForm};
 use super::duration::Span;
 use super::policy::PolicyForm;
 use super::resilience::{self, ObjectivesForm, RedundancyForm};
+use super::slos::{self, SloForm};
 use super::text::EndpointAddress;
 
 /// Between the priorities of pools that give none, so that one fits in between later.
@@ -42,6 +44,8 @@ pub(super) struct ServiceForm {
     owner: Option<OwnerForm>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     depends_on: Vec<DependencyForm>,
+    #[serde(default, skip_serializing)]
+    slos: Vec<SloForm>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -169,8 +173,19 @@ impl Default for FailoverForm {
 }
 
 impl ServiceForm {
+    /// The service, and after it the objectives in its `slos`.
+    pub(super) fn into_manifests(
+        mut self,
+        id: ServiceId,
+        base: &Path,
+    ) -> Result<Vec<Manifest>, SpecError> {
+        let objectives = slos::expanded(std::mem::take(&mut self.slos), &id)?;
+        let service = Manifest::Service(self.into_service(id, base)?);
+        Ok([service].into_iter().chain(objectives).collect())
+    }
+
     /// The service, with defaults, and found possible by the core's own rules.
-    pub(super) fn into_service(self, id: ServiceId, base: &Path) -> Result<Service, SpecError> {
+    fn into_service(self, id: ServiceId, base: &Path) -> Result<Service, SpecError> {
         let checks: Result<_, SpecError> =
             self.checks.into_iter().map(|c| c.into_check(base)).collect();
         let service = Service {
@@ -284,6 +299,7 @@ impl From<&Service> for ServiceForm {
             redundancy: service.context.redundancy.clone().into(),
             owner,
             depends_on,
+            slos: Vec::new(),
         }
     }
 }

@@ -5,6 +5,7 @@ mod declared;
 mod fixture;
 mod http;
 mod otlp;
+mod prometheus;
 mod server;
 mod slack;
 mod smtp;

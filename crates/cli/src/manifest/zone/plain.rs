@@ -159,7 +159,7 @@ mod tests {
     ];
 
     fn zone(document: Document) -> Manifest {
-        document.into_manifest(1, Path::new("")).expect("possible")
+        document.into_manifests(1, Path::new("")).expect("possible").remove(0)
     }
 
     #[test]

@@ -1,0 +1,128 @@
+//! Slices are asked of a server on loopback that evaluates queries as Prometheus documents it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::routing::post;
+use axum::{Json, Router};
+use holdfast_core::Timestamp;
+use holdfast_core::resource::PrometheusSource;
+use holdfast_notify::Courier;
+use metrics_exporter_prometheus::PrometheusBuilder;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use super::counting::{Slices, count};
+use super::gauges::{Figure, Figures, export};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const SCRAPE: Duration = Duration::from_secs(15);
+/// The begin of minute 0.
+const BEGIN: Timestamp = Timestamp(1_800_000_000_000);
+
+/// The value of each query at the begin of each minute; `-` where it has none.
+type Stored = HashMap<&'static str, Vec<&'static str>>;
+
+async fn evaluate(State(stored): State<Arc<Stored>>, form: String) -> Json<Value> {
+    let form: HashMap<&str, &str> = form.split('&').filter_map(|it| it.split_once('=')).collect();
+    let seconds = |key| form.get(key).and_then(|text| text.strip_suffix(".000")?.parse().ok());
+    let (instant, query): (Option<u64>, &str) = (seconds("time"), form["query"]);
+    let asked = |at: &u64| match (seconds("start"), seconds("end"), seconds("step")) {
+        (Some(start), Some(end), Some(60)) => (start..=end).contains(at),
+        _ => Some(*at) == instant,
+    };
+    let all = (BEGIN.0 / 1000..).step_by(60).zip(stored.get(query).into_iter().flatten());
+    let values: Vec<_> = all.filter(|(at, value)| asked(at) && **value != "-").collect();
+    let (kind, series) = match instant {
+        Some(_) => ("vector", json!({ "metric": {}, "value": values.first() })),
+        None => ("matrix", json!({ "metric": {}, "values": values })),
+    };
+    let result = if values.is_empty() { json!([]) } else { json!([series]) };
+    let warnings = if query == "partial" { json!(["a store did not answer"]) } else { json!([]) };
+    let data = json!({ "resultType": kind, "result": result });
+    Json(json!({ "status": "success", "data": data, "warnings": warnings }))
+}
+
+/// Returns the bad and all thousandths of events in the minutes from `first` until before `end`.
+async fn counted(
+    mut source: Value,
+    stored: &[(&'static str, &'static str)],
+    (first, end): (u32, u32),
+) -> Vec<Option<(u64, u64)>> {
+    let stored = stored.iter().map(|(query, values)| (*query, values.split(' ').collect()));
+    let routes = Router::new()
+        .route("/api/v1/query", post(evaluate))
+        .route("/api/v1/query_range", post(evaluate))
+        .with_state(Arc::new(stored.collect::<Stored>()));
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    source["url"] = format!("http://{}", listener.local_addr().expect("bound")).into();
+    tokio::spawn(async move { axum::serve(listener, routes).await });
+    let source: PrometheusSource = serde_json::from_value(source).expect("a source");
+    let now = BEGIN + end * MINUTE + 2 * SCRAPE;
+    let slices = Slices::due(BEGIN + first * MINUTE, MINUTE, SCRAPE, now).expect("some are due");
+    let slices = count(&Courier::new(|_| Ok(())), &source, slices, now).await.expect("it answers");
+    assert!(slices.iter().map(|one| one.at).eq((first..end).map(|one| BEGIN + one * MINUTE)));
+    slices.iter().map(|one| one.count.as_ref().map(|count| (count.bad, count.total))).collect()
+}
+
+#[tokio::test]
+async fn a_gap_is_filled_with_what_each_slice_had() {
+    let source = json!({ "bad": "bad_{{.window}}", "total": "all_{{.window}}" });
+    let stored = [("all_60s", "7 10.0004 10 - 0 10 NaN 10"), ("bad_60s", "7 1.5 - - - 12 1 +Inf")];
+    let (idle, unknown) = (Some((0, 0)), None);
+    let expected = [
+        Some((1500, 10_000)),
+        Some((0, 10_000)),
+        idle,
+        idle,
+        Some((10_000, 10_000)),
+        unknown,
+        unknown,
+    ];
+    assert_eq!(counted(source.clone(), &stored, (0, 7)).await, expected);
+    assert_eq!(counted(source, &stored, (0, 1)).await, expected[..1], "by an instant query");
+}
+
+#[tokio::test]
+async fn a_counter_counts_by_its_rise_and_not_over_a_restart() {
+    let source = json!({ "good": "good", "total": "all", "counter": true });
+    let stored = [("all", "100 110 4 9 - 20"), ("good", "90 97 4 9 - 20")];
+    let expected = [Some((3000, 10_000)), None, Some((0, 5000)), None, None];
+    assert_eq!(counted(source, &stored, (0, 5)).await, expected);
+}
+
+#[tokio::test]
+async fn no_good_event_is_an_outage_only_if_there_were_some_before() {
+    let stored = [("all", "- 5 5"), ("good", "- 5 -"), ("partial", "- 5 5")];
+    for (good, expected) in [("good", Some((5000, 5000))), ("misspelt", None), ("partial", None)] {
+        let source = json!({ "good": good, "total": "all" });
+        assert_eq!(counted(source, &stored, (1, 2)).await, [expected], "{good}");
+    }
+}
+
+#[test]
+fn a_slice_is_due_two_scrapes_after_its_end() {
+    let due = |seconds| Slices::due(BEGIN, MINUTE, SCRAPE, BEGIN + Duration::from_secs(seconds));
+    assert_eq!(due(89), None);
+    assert!(due(90).is_some() && due(90) == due(149) && due(149) != due(150));
+    assert_eq!(due(86_400), due(10 * 86_400), "a long gap is filled in parts");
+}
+
+#[test]
+fn an_objective_that_is_gone_keeps_no_figure() {
+    let recorder = PrometheusBuilder::new().build_recorder();
+    let line = || {
+        let page = recorder.handle().render();
+        page.lines().find(|line| line.starts_with("holdfast_slo")).map(str::to_owned)
+    };
+    let series = "holdfast_slo_burn_rate{slo=\"up\",service=\"shop\",over=\"1h\"}";
+    metrics::with_local_recorder(&recorder, || {
+        let key = ("up".to_owned(), "shop".to_owned(), Figure::Burn("1h"));
+        let shown = export([(key, Some(2.5))].into(), &Figures::new());
+        assert_eq!(line(), Some(format!("{series} 2.5")));
+        export(Figures::new(), &shown);
+        assert_eq!(line(), Some(format!("{series} NaN")));
+    });
+}

@@ -1,0 +1,160 @@
+//! Objectives over gRPC, and their gate over HTTP, with figures that are computed by hand.
+
+use std::time::Duration;
+
+use holdfast_core::resource::ResourceKind;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
+use serde_json::{Value, json};
+use tonic::Code;
+use tonic::transport::Channel;
+
+use super::calls::{Called, TOKEN, declare};
+use super::fixture::{NOW, apply, id, registry, service};
+use super::refusals::check;
+use crate::agreement::{AgreementError, AgreementErrorKind, Consensus as _};
+
+type Slos = SloServiceClient<Channel>;
+
+/// Starts a node with the services `shop` and `web`.
+async fn start() -> (Called, Slos) {
+    let called = Called::start().await;
+    let mut registry = registry(&called.node).await;
+    for name in ["shop", "web"] {
+        registry.apply_service(apply(service(name))).await.expect("it is possible");
+    }
+    let slos = SloServiceClient::new(called.node.channel().await);
+    (called, slos)
+}
+
+/// Declares an objective that allows one bad event in a hundred.
+fn objective(called: &Called, name: &str, service: &str) {
+    let windows = ["28d", "month Asia/Tokyo"];
+    let spec =
+        json!({ "service": service, "target": 99, "indicator": "events", "windows": windows });
+    declare(&called.node, ResourceKind::Slo, name, spec);
+}
+
+fn events(name: &str, bad: u64) -> pb::ReportEventsRequest {
+    let name = name.to_owned();
+    pb::ReportEventsRequest { request_id: id(), name, total: 1000, bad, ..Default::default() }
+}
+
+fn get(name: &str) -> pb::GetSloRequest {
+    pb::GetSloRequest { name: name.to_owned(), ..Default::default() }
+}
+
+#[tokio::test]
+async fn a_list_has_the_worst_first_and_comes_in_pages() {
+    let (called, mut slos) = start().await;
+    for (name, bad) in [("a", Some(1)), ("b", None), ("c", Some(20)), ("d", Some(8))] {
+        objective(&called, name, if name == "d" { "web" } else { "shop" });
+        if let Some(bad) = bad {
+            slos.report_events(events(name, bad)).await.expect("they are counted");
+        }
+    }
+    let mut list = async |asked| slos.list_slos(asked).await.expect("a page").into_inner();
+    let seen = |page: &pb::ListSlosResponse| -> Vec<String> {
+        page.slos.iter().map(|slo| format!("{} {:?}", slo.name, slo.condition())).collect()
+    };
+    let first = list(pb::ListSlosRequest { page_size: 3, ..Default::default() }).await;
+    assert_eq!(seen(&first), ["c Exhausted", "d AtRisk", "b NoData"]);
+    let page_token = first.next_page_token;
+    let last = list(pb::ListSlosRequest { page_token, ..Default::default() }).await;
+    assert_eq!(seen(&last), ["a Healthy"]);
+    assert_eq!((last.total, last.next_page_token.as_str()), (4, ""));
+    for only in [
+        pb::ListSlosRequest { service: "web".into(), ..Default::default() },
+        pb::ListSlosRequest { contains: "we".into(), ..Default::default() },
+        pb::ListSlosRequest { condition: pb::SloCondition::AtRisk.into(), ..Default::default() },
+    ] {
+        assert_eq!(seen(&list(only).await), ["d AtRisk"]);
+    }
+}
+
+#[tokio::test]
+async fn an_exclusion_changes_the_adjusted_figures_alone() {
+    let (called, mut slos) = start().await;
+    objective(&called, "up", "shop");
+    let outage = events("up", 30);
+    for _ in 0..2 {
+        slos.report_events(outage.clone()).await.expect("a repeated report counts once");
+    }
+    called.node.replica.pass(Duration::from_secs(60));
+    slos.report_events(events("up", 5)).await.expect("the next minute");
+    let exclusion = json!({
+        "type": "force_majeure", "matchers": ["slo=up"], "reason": "a storm",
+        "from": "2026-01-01T00:00:00Z", "until": "2026-01-01T00:01:00Z",
+        "author": "ann", "approved_by": "ben",
+    });
+    declare(&called.node, ResourceKind::Exclusion, "storm", exclusion);
+
+    let asked = pb::GetSloRequest { points: 2, window: "month".into(), ..get("up") };
+    let answer = slos.get_slo(asked).await.expect("it exists").into_inner();
+    let windows = answer.slo.expect("a summary").windows;
+    for window in &windows {
+        let (raw, adjusted) = (window.raw.expect("raw"), window.adjusted.expect("adjusted"));
+        assert_eq!((raw.availability, raw.remaining), (Some(0.9825), Some(-0.75)));
+        assert_eq!((adjusted.availability, adjusted.remaining), (Some(0.9975), Some(0.75)));
+    }
+    // January began nine hours earlier in Tokyo.
+    assert_eq!((windows[1].zone.as_str(), NOW.0 - windows[1].from_ms), ("Asia/Tokyo", 32_400_000));
+    let series = answer.series.iter();
+    let series = series.map(|it| (it.availability, it.raw_remaining, it.adjusted_remaining));
+    let expected = [(Some(0.97), Some(-2.0), Some(1.0)), (Some(0.995), Some(-0.75), Some(0.75))];
+    assert_eq!(series.collect::<Vec<_>>(), expected);
+    let [storm] = &answer.exclusions[..] else { panic!("{:?}", answer.exclusions) };
+    assert_eq!((&*storm.author, &*storm.approved_by, storm.retroactive), ("ann", "ben", true));
+    assert_eq!(answer.burn_rules[0].threshold, 13.44);
+}
+
+#[tokio::test]
+async fn wrong_requests_name_their_field() {
+    let (called, mut slos) = start().await;
+    objective(&called, "up", "shop");
+    let wrong = |status: tonic::Status, said: &str| {
+        assert_eq!(status.code(), Code::InvalidArgument, "{status}");
+        assert!(status.message().contains(said), "{status}");
+    };
+    wrong(slos.report_events(events("up", 1001)).await.expect_err("bad"), "more than total");
+    let many = pb::ReportEventsRequest { total: u64::MAX, ..events("up", 0) };
+    wrong(slos.report_events(many).await.expect_err("many"), "total");
+    let old = pb::ReportEventsRequest { at_ms: Some(0), ..events("up", 0) };
+    wrong(slos.report_events(old).await.expect_err("old"), "is closed");
+    let fine = pb::GetSloRequest { points: 501, ..get("up") };
+    wrong(slos.get_slo(fine).await.expect_err("points"), "at most 500");
+    let week = pb::GetSloRequest { window: "week".into(), ..get("up") };
+    wrong(slos.get_slo(week).await.expect_err("window"), "has only 28d, month");
+    check(&slos.get_slo(get("down")).await.expect_err("none"), Code::NotFound, "NOT_FOUND", "down");
+}
+
+#[tokio::test]
+async fn the_status_of_the_http_gate_is_its_decision() {
+    let (called, mut slos) = start().await;
+    for (name, bad) in [("shop", 10), ("web", 1)] {
+        objective(&called, name, name);
+        slos.report_events(events(name, bad)).await.expect("they are counted");
+    }
+    let changes = || called.node.replica.view().borrow().changes.iter().count();
+    for (request, status, decision, recorded) in [
+        ("GET /gate?service=web", 200, json!("allow"), 0),
+        ("GET /gate?service=web&require_healthy=true", 409, json!("block"), 0),
+        ("POST /gate?service=web&security=true", 200, json!("allow"), 0),
+        ("GET /gate?service=shop", 409, json!("block"), 0),
+        ("GET /gate?service=shop&risk=low", 200, json!("warn"), 0),
+        ("GET /gate?service=shop&security=true", 400, Value::Null, 0),
+        ("POST /gate?service=shop&security=true", 200, json!("warn"), 1),
+        ("GET /gate?service=shpo", 404, Value::Null, 1),
+        ("GET /gate?service=web&rsik=high", 400, Value::Null, 1),
+        ("GET /gate?service=web&risk=none", 400, Value::Null, 1),
+        ("GET /gate", 400, Value::Null, 1),
+    ] {
+        let (got, body) = called.ask(request, TOKEN, "").await;
+        let seen = (got, &body["decision"], changes());
+        assert_eq!(seen, (status, &decision, recorded), "{request}: {body}");
+    }
+    assert_eq!(called.ask("GET /gate?service=web", "X-None: 1", "").await.0, 401);
+    let lost = AgreementError { kind: AgreementErrorKind::Unknown, message: "no quorum".into() };
+    *called.node.replica.broken.lock().expect("not poisoned") = Some(lost);
+    assert_eq!(called.ask("GET /gate?service=web", TOKEN, "").await.0, 503);
+}

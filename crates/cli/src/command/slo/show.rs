@@ -1,0 +1,184 @@
+//! `holdfast slo show`: one objective, with raw and adjusted figures side by side.
+
+use holdfast_core::ResourceName;
+use holdfast_wire::pb::v1 as pb;
+
+use super::figures::{amount, burn, condition_cell, percent, share};
+use crate::client::slos;
+use crate::exit::Exit;
+use crate::output::{Cell, Column, Page, Table, Tone, json, shown};
+use crate::reading::read;
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// Coverage below which figures say too little.
+const ENOUGH: f64 = 0.9;
+
+/// Arguments of `slo show`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Name of the objective.
+    name: ResourceName,
+    /// Add the budget over time, in so many steps.
+    #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=500))]
+    points: Option<u32>,
+    /// Window of these steps, such as 28d or month [default: the one with the least budget].
+    #[arg(long, value_name = "WINDOW", requires = "points")]
+    window: Option<String>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let what = format!("show slo {}", args.name);
+    let answer = read(&client, what, args.stale, async |channel, consistency| {
+        let message = pb::GetSloRequest {
+            consistency,
+            name: args.name.to_string(),
+            points: args.points.unwrap_or_default(),
+            window: args.window.clone().unwrap_or_default(),
+            ..Default::default()
+        };
+        slos(channel).get_slo(client.request(message)).await
+    });
+    session.out.page(&page(&answer.await?))?;
+    Ok(Exit::Success)
+}
+
+fn page(answer: &pb::GetSloResponse) -> Page {
+    let slo = answer.slo.clone().unwrap_or_default();
+    let (name, service, target) = (&slo.name, &slo.service, percent(slo.target));
+    let title = format!("slo {name}: {target} of {service}, measured by {}", slo.indicator);
+    let mut page = Page::new(json::of(answer))
+        .text(title)
+        .text(shown(&slo.description))
+        .warnings(slo.windows.iter().flat_map(doubts))
+        .table(windows(&slo));
+    for table in [rules(&answer.burn_rules), exclusions(&answer.exclusions), series(&answer.series)]
+    {
+        if !table.is_empty() {
+            page = page.text("\n").table(table);
+        }
+    }
+    page
+}
+
+/// Says what readers must know before they trust the figures of a window.
+fn doubts(window: &pb::SloWindowFigures) -> Option<String> {
+    let (name, figures) = (&window.window, window.adjusted?);
+    let coverage = percent(figures.coverage);
+    (figures.availability.is_some() && figures.coverage < ENOUGH)
+        .then(|| format!("{name}: insufficient data, because only {coverage} of the time has any"))
+}
+
+fn windows(slo: &pb::SloSummary) -> Table {
+    let mut table = Table::new([
+        Column::new("WINDOW"),
+        Column::new("CONDITION"),
+        Column::new("RAW"),
+        Column::new("ADJUSTED"),
+        Column::new("RAW LEFT"),
+        Column::new("ADJUSTED LEFT"),
+        Column::new("BAD"),
+        Column::new("BUDGET"),
+        Column::new("COVERAGE"),
+        Column::new("EXHAUSTED AT"),
+        Column::wide("FROM"),
+        Column::wide("UNTIL"),
+    ]);
+    for window in &slo.windows {
+        let (raw, adjusted) = (window.raw.unwrap_or_default(), window.adjusted.unwrap_or_default());
+        let young = if window.immature { "(young)" } else { "" };
+        let name = [window.window.as_str(), window.zone.as_str(), young];
+        let name: Vec<&str> = name.into_iter().filter(|part| !part.is_empty()).collect();
+        table.row([
+            name.join(" ").into(),
+            condition_cell(window.condition),
+            share(raw.availability).into(),
+            share(adjusted.availability).into(),
+            share(raw.remaining).into(),
+            share(adjusted.remaining).into(),
+            amount(adjusted.bad, slo.counts_events).into(),
+            amount(adjusted.budget, slo.counts_events).into(),
+            percent(adjusted.coverage).into(),
+            window.exhausted_at_ms.map_or_else(|| "-".to_owned(), words::moment).into(),
+            words::moment(window.from_ms).into(),
+            words::moment(window.until_ms).into(),
+        ]);
+    }
+    table
+}
+
+fn rules(rules: &[pb::SloBurnRule]) -> Table {
+    let titles = ["BURN RULE", "SEVERITY", "STATE", "FIRES AT", "LONG", "SHORT"];
+    let mut table = Table::new(titles.map(Column::new));
+    for rule in rules {
+        let over = |rate, ms| format!("{} in {}", burn(rate), words::duration(ms));
+        table.row([
+            rule.name.as_str().into(),
+            Cell::new(&rule.severity),
+            if rule.firing { Cell::toned("FIRING", Tone::Bad) } else { Cell::new("quiet") },
+            burn(Some(rule.threshold)).into(),
+            over(rule.long_burn_rate, rule.long_ms).into(),
+            over(rule.short_burn_rate, rule.short_ms).into(),
+        ]);
+    }
+    table
+}
+
+fn exclusions(exclusions: &[pb::SloExclusion]) -> Table {
+    let titles = ["EXCLUSION", "TYPE", "FROM", "LASTS", "AUTHOR", "APPROVED BY", "REASON"];
+    let mut table = Table::new(titles.map(Column::new));
+    for one in exclusions {
+        let afterwards = if one.retroactive { " (retroactive)" } else { "" };
+        table.row([
+            one.name.as_str().into(),
+            format!("{}{afterwards}", one.cause).into(),
+            words::moment(one.from_ms).into(),
+            words::duration(one.until_ms.saturating_sub(one.from_ms)).into(),
+            words::dash(&one.author).into(),
+            words::dash(&one.approved_by).into(),
+            one.reason.as_str().into(),
+        ]);
+    }
+    table
+}
+
+fn series(points: &[pb::SloPoint]) -> Table {
+    let titles = ["UNTIL", "AVAILABILITY", "RAW LEFT", "ADJUSTED LEFT"];
+    let mut table = Table::new(titles.map(Column::new));
+    for point in points {
+        table.row([
+            words::moment(point.at_ms).into(),
+            share(point.availability).into(),
+            share(point.raw_remaining).into(),
+            share(point.adjusted_remaining).into(),
+        ]);
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::Format;
+
+    #[test]
+    fn figures_from_little_data_come_with_a_warning() {
+        for (coverage, warned) in [(0.9, false), (0.899, true)] {
+            let figures =
+                pb::SloFigures { availability: Some(1.0), coverage, ..Default::default() };
+            let window = pb::SloWindowFigures {
+                window: "28d".into(),
+                adjusted: Some(figures),
+                ..Default::default()
+            };
+            let slo = Some(pb::SloSummary { windows: vec![window], ..Default::default() });
+            let answer = pb::GetSloResponse { slo, ..Default::default() };
+            let text = page(&answer).render(Format::Table, false).expect("printable");
+            assert_eq!(text.contains("! 28d: insufficient data, because only 89.9%"), warned);
+        }
+    }
+}

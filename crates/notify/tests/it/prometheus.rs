@@ -1,0 +1,85 @@
+//! Queries to a server that answers as Prometheus' HTTP API documents it.
+
+use std::time::Duration;
+
+use holdfast_core::Timestamp;
+use holdfast_notify::{Courier, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret};
+use serde_json::{Value, json};
+
+use crate::fixture::courier;
+use crate::server::{Server, Turn, answer};
+
+const FIRST: Timestamp = Timestamp(1_763_733_660_000);
+
+fn result(kind: &str, result: Value) -> Turn {
+    let body = json!({ "status": "success", "data": { "resultType": kind, "result": result } });
+    answer(200, &body.to_string())
+}
+
+async fn ask(courier: Courier, server: &Server, steps: u32) -> Result<QuerySeries, QueryFailure> {
+    let server = PrometheusServer {
+        url: format!("{}/prometheus/", server.url),
+        tenant: Some("shop".to_owned()),
+        authorization: Some(Secret::new("Bearer 0123456789")),
+        ca_pem: None,
+    };
+    let step = Duration::from_secs(60);
+    let moments = QueryMoments { first: FIRST, last: FIRST + steps * step, step };
+    courier.query(&server, "sum(a{b=\"c&d\"})", moments, FIRST).await
+}
+
+#[tokio::test]
+async fn one_moment_is_an_instant_query_and_several_are_a_range() {
+    let one = result("vector", json!([{ "metric": {}, "value": [1_763_733_660, "12.5"] }]));
+    let values = json!([[1_763_733_660, "NaN"], [1_763_733_780, "+Inf"]]);
+    let range = result("matrix", json!([{ "metric": {}, "values": values }]));
+    let mut server = Server::start([one, range]).await;
+
+    let series = ask(courier(), &server, 0).await.expect("it answers");
+    assert_eq!(series, QuerySeries { values: [(FIRST, 12.5)].into(), is_partial: false });
+    let heard = server.heard().await;
+    assert!(heard.head.starts_with("POST /prometheus/api/v1/query "), "{}", heard.head);
+    for header in ["x-scope-orgid: shop", "authorization: Bearer 0123456789"] {
+        assert!(heard.head.contains(header), "{}", heard.head);
+    }
+    let common = "query=sum%28a%7Bb%3D%22c%26d%22%7D%29&timeout=8s&partial_response=false";
+    assert_eq!(heard.body, format!("{common}&time=1763733660.000"));
+
+    let series = ask(courier(), &server, 2).await.expect("it answers");
+    let values: Vec<f64> = series.values.into_values().collect();
+    assert!(values[0].is_nan() && values[1..] == [f64::INFINITY], "{values:?}");
+    let heard = server.heard().await;
+    assert!(heard.head.starts_with("POST /prometheus/api/v1/query_range "), "{}", heard.head);
+    assert_eq!(heard.body, format!("{common}&start=1763733660.000&end=1763733780.000&step=60.000"));
+}
+
+#[tokio::test]
+async fn what_is_no_single_series_says_who_has_to_act() {
+    let series = json!({ "metric": {}, "value": [1, "1"] });
+    let error = r#"{"status":"error","errorType":"bad_data","error":"parse error"}"#;
+    for (turn, is_wrong, said) in [
+        (result("vector", json!([series, series])), true, "put it into sum()"),
+        (result("vector", Value::Array(vec![series.clone(); 9000])), true, "put it into sum()"),
+        (result("string", json!([1, "a"])), true, "the result of a query was expected"),
+        (answer(200, "<html>"), true, "check the url"),
+        (answer(400, error), true, "parse error"),
+        (answer(401, "0123456789 is unknown"), true, "401: … is unknown"),
+        (answer(503, "timeout"), false, "503"),
+        (Turn::Half(200), false, "broke off"),
+    ] {
+        let failure = ask(courier(), &Server::start([turn]).await, 0).await.expect_err(said);
+        let (QueryFailure::Wrong(why) | QueryFailure::Later(why)) = &failure;
+        assert!(why.contains(said), "{why}");
+        assert_eq!(matches!(failure, QueryFailure::Wrong(_)), is_wrong, "{why}");
+    }
+}
+
+#[tokio::test]
+async fn a_denied_address_is_not_asked() {
+    let server = Server::start([result("vector", json!([]))]).await;
+    let denying = Courier::new(|_| Err("the policy denies it".to_owned()));
+    let failure = ask(denying, &server, 0).await.expect_err("it is denied");
+    assert!(format!("{failure:?}").contains("the policy denies it"), "{failure:?}");
+    // The server still has its one turn.
+    assert_eq!(ask(courier(), &server, 0).await, Ok(QuerySeries::default()));
+}
