@@ -1,7 +1,7 @@
 //! Real processes in network namespaces, told as stories: each ends with the shared invariants (`epilogue`).
 //!
-//! Needs root and other servers, so it is behind the feature `netns`, which `.ci/run` switches on after it has
-//! installed what is needed. `--test-threads=1`: the stories are about one cluster each, not about a busy machine.
+//! Needs root and other servers, so it is behind the feature `netns`. `tests/stories` switches that on, and runs
+//! each story in its own process.
 
 #![cfg(feature = "netns")]
 
