@@ -1,14 +1,14 @@
 //! The page of `/metrics`: what the recorder holds and what the view says of services, within the limits of `[metrics]`.
 //!
-//! The limits apply to the finished page. So they hold for every metric, and cost those who count nothing. A metric
-//! with too many series keeps the first ones in the order of their labels, so each scrape has the same ones.
+//! The limits apply to what the recorder renders. So they hold for every metric, and cost those who count nothing. A
+//! metric with too many series keeps the first ones in the order of their labels, so each scrape has the same ones.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_core::View;
 use holdfast_dns::beside_other_tasks;
-use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
 use super::services;
@@ -41,25 +41,15 @@ impl Exposition {
     pub(crate) fn render(&self) -> String {
         beside_other_tasks(|| {
             let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
-            let services = self.services();
-            limited(&(self.handle.render() + &services), &self.limits)
+            let view = self.view.as_ref().map(|view| view.borrow().clone());
+            let services = view.map(|view| services::page_of(&view, &self.limits));
+            limited(&self.handle.render(), &self.limits) + &services.unwrap_or_default()
         })
-    }
-
-    /// A recorder never forgets a series. So each scrape gets a new one, in which deleted services are gone.
-    fn services(&self) -> String {
-        let Some(view) = self.view.as_ref().map(|view| view.borrow().clone()) else {
-            return String::new();
-        };
-        let recorder = PrometheusBuilder::new().build_recorder();
-        let record = || services::record(&view, &self.limits);
-        let left_out = metrics::with_local_recorder(&recorder, record);
-        count_dropped(services::ENDPOINT_UP, left_out);
-        recorder.handle().render()
     }
 }
 
-fn count_dropped(metric: &str, series: usize) {
+/// Counts series of a metric that a scrape lacks.
+pub(super) fn count_dropped(metric: &str, series: usize) {
     metrics::counter!(SERIES_DROPPED, "metric" => metric.to_owned()).increment(series as u64);
 }
 
@@ -162,8 +152,8 @@ mod tests {
         for metric in ["holdfast_endpoint_up{", "holdfast_service_state{"] {
             assert_eq!(series(&page, metric).len(), 250, "{metric}");
         }
-        // A page tells what the scrapes before it lacked; endpoints are counted before it is made.
-        for (metric, count) in [("holdfast_endpoint_up", 2 * 9750), ("holdfast_service_state", 150)]
+        for (metric, count) in
+            [("holdfast_endpoint_up", 2 * 9750), ("holdfast_service_state", 2 * 150)]
         {
             let line = format!("{SERIES_DROPPED}{{metric=\"{metric}\"}} {count}\n");
             assert!(page.contains(&line), "{:?}", series(&page, SERIES_DROPPED));

@@ -125,7 +125,9 @@ fn every_metric_has_a_help_text_and_a_row_in_the_manual() {
         super::help::describe();
         names.iter().for_each(|name| metrics::gauge!(name.clone()).set(0.0));
     });
-    let page = recorder.handle().render();
+    let of_services = super::services::tests::sample();
+    names.extend(exported(&of_services).into_keys().filter(|name| !name.contains('{')));
+    let page = recorder.handle().render() + &of_services;
     assert!(names.len() > 70, "{names:?}");
     for name in names {
         let has_help = described.contains(&name) || page.contains(&format!("# HELP {name} "));
@@ -150,5 +152,6 @@ fn every_metric_that_there_was_is_exported_with_its_labels() {
             });
         }
     }
-    released::must_hold("metrics.txt", &exported(&recorder.handle().render()));
+    let page = recorder.handle().render() + &super::services::tests::sample();
+    released::must_hold("metrics.txt", &exported(&page));
 }

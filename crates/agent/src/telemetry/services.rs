@@ -1,98 +1,186 @@
 //! The series of each service, and of orders and pauses, as one view has them.
+//!
+//! They are written as text for each scrape. A recorder would keep the series of deleted services, and costs more.
 
+use std::fmt::{Arguments, Display, Write as _};
+
+use holdfast_core::View;
 use holdfast_core::decision::Basis;
 use holdfast_core::outages::Outage;
 use holdfast_core::quorum::Verdict;
 use holdfast_core::view::ServiceStatus;
-use holdfast_core::{ServiceId, View};
-use metrics::{describe_gauge, gauge};
+use metrics_exporter_prometheus::formatting::sanitize_label_value;
 
+use super::exposition::count_dropped;
 use crate::config::SeriesLimits;
 
-const INFO: &str = "holdfast_service_info";
-const STATE: &str = "holdfast_service_state";
-const ENDPOINTS: &str = "holdfast_service_endpoints";
-const SERVED: &str = "holdfast_service_served_endpoints";
-const BLOCKED: &str = "holdfast_service_move_blocked";
-const CHANGED: &str = "holdfast_service_changed_timestamp_seconds";
-const WITHOUT_SERIES: &str = "holdfast_services_without_series";
-const OVERRIDES: &str = "holdfast_overrides";
-const PAUSES: &str = "holdfast_pauses";
-/// The series that `metrics.endpoints` asks for.
-pub(super) const ENDPOINT_UP: &str = "holdfast_endpoint_up";
+/// Writes the series of one service.
+type Fill = fn(&mut Series<'_>, &ServiceStatus, &View);
 
-/// Records a view. Returns the number of endpoints whose series the limit leaves no room for.
-pub(super) fn record(view: &View, limits: &SeriesLimits) -> usize {
-    describe();
-    gauge!(OVERRIDES).set(view.overrides.len() as f64);
-    gauge!(PAUSES).set((view.pauses.len() + usize::from(view.pause.is_some())) as f64);
-    let mut allowed = view.services.iter().filter(|(id, _)| limits.allows(&id.to_string()));
-    let (mut room, mut left_out) = (limits.max_series, 0);
-    for (id, status) in allowed.by_ref().take(limits.max_services) {
-        record_service(id, status, state_of(view, id, status));
-        if limits.endpoints {
-            let shown = record_endpoints(id, status, room);
-            room -= shown;
-            left_out += status.endpoints.len() - shown;
+/// Name, help text and series of each gauge.
+const OF_SERVICES: [(&str, &str, Fill); 6] = [
+    ("holdfast_service_info", "1, with the team that owns a service", info),
+    ("holdfast_service_state", "1 for the state of the answer", state),
+    ("holdfast_service_endpoints", "Endpoints of a service, by verdict", verdicts),
+    ("holdfast_service_served_endpoints", "Endpoints of a pool that the answer has", pools),
+    ("holdfast_service_move_blocked", "1 while a brake blocks a move", blocked),
+    ("holdfast_service_changed_timestamp_seconds", "Last change of the answer", changed),
+];
+/// The gauge that `metrics.endpoints` asks for.
+const OF_ENDPOINTS: (&str, &str, Fill) =
+    ("holdfast_endpoint_up", "1 if the endpoint is up, 0 if it is down, else NaN", endpoints);
+
+/// The series of one gauge on a page.
+struct Series<'a> {
+    page: &'a mut String,
+    name: &'static str,
+    /// The service whose turn it is.
+    service: &'a str,
+    /// Series so far, with those beyond `most`.
+    count: usize,
+    most: usize,
+}
+
+impl Series<'_> {
+    /// Writes a series if there is room. Each further label begins with a comma.
+    fn add(&mut self, labels: Arguments<'_>, value: impl Display) {
+        self.count += 1;
+        if self.count <= self.most {
+            let (name, service) = (self.name, self.service);
+            // Writing to a String cannot fail.
+            let _ = writeln!(self.page, "{name}{{service=\"{service}\"{labels}}} {value}");
         }
     }
-    gauge!(WITHOUT_SERIES).set(allowed.count() as f64);
-    left_out
 }
 
-fn describe() {
-    describe_gauge!(INFO, "1, with the team that owns a service");
-    describe_gauge!(STATE, "1 for the state of the answer: up, degraded, down or unknown");
-    describe_gauge!(ENDPOINTS, "Endpoints of a service, by verdict");
-    describe_gauge!(SERVED, "Endpoints of a pool that the answer has");
-    describe_gauge!(BLOCKED, "1 while a brake blocks a move that the verdicts ask for");
-    describe_gauge!(CHANGED, "Time of the last change of the answer");
-    describe_gauge!(ENDPOINT_UP, "1 if the endpoint is up, 0 if it is down, NaN before a verdict");
-    describe_gauge!(WITHOUT_SERIES, "Allowed services beyond metrics.max_services");
-    describe_gauge!(OVERRIDES, "Overrides in force");
-    describe_gauge!(PAUSES, "Pauses in force: of the group, of regions and of services");
+/// Returns a view in the text format of Prometheus, and counts the series that the limits leave no room for.
+pub(super) fn page_of(view: &View, limits: &SeriesLimits) -> String {
+    let named = view.services.iter().map(|(id, status)| (id.to_string(), status));
+    let mut allowed = named.filter(|(id, _)| limits.allows(id));
+    let shown: Vec<_> = allowed.by_ref().take(limits.max_services).collect();
+    let mut page = String::new();
+    for (name, help, fill) in
+        OF_SERVICES.into_iter().chain(limits.endpoints.then_some(OF_ENDPOINTS))
+    {
+        page += &head(name, help);
+        let most = limits.max_series;
+        let mut series = Series { page: &mut page, name, service: "", count: 0, most };
+        for (service, status) in &shown {
+            series.service = service;
+            fill(&mut series, status, view);
+        }
+        count_dropped(name, series.count.saturating_sub(most));
+        page.push('\n');
+    }
+    let pauses = view.pauses.len() + usize::from(view.pause.is_some());
+    for (name, help, value) in [
+        ("holdfast_overrides", "Overrides in force", view.overrides.len()),
+        ("holdfast_pauses", "Pauses in force: of the group, of regions and of services", pauses),
+        (
+            "holdfast_services_without_series",
+            "Services beyond metrics.max_services",
+            allowed.count(),
+        ),
+    ] {
+        page += &format!("{}{name} {value}\n\n", head(name, help));
+    }
+    page
 }
 
-/// Returns what clients get, as status pages judge it.
-fn state_of(view: &View, id: &ServiceId, status: &ServiceStatus) -> &'static str {
-    match view.outages.get(id).map(|outages| outages.present) {
+fn head(name: &str, help: &str) -> String {
+    format!("# HELP {name} {help}\n# TYPE {name} gauge\n")
+}
+
+/// The team is the only free text among the labels; all others are names.
+fn info(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    let team = sanitize_label_value(&status.spec.context.owner.team);
+    series.add(format_args!(",team=\"{team}\""), 1);
+}
+
+/// What clients get, as status pages judge it.
+fn state(series: &mut Series<'_>, status: &ServiceStatus, view: &View) {
+    let present = match view.outages.get(&status.spec.id).map(|outages| outages.present) {
         Some(Outage::Major) => "down",
         Some(Outage::Partial) => "degraded",
         Some(Outage::None) if status.selection.basis != Basis::Unjudged => "up",
         Some(Outage::None) | None => "unknown",
-    }
-}
-
-fn record_service(id: &ServiceId, status: &ServiceStatus, present: &str) {
-    let (service, team) = (id.to_string(), status.spec.context.owner.team.clone());
-    gauge!(INFO, "service" => service.clone(), "team" => team).set(1.0);
+    };
     for state in ["up", "degraded", "down", "unknown"] {
-        gauge!(STATE, "service" => service.clone(), "state" => state)
-            .set(u8::from(state == present));
+        series.add(format_args!(",state=\"{state}\""), u8::from(state == present));
     }
-    for verdict in [Verdict::Up, Verdict::Down, Verdict::Unknown] {
-        let count = status.endpoints.iter().filter(|one| one.verdict == verdict).count() as f64;
-        gauge!(ENDPOINTS, "service" => service.clone(), "verdict" => verdict.label()).set(count);
-    }
-    for pool in &status.spec.pools {
-        let count =
-            status.selection.served.iter().filter(|one| one.pool == pool.name).count() as f64;
-        gauge!(SERVED, "service" => service.clone(), "pool" => pool.name.to_string()).set(count);
-    }
-    gauge!(BLOCKED, "service" => service.clone()).set(u8::from(status.blocked.is_some()));
-    gauge!(CHANGED, "service" => service).set(status.selected_at.0 as f64 / 1000.0);
 }
 
-/// Records at most so many endpoints, and returns their number.
-fn record_endpoints(id: &ServiceId, status: &ServiceStatus, most: usize) -> usize {
-    for one in status.endpoints.iter().take(most) {
-        let up = match one.verdict {
-            Verdict::Up => 1.0,
-            Verdict::Down => 0.0,
-            Verdict::Unknown => f64::NAN,
-        };
-        let (service, endpoint) = (id.to_string(), one.endpoint.to_string());
-        gauge!(ENDPOINT_UP, "service" => service, "endpoint" => endpoint).set(up);
+fn verdicts(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    for verdict in [Verdict::Up, Verdict::Down, Verdict::Unknown] {
+        let count = status.endpoints.iter().filter(|one| one.verdict == verdict).count();
+        series.add(format_args!(",verdict=\"{}\"", verdict.label()), count);
     }
-    status.endpoints.len().min(most)
+}
+
+fn pools(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    for pool in &status.spec.pools {
+        let count = status.selection.served.iter().filter(|one| one.pool == pool.name).count();
+        series.add(format_args!(",pool=\"{}\"", pool.name), count);
+    }
+}
+
+fn blocked(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    series.add(format_args!(""), u8::from(status.blocked.is_some()));
+}
+
+fn changed(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    series.add(format_args!(""), status.selected_at.0 as f64 / 1000.0);
+}
+
+fn endpoints(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    for one in &status.endpoints {
+        let up = match one.verdict {
+            Verdict::Up => "1",
+            Verdict::Down => "0",
+            Verdict::Unknown => "NaN",
+        };
+        series.add(format_args!(",endpoint=\"{}\"", one.endpoint), up);
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use holdfast_core::Timestamp;
+    use holdfast_core::outages::Outages;
+
+    use super::*;
+    use crate::testing::{pool, service, view_of};
+
+    /// A page with every gauge: the only served endpoint of `shop` is down.
+    pub(in crate::telemetry) fn sample() -> String {
+        let pools = vec![pool("eu", 1, ("e", "192.0.2.1")), pool("us", 2, ("u", "192.0.2.2"))];
+        let mut shop = service(Duration::from_secs(5), pools);
+        shop.context.owner.team = "the \"A\" team".into();
+        let (id, mut view) = (shop.id.clone(), view_of([shop]));
+        let status = Arc::make_mut(view.services.get_mut(&id).expect("declared"));
+        status.endpoints[0].verdict = Verdict::Down;
+        view.outages.insert(id, Arc::new(Outages::new(Outage::Major, Timestamp(1))));
+        page_of(&view, &SeriesLimits { endpoints: true, ..SeriesLimits::default() })
+    }
+
+    #[test]
+    fn a_service_shows_its_state_and_its_team_stays_text() {
+        let page = sample();
+        for line in [
+            r#"holdfast_service_info{service="shop",team="the \"A\" team"} 1"#,
+            r#"holdfast_service_state{service="shop",state="down"} 1"#,
+            r#"holdfast_service_state{service="shop",state="up"} 0"#,
+            r#"holdfast_service_endpoints{service="shop",verdict="down"} 1"#,
+            r#"holdfast_service_served_endpoints{service="shop",pool="eu"} 1"#,
+            r#"holdfast_service_served_endpoints{service="shop",pool="us"} 0"#,
+            r#"holdfast_service_changed_timestamp_seconds{service="shop"} 0.001"#,
+            r#"holdfast_endpoint_up{service="shop",endpoint="e"} 0"#,
+            r#"holdfast_endpoint_up{service="shop",endpoint="u"} NaN"#,
+        ] {
+            assert!(page.lines().any(|one| one == line), "{line} is not in\n{page}");
+        }
+    }
 }
