@@ -16,7 +16,7 @@ use holdfast_core::time::millis;
 use holdfast_notify::{Courier, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret};
 
 /// What stands for the length of a slice in a query.
-const WINDOW: &str = "{{.window}}";
+const WINDOW: [&str; 2] = ["{{.window}}", "{{ .window }}"];
 
 /// Slices that follow one another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ pub(super) async fn count(
         ca_pem: None,
     };
     let window = format!("{}s", slices.length.as_secs());
-    let filled = |query: &str| query.replace(WINDOW, &window);
+    let filled = |query: &str| query.replace(WINDOW[0], &window).replace(WINDOW[1], &window);
     let part_query = filled(source.bad.as_deref().or(source.good.as_deref()).unwrap_or_default());
     let moments = slices.moments(source.counter);
     let total = courier.query(&server, &filled(&source.total), moments, now).await?;

@@ -69,7 +69,7 @@ async fn counted(
 
 #[tokio::test]
 async fn a_gap_is_filled_with_what_each_slice_had() {
-    let source = json!({ "bad": "bad_{{.window}}", "total": "all_{{.window}}" });
+    let source = json!({ "bad": "bad_{{.window}}", "total": "all_{{ .window }}" });
     let stored = [("all_60s", "7 10.0004 10 - 0 10 NaN 10"), ("bad_60s", "7 1.5 - - - 12 1 +Inf")];
     let (idle, unknown) = (Some((0, 0)), None);
     let expected = [

@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 use super::heartbeat::Counted;
 use super::registry::inside;
 use super::sealing::seal_resource;
-use super::{own_calls, page_size, pages};
+use super::{own_calls, page_size, pages, slos};
 use crate::caller::Call;
 use crate::context::{Context, at, closing};
 use crate::refusal::Refusal;
@@ -109,6 +109,7 @@ impl Declarations {
     fn with_sealed_secrets(&self, resource: Resource) -> Result<Resource, Refusal> {
         let view = self.0.latest();
         pages::check(&resource, &view)?;
+        slos::check_queries(&resource)?;
         own_calls::check(&resource, &self.0.deps.facts.identity().addresses)?;
         let stored = view.resources.get(&resource.key()).map(|state| &state.spec);
         seal_resource(resource, stored, &self.0.deps.sealer)

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::objective::{EventCount, SliceCount};
-use holdfast_core::{Command, ResourceName, Timestamp, View};
+use holdfast_core::resource::{Resource, ResourceSpec};
+use holdfast_core::spec::SpecError;
+use holdfast_core::{Command, Rejection, ResourceName, Timestamp, View};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::slo_service_server::SloService;
 use tokio::task::spawn_blocking;
@@ -116,6 +118,30 @@ fn get(
         index: view.answers.index,
         group: view.answers.group.0,
     })
+}
+
+/// Refuses a query of events that does not follow the length of a slice. Other resources pass.
+///
+/// A running total, or a fixed range, would count the same events again in each slice.
+pub(super) fn check_queries(resource: &Resource) -> Result<(), Refusal> {
+    let ResourceSpec::Slo(slo) = &resource.spec else { return Ok(()) };
+    let Some(source) = slo.prometheus.as_ref().filter(|source| !source.counter) else {
+        return Ok(());
+    };
+    let has_window =
+        |query: &String| query.contains("{{.window}}") || query.contains("{{ .window }}");
+    let queries = [
+        ("total", Some(&source.total)),
+        ("good", source.good.as_ref()),
+        ("bad", source.bad.as_ref()),
+    ];
+    let fixed =
+        queries.into_iter().find(|(_, query)| query.is_some_and(|query| !has_window(query)));
+    let Some((key, _)) = fixed else { return Ok(()) };
+    let problem = "it would count events more than once; write sum(increase(METRIC[{{.window}}])), \
+                   or counter: true for running totals";
+    let error = SpecError { field: format!("prometheus.{key}"), problem: problem.to_owned() };
+    Err(Rejection::InvalidSpec(error).into())
 }
 
 fn reported(body: &pb::ReportEventsRequest) -> Result<Command, Refusal> {

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::ResourceKind;
+use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
 use serde_json::{Value, json};
 use tonic::Code;
@@ -126,6 +128,32 @@ async fn wrong_requests_name_their_field() {
     let week = pb::GetSloRequest { window: "week".into(), ..get("up") };
     wrong(slos.get_slo(week).await.expect_err("window"), "has only 28d, month");
     check(&slos.get_slo(get("down")).await.expect_err("none"), Code::NotFound, "NOT_FOUND", "down");
+}
+
+#[tokio::test]
+async fn an_unknown_zone_and_a_query_without_its_window_are_refused() {
+    let (called, _) = start().await;
+    let mut resources = ResourceServiceClient::new(called.node.channel().await);
+    let (slice, running) = ("sum(increase(a[{{.window}}]))", "sum(a)");
+    for (window, bad, counter, said) in [
+        ("month Europe/Paris", slice, false, ""),
+        ("month Paris", slice, false, "write Europe/Paris"),
+        ("28d", running, false, "prometheus.bad"),
+        ("28d", running, true, ""),
+    ] {
+        let source =
+            json!({ "url": "https://a.example", "total": slice, "bad": bad, "counter": counter });
+        let spec = json!({
+            "service": "shop", "target": 99, "windows": [window],
+            "indicator": "prometheus", "prometheus": source,
+        });
+        let spec = ResourceSpec::read(ResourceKind::Slo, spec).expect("its shape is right");
+        let resource = Some(Resource { name: "up".parse().expect("a name"), spec }.to_proto());
+        let request = pb::ApplyResourceRequest { request_id: id(), resource, ..Default::default() };
+        let refusal = resources.apply_resource(request).await.err();
+        let refusal = refusal.map(|status| status.message().to_owned()).unwrap_or_default();
+        assert!(refusal.contains(said) && refusal.is_empty() == said.is_empty(), "{refusal}");
+    }
 }
 
 #[tokio::test]
