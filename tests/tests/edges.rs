@@ -30,6 +30,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("holdfast-notify", &["holdfast-core"]),
     ("holdfast-calendar", &["holdfast-core"]),
     ("holdfast-page", &["holdfast-core"]),
+    ("holdfast-console", &["holdfast-core"]),
     (
         "holdfast-agent",
         &[
@@ -48,7 +49,14 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     (
         "holdfast",
-        &["holdfast-agent", "holdfast-calendar", "holdfast-seal", "holdfast-wire", "holdfast-core"],
+        &[
+            "holdfast-agent",
+            "holdfast-calendar",
+            "holdfast-console",
+            "holdfast-seal",
+            "holdfast-wire",
+            "holdfast-core",
+        ],
     ),
     ("holdfast-sim", &["holdfast-agent", "holdfast-consensus", "holdfast-core", "holdfast-probe"]),
     ("holdfast-tests", &["holdfast-core", "holdfast-wire", "holdfast-audit"]),

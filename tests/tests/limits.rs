@@ -158,6 +158,18 @@ const ROWS: &[(&str, &[Value])] = &[
         "transfers at once, of all connections",
         &[("dns/src/exchange/transfer/server.rs", "MAX_TRANSFERS", "")],
     ),
+    ("rows on a page of the console", &[("console/src/grid.rs", "PAGE_ROWS", "")]),
+    (
+        "pages of the console that are made at once",
+        &[("console/src/server.rs", "PAGES_AT_ONCE", "")],
+    ),
+    ("visible browser tabs with live updates", &[("console/src/live.rs", "MOST_LISTENERS", "")]),
+    ("bytes of a form of the console", &[("console/src/server.rs", "FORM_BYTES", "")]),
+    ("client networks on the page of a name", &[("console/src/pages/dns.rs", "MOST_NETWORKS", "")]),
+    (
+        "changes of verdicts, and of answers, in the strips of a service",
+        &[("cli/src/command/ui/facts.rs", "MOST_RECORDS", "")],
+    ),
     ("services", &[(APPLY, "service.rs/MAX_SERVICES", "")]),
     ("zones", &[(APPLY, "zone.rs/MAX_ZONES", "")]),
     ("members", &[("core/src/log/membership.rs", "MAX_MEMBERS", "")]),

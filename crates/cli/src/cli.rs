@@ -51,6 +51,8 @@ pub(crate) enum Command {
     Secret(secret::Args),
     /// Show the status of the cluster and of its services.
     Status(status::Args),
+    /// Serve the console for a browser on this machine, with your certificate behind it.
+    Ui(crate::command::ui::Args),
     /// Explain a service's present DNS answer; the same as `service explain`.
     Explain(service::ExplainArgs),
     /// Create or update the declarations in manifests.

@@ -185,6 +185,12 @@ impl Client {
         Self { note: Some(note), ..self }
     }
 
+    /// Gives its requests this number.
+    #[must_use]
+    pub(crate) fn numbered(self, request_id: RequestId) -> Self {
+        Self { request_id, ..self }
+    }
+
     /// A client of another member alone, with time of its own: at most `limit`.
     pub(crate) fn only(&self, member: &str, limit: Duration) -> Result<Self, Failure> {
         Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))

@@ -189,7 +189,8 @@ pub(crate) fn last_contact(seen: &pb::GetClusterResponse) -> String {
     }
 }
 
-fn age_in_words(seen: &pb::GetClusterResponse) -> String {
+/// The line that says how old the answers of a member without a quorum are.
+pub(crate) fn age_in_words(seen: &pb::GetClusterResponse) -> String {
     let node = seen.node.as_ref().map_or("", |node| &node.name);
     let contact = last_contact(seen);
     let known = match seen.dns_at_ms {

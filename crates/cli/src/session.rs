@@ -24,6 +24,8 @@ pub(crate) struct Session {
     pub out: Output,
     /// Whether there is somebody to ask.
     pub terminal: bool,
+    /// Client whose connections it uses, where many commands run in one process.
+    pub shared: Option<Client>,
 }
 
 impl Session {
@@ -31,15 +33,20 @@ impl Session {
     pub(crate) fn new(options: Options) -> Self {
         let out = Output::standard(options.output);
         let terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
-        Self { options, out, terminal }
+        Self { options, out, terminal, shared: None }
     }
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
-        let connection = Connection::new(&self.options, clock::now())?;
         let request_id =
             self.options.request_id.unwrap_or_else(|| RequestId(uuid::Uuid::new_v4().as_u128()));
-        let client = Client::new(connection, request_id, self.options.patience())?;
+        let client = match &self.shared {
+            Some(shared) => shared.apart().numbered(request_id),
+            None => {
+                let connection = Connection::new(&self.options, clock::now())?;
+                Client::new(connection, request_id, self.options.patience())?
+            }
+        };
         let client = if self.options.timeout.is_some() { client.limited() } else { client };
         Ok(client.with_as_of(self.out.as_of.clone()))
     }

@@ -151,7 +151,7 @@ impl Margin {
 }
 
 /// How one member sees the cluster; with the hash of its state where asked for, which takes a moment.
-async fn cluster_of(
+pub(crate) async fn cluster_of(
     client: &Client,
     with_state_hash: bool,
 ) -> Result<Answer<pb::GetClusterResponse>, Failure> {

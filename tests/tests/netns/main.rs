@@ -10,6 +10,7 @@ mod alerts;
 mod bad_input;
 mod bad_requests;
 mod clients;
+mod console;
 mod copies;
 mod dashboards;
 mod disks;

@@ -24,7 +24,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
                 .next("holdfast demo --once -o json"));
         }
     };
-    match demo::run(demo::DemoArgs { once: args.once, json }).await {
+    match demo::run(demo::DemoArgs { once: args.once, json }, &session.options).await {
         Ok(true) => Ok(Exit::Success),
         Ok(false) => Ok(Exit::Error),
         Err(error) => Err(Failure::error(format!("the demo did not work: {error:#}"))),

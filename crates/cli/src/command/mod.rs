@@ -46,6 +46,7 @@ pub(crate) mod silence;
 pub(crate) mod slo;
 pub(crate) mod status;
 pub(crate) mod tsig;
+pub(crate) mod ui;
 pub(crate) mod version;
 pub(crate) mod zone;
 pub(crate) mod zone_dnssec;
@@ -68,6 +69,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Ca(args) => ca::run(args, &session),
         Command::Secret(args) => secret::run(args, &session).await,
         Command::Status(args) => status::run(&args, &session).await,
+        Command::Ui(args) => ui::run(&args, &session).await,
         Command::Explain(args) => service::explain(args, &session).await,
         Command::Apply(args) => apply::run(&args, &session).await,
         Command::Export(args) => export::run(&args, &session).await,

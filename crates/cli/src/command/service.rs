@@ -219,20 +219,28 @@ async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
 /// Says why a service is answered as it is.
 pub(crate) async fn explain(args: ExplainArgs, session: &Session) -> Outcome {
     let client = session.client()?;
-    let what = format!("explain service {}", args.service);
-    let answer = read(&client, what, args.stale, async |channel, consistency| {
-        let message = pb::ExplainServiceRequest {
-            service: args.service.to_string(),
-            consistency,
-            client: args.client.map(|client| client.to_string()).unwrap_or_default(),
-        };
-        explaining(channel).explain_service(client.request(message)).await
-    });
-    let answer = answer.await?;
+    let answer = explained(&client, (&args.service, args.client), args.stale).await?;
     let as_of = client.as_of().get();
     let old = as_of.map(|as_of| as_of["node"].as_str().unwrap_or("the asked agent"));
     session.out.page(&explain_page(&answer, old, session.out.format))?;
     Ok(Exit::Success)
+}
+
+/// The explanation of a service, and of its answer to the clients of a network.
+pub(super) async fn explained(
+    client: &Client,
+    (service, network): (&ServiceId, Option<Prefix>),
+    stale: bool,
+) -> Result<pb::ExplainServiceResponse, Failure> {
+    read(client, format!("explain service {service}"), stale, async |channel, consistency| {
+        let message = pb::ExplainServiceRequest {
+            service: service.to_string(),
+            consistency,
+            client: network.map(|network| network.to_string()).unwrap_or_default(),
+        };
+        explaining(channel).explain_service(client.request(message)).await
+    })
+    .await
 }
 
 /// `old`: the agent whose own state is explained, where it hears no quorum.
@@ -282,7 +290,8 @@ fn list_page(answer: &pb::ListServicesResponse) -> Page {
     }
 }
 
-fn policy(spec: &pb::Service) -> &'static str {
+/// The name of a service's policy.
+pub(super) fn policy(spec: &pb::Service) -> &'static str {
     match spec.policy.as_ref().and_then(|policy| policy.policy.as_ref()) {
         Some(pb::policy::Policy::Failover(_)) => "failover",
         Some(pb::policy::Policy::Weighted(_)) => "weighted",
@@ -371,7 +380,8 @@ fn endpoint_table(spec: &pb::Service, status: &pb::ServiceStatus) -> Table {
     table
 }
 
-fn address(endpoint: &pb::Endpoint) -> String {
+/// The address of an endpoint with its port.
+pub(super) fn address(endpoint: &pb::Endpoint) -> String {
     use pb::endpoint::Address;
     match &endpoint.address {
         Some(Address::Ip(ip)) if ip.contains(':') => format!("[{ip}]:{}", endpoint.port),
@@ -404,7 +414,8 @@ fn check_table(spec: &pb::Service) -> Table {
     table
 }
 
-fn kind(check: &pb::Check) -> &'static str {
+/// The kind of a check.
+pub(super) fn kind(check: &pb::Check) -> &'static str {
     use pb::check::Kind;
     match &check.kind {
         Some(Kind::Http(http)) if http.tls.is_some() => "https",

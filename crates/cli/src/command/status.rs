@@ -3,6 +3,7 @@
 //! It answers without a quorum as well: then it shows what the member asked knows, and says so.
 
 mod journeys;
+mod summary;
 
 use holdfast_core::overrides::with_ticket;
 use holdfast_wire::pb::v1 as pb;
@@ -18,6 +19,8 @@ use crate::reading::{last_contact, note_age, read_in_silence};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, dismissal, leader_view};
 use crate::words;
+
+pub(crate) use self::summary::summary;
 
 /// What observers cannot judge is told on so many lines.
 const MAX_ABSTENTIONS: usize = 5;

@@ -28,6 +28,8 @@ use holdfast_core::seam::Clock as _;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use tokio::signal::unix::{SignalKind, signal};
 
+use crate::command::ui::Console;
+use crate::options::Options;
 use cluster::Cluster;
 use report::Report;
 use story::Story;
@@ -43,7 +45,7 @@ pub(crate) struct DemoArgs {
 }
 
 /// Tells the story; returns whether every step was seen. SIGTERM and Ctrl-C end the agents, and then their files go.
-pub(crate) async fn run(args: DemoArgs) -> Result<bool> {
+pub(crate) async fn run(args: DemoArgs, options: &Options) -> Result<bool> {
     let dir = tempfile::Builder::new().prefix("holdfast-demo-").tempdir()?;
     let mut term = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
@@ -53,23 +55,29 @@ pub(crate) async fn run(args: DemoArgs) -> Result<bool> {
     };
     tokio::pin!(stopped);
     let told = tokio::select! {
-        told = run_story(&args, dir.path()) => told?,
+        told = run_story(&args, options, dir.path()) => told?,
         () = &mut stopped => None,
     };
-    let Some(_running) = told else { return Ok(false) };
-    if !args.once && !args.json {
-        say!("\nThe cluster stays up. Press Ctrl-C to end it.");
+    let Some((console, _running)) = told else { return Ok(false) };
+    if let Some(console) = console.filter(|_| !args.once) {
+        say!("\nThe cluster stays up, with its console at {}", console.link);
+        say!("Press Ctrl-C to end it.");
         stopped.await;
     }
     Ok(true)
 }
 
-/// The story with its running cluster, if every step was seen.
-async fn run_story(args: &DemoArgs, dir: &Path) -> Result<Option<Story>> {
+/// The console and the story with its running cluster, if every step was seen.
+async fn run_story(
+    args: &DemoArgs,
+    options: &Options,
+    dir: &Path,
+) -> Result<Option<(Option<Console>, Story)>> {
     let cluster = Cluster::start(dir).context("the demo's agents could not be started")?;
     let api = connect(&cluster)?;
-    if !args.json {
-        introduce(&cluster);
+    let console = if args.json { None } else { Some(serve_console(&cluster, options).await?) };
+    if let Some(console) = &console {
+        introduce(&cluster, console);
     }
     let mut report = Report::new(args.json);
     let mut story = Story::new(cluster, api).await?;
@@ -78,7 +86,21 @@ async fn run_story(args: &DemoArgs, dir: &Path) -> Result<Option<Story>> {
         report.failed(error);
     }
     report.finish();
-    Ok(told.is_ok().then_some(story))
+    Ok(told.is_ok().then_some((console, story)))
+}
+
+/// Serves the console of the demo's own cluster, whichever cluster the options or the environment name.
+async fn serve_console(cluster: &Cluster, options: &Options) -> Result<Console> {
+    let options = Options {
+        context: Some(cluster.dir().join("context.toml")),
+        endpoint: Vec::new(),
+        ca: None,
+        cert: None,
+        key: None,
+        plaintext: false,
+        ..options.clone()
+    };
+    Ok(Console::start(&options, None).await?)
 }
 
 fn connect(cluster: &Cluster) -> Result<Api> {
@@ -89,8 +111,9 @@ fn connect(cluster: &Cluster) -> Result<Api> {
     Api::new(&addresses, &tls)
 }
 
-fn introduce(cluster: &Cluster) {
+fn introduce(cluster: &Cluster, console: &Console) {
     let name = story::NAME;
+    say!("Watch it in your browser: {}\n", console.link);
     say!("Three agents, certificates, logs and audit stores under {}", cluster.dir().display());
     say!("");
     for agent in cluster.agents() {

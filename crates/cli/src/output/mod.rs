@@ -3,6 +3,7 @@
 //! A command makes a [`Page`] and does not know the format. JSON and YAML are the message of the API in snake_case,
 //! complete; the table is what people need of it, and `wide` shows the rest. Colour appears on a terminal only.
 
+mod capture;
 pub(crate) mod json;
 mod shown;
 mod table;
@@ -13,6 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
+pub(crate) use capture::captured;
 pub(crate) use shown::{SECRET, fact, shown, turns};
 pub(crate) use table::{Cell, Column, Table, Tone};
 pub(crate) use tree::tree;
@@ -207,6 +209,9 @@ impl Output {
 
     /// Prints a page.
     pub(crate) fn page(&self, page: &Page) -> Result<(), Failure> {
+        if capture::keep_page(page) {
+            return Ok(());
+        }
         let text = match (self.as_of.get(), &page.data) {
             (Some(as_of), Value::Object(data))
                 if matches!(self.format, Format::Json | Format::Yaml) =>
@@ -268,6 +273,9 @@ fn write(text: &str) -> Result<(), Failure> {
 
 /// Tells people something beside the output.
 pub(crate) fn note(text: &str) {
+    if capture::keep_note(text) {
+        return;
+    }
     // Nothing can be told where standard error is closed.
     let _ = writeln!(io::stderr().lock(), "{}", shown_lines(text));
 }

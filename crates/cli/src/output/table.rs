@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use std::fmt::Write as _;
 
+use holdfast_console::{PrintedTable, Shade};
+
 use super::shown;
 
 /// A text with more characters is long on a terminal.
@@ -59,6 +61,16 @@ impl Cell {
             _ => Tone::Plain,
         };
         Self::toned(severity, tone)
+    }
+
+    /// Its meaning, as the console has it.
+    pub(crate) fn shade(&self) -> Shade {
+        match self.tone {
+            Tone::Plain => Shade::Plain,
+            Tone::Good => Shade::Good,
+            Tone::Warn => Shade::Warn,
+            Tone::Bad => Shade::Bad,
+        }
     }
 
     /// The cell with the beginning of its text, where that is long.
@@ -153,6 +165,19 @@ impl Table {
         };
         Self {
             columns: places.iter().map(|&i| self.columns[i].clone()).collect(),
+            rows: self.rows.iter().map(row).collect(),
+        }
+    }
+
+    /// The table for the console, without its wide columns.
+    pub(crate) fn printed(&self) -> PrintedTable {
+        let shown = self.shown(false);
+        let row = |row: &Vec<Cell>| {
+            let cells = shown.iter().filter_map(|&i| row.get(i));
+            cells.map(|cell| (cell.text.clone(), cell.shade())).collect()
+        };
+        PrintedTable {
+            titles: shown.iter().map(|&i| self.columns[i].title.to_string()).collect(),
             rows: self.rows.iter().map(row).collect(),
         }
     }

@@ -1,0 +1,52 @@
+//! The status for the console: the same states, notes and warnings, as values that it can filter and sort.
+
+use holdfast_console::{ClusterSummary, ServiceRow};
+use holdfast_wire::pb::v1 as pb;
+
+use super::{Args, Seen, counted, fetch, journeys, notes, state, waiting, warnings};
+use crate::client::Client;
+use crate::clock;
+use crate::command::history;
+use crate::failure::Failure;
+use crate::output::{Cell, shown};
+use crate::survey::{Margin, leader_view};
+
+/// Reads the status of the cluster and all its services.
+pub(crate) async fn summary(client: &Client) -> Result<ClusterSummary, Failure> {
+    let args = Args { namespace: None, stale: false, exit_code: false };
+    let (answer, stale) = fetch(client, &args).await?;
+    client.begin_again();
+    let cluster = leader_view(client).await.ok();
+    let now = answer.at_ms.max(clock::now().0);
+    let pending = history::pending(client, pb::Consistency::Stale).await;
+    let pending = pending.map(|answer| answer.value).unwrap_or_default();
+    let mut warnings = warnings(&answer, cluster.as_ref(), Seen { now, stale });
+    warnings.extend(pending.iter().map(|one| waiting(one, now)));
+    let margin = cluster.as_ref().map(Margin::of);
+    Ok(ClusterSummary {
+        margin: margin.and_then(|margin| margin.spare()),
+        voters: margin.map_or(0, |margin| margin.voters),
+        alerts: answer.alerts,
+        incidents: answer.open_incidents,
+        is_paused: answer.pause.is_some(),
+        pauses: answer.pauses.len(),
+        warnings: warnings.iter().map(|text| shown(text).into_owned()).collect(),
+        journeys: journeys::table(&answer.journeys, now).map(|table| table.printed()),
+        services: answer.services.into_iter().map(|line| row(line, now)).collect(),
+        leader: answer.leader,
+    })
+}
+
+fn row(line: pb::ServiceLine, now: u64) -> ServiceRow {
+    let (state, counted) = (state(&line), counted(&line));
+    ServiceRow {
+        state,
+        shade: Cell::state(state).shade(),
+        up: (counted.up, counted.up + counted.down + counted.unknown),
+        selected_at_ms: line.selected_at_ms,
+        notes: shown(&notes(&line, now)).into_owned(),
+        id: line.id,
+        dns_name: line.dns_name,
+        active: line.active.unwrap_or(line.policy),
+    }
+}

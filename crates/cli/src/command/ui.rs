@@ -1,0 +1,93 @@
+//! `holdfast ui`: serves the console at loopback, with the operator's own certificate behind it.
+//!
+//! No agent gets a new port, and the cluster sees nothing but a client of its API.
+
+mod facts;
+mod source;
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use holdfast_console::ConsoleServer;
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::task::JoinSet;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use self::source::Source;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::options::Options;
+use crate::output::Page;
+use crate::session::{Outcome, Session};
+
+/// Port of the console, unless it is taken.
+const PORT: u16 = 7470;
+
+/// Arguments of `ui`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Port at 127.0.0.1; 0 takes a free one [default: 7470, or a free one if that is taken].
+    #[arg(long, value_name = "PORT")]
+    port: Option<u16>,
+}
+
+/// A console that serves until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Console {
+    /// Link that lets a browser in.
+    pub link: String,
+    serving: JoinSet<std::io::Result<()>>,
+    _stop: DropGuard,
+}
+
+/// Serves the console until Ctrl-C or SIGTERM.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let listen = |kind| {
+        signal(kind).map_err(|error| Failure::error(format!("cannot listen for signals: {error}")))
+    };
+    let (mut term, mut interrupt) =
+        (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
+    let mut console = Console::start(&session.options, args.port).await?;
+    let text = format!(
+        "console: {}\nWhoever has this link acts with your rights. Press Ctrl-C to end it.",
+        console.link
+    );
+    session.out.page(&Page::line(json!({ "link": console.link }), text))?;
+    tokio::select! {
+        _ = term.recv() => Ok(Exit::Success),
+        _ = interrupt.recv() => Ok(Exit::Success),
+        ended = console.serving.join_next() => {
+            let why = match ended {
+                Some(Ok(Err(error))) => error.to_string(),
+                Some(Err(error)) => error.to_string(),
+                Some(Ok(Ok(()))) | None => "its socket was closed".to_owned(),
+            };
+            Err(Failure::error(format!("the console has stopped: {why}")).next("holdfast ui"))
+        }
+    }
+}
+
+impl Console {
+    /// Starts a console of the cluster that the options name, whether that answers or not.
+    ///
+    /// Errors: the options name none, or the port cannot be had.
+    pub(crate) async fn start(options: &Options, port: Option<u16>) -> Result<Self, Failure> {
+        let stop = CancellationToken::new();
+        let source = Arc::new(Source::new(options, stop.clone())?);
+        let wanted = port.unwrap_or(PORT);
+        let server = match ConsoleServer::bind(wanted, source.clone()).await {
+            Err(error) if port.is_none() && error.kind() == ErrorKind::AddrInUse => {
+                ConsoleServer::bind(0, source).await
+            }
+            bound => bound,
+        };
+        let server = server.map_err(|error| {
+            Failure::error(format!("cannot serve the console at 127.0.0.1:{wanted}: {error}"))
+                .next("choose another --port, or --port 0 for a free one")
+        })?;
+        let (link, mut serving) = (server.first_link(), JoinSet::new());
+        serving.spawn(server.serve());
+        Ok(Self { link, serving, _stop: stop.drop_guard() })
+    }
+}

@@ -1,0 +1,82 @@
+//! Alerts that fire and the silences that mute them, each with the buttons that a person on call needs.
+
+use super::{Visit, shortened};
+use crate::command::CommandLine;
+use crate::grid::{PAGE_ROWS, Row};
+use crate::query::link;
+use crate::screen::{Link, Panel, Screen};
+use crate::source::Shade;
+
+pub(super) fn page(visit: &Visit<'_>) -> Screen {
+    let silences = visit.panel("Silences", &CommandLine::of("silence list")).tables(|grid| {
+        grid.act("NAME", |row| {
+            let end = link("change", &[("do", "unsilence"), ("name", row.get("NAME"))]);
+            vec![Link::new("End", end).about(row.get("NAME"))]
+        });
+    });
+    let all = list(visit, "Firing, and ended lately", &CommandLine::of("alert list --all"));
+    Screen {
+        actions: vec![Link::new("Silence alerts", link("change", &[("do", "silence")]))],
+        panels: vec![visit.paged("alerts", all), silences],
+        ..Screen::new("Alerts", "Alerts and silences")
+    }
+}
+
+pub(super) fn one(visit: &Visit<'_>) -> Screen {
+    let key = visit.query.get("key");
+    let command = CommandLine::of("alert show").name(key);
+    let printed = visit.run(&command);
+    let mut screen = Screen::new("Alerts", format!("Alert {key}"));
+    if let Ok(printed) = &printed
+        && printed.data["alert"]["ended_at_ms"].is_null()
+    {
+        let alert = &printed.data["alert"];
+        let labels = alert["labels"].as_array().into_iter().flatten().filter_map(|label| {
+            let name = label["name"].as_str()?;
+            let is_telling = ["alertname", "service", "pool", "endpoint"].contains(&name);
+            is_telling.then_some(format!("{name}={}", label["value"].as_str()?))
+        });
+        let matchers = labels.collect::<Vec<_>>().join("; ");
+        let silence = link("change", &[("do", "silence"), ("match", &matchers)]);
+        screen.actions =
+            vec![answer(key, alert["acknowledged"].is_object()), Link::new("Silence", silence)];
+    }
+    Screen { panels: vec![Panel::new("What it means", &command).printed(printed)], ..screen }
+}
+
+pub(super) fn firing(visit: &Visit<'_>) -> Panel {
+    list(visit, "Alerts", &CommandLine::of("alert list"))
+}
+
+pub(super) fn of_service(visit: &Visit<'_>, id: &str) -> Panel {
+    let command = CommandLine::of("alert list").option("label", &format!("service={id}"));
+    shortened(list(visit, "Alerts", &command), PAGE_ROWS)
+}
+
+/// Returns the button that mutes the alerts of a service.
+pub(super) fn silence_link(id: &str) -> Link {
+    let (matcher, name) = (format!("service={id}"), id.replace('/', "-"));
+    Link::new("Silence", link("change", &[("do", "silence"), ("match", &matcher), ("name", &name)]))
+}
+
+fn list(visit: &Visit<'_>, title: &str, command: &CommandLine) -> Panel {
+    let actions = |row: &Row| match row.get("STATE") {
+        "ended" => Vec::new(),
+        state => vec![answer(row.get("ALERT"), state.starts_with("acknowledged"))],
+    };
+    visit.panel(title, command).tables(|grid| {
+        // Causes come before what follows from them, and what is over looks harmless.
+        let rank = |state: &str| (state == "ended", state.starts_with("follows"));
+        grid.rows.sort_by_key(|row| rank(row.get("STATE")));
+        let ended = grid.rows.iter_mut().filter(|row| row.get("STATE") == "ended");
+        ended.flat_map(|row| &mut row.cells).for_each(|cell| cell.shade = Shade::Plain);
+        grid.link("ALERT", |key| link("alert", &[("key", key)]));
+        grid.act("ALERT", actions);
+    })
+}
+
+fn answer(key: &str, is_acknowledged: bool) -> Link {
+    let (label, kind) =
+        if is_acknowledged { ("Withdraw", "unack") } else { ("Acknowledge", "ack") };
+    Link::new(label, link("change", &[("do", kind), ("alert", key)])).about(key)
+}

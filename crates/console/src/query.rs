@@ -1,0 +1,40 @@
+//! The fields of a link or a form, and links with such fields. Links are relative: all pages lie side by side.
+
+use std::collections::BTreeMap;
+
+use url::form_urlencoded::{Serializer, parse};
+
+/// Fields by their names, without space around their values.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Query(BTreeMap<String, String>);
+
+impl Query {
+    pub(crate) fn parse(text: &[u8]) -> Self {
+        let fields = parse(text).map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
+        Self(fields.collect())
+    }
+
+    /// Returns the value of a field; an absent one is empty.
+    pub(crate) fn get(&self, name: &str) -> &str {
+        self.0.get(name).map_or("", String::as_str)
+    }
+
+    /// Returns the value of a field, or `default` for an empty one.
+    pub(crate) fn or<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
+        Some(self.get(name)).filter(|value| !value.is_empty()).unwrap_or(default)
+    }
+
+    /// Returns a link to `page` with these fields, one of them changed.
+    pub(crate) fn with(&self, page: &str, (name, value): (&str, &str)) -> String {
+        let kept = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        let fields: Vec<_> = kept.filter(|one| one.0 != name).chain([(name, value)]).collect();
+        link(page, &fields)
+    }
+}
+
+/// Returns a link to a page with the fields that are not empty.
+pub(crate) fn link(page: &str, fields: &[(&str, &str)]) -> String {
+    let given = fields.iter().filter(|(_, value)| !value.is_empty());
+    let query = Serializer::new(String::new()).extend_pairs(given).finish();
+    if query.is_empty() { page.to_owned() } else { format!("{page}?{query}") }
+}
