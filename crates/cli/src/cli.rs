@@ -9,7 +9,7 @@ use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::{
-    agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, demo, dns,
+    agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage, policy, demo, dns,
     doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance, man,
     overrides, page, pause, resources, secret, service, settings, silence, slo, status, tsig, zone,
 };
@@ -130,6 +130,11 @@ pub(crate) enum Command {
     Events(events::Args),
     /// Find faults, and show the next step for each.
     Doctor(doctor::Args),
+    /// Show what services lack, such as a second region, an owner or a drill.
+    Coverage(coverage::Args),
+    /// Try a changed service on what happened.
+    #[command(subcommand)]
+    Policy(policy::Args),
     /// Print a completion script for a shell.
     Completion(completion::Args),
     /// Write the manual pages of all commands, for packages.
@@ -330,6 +335,9 @@ mod tests {
         "dns dump --zone example.test",
         "events --follow --service shop",
         "doctor --exit-code",
+        "coverage --tier 0 --tier 1 --fail-under 90 -o json",
+        "policy replay -f shop.yaml --since 30d --lose eu --exit-code",
+        "policy replay -f shop.yaml --audit a.jsonl --before old.yaml",
         "completion zsh",
         "version -o json",
         "status --request-id 6f9619ff-8b86-d011-b42d-00c04fc964ff --timeout 500ms",

@@ -35,7 +35,7 @@ use crate::words;
 use batch::Sent;
 
 pub(crate) use bindings::{Outdone, outdone};
-pub(crate) use doubts::{MAX_ASKED, missing_key, without_target};
+pub(crate) use doubts::{MAX_ASKED, missing_key, too_slow, without_target};
 pub(crate) use files::{Values, documents, name_of, sorted};
 
 /// Logic version from which a service has `objectives` and `redundancy`.

@@ -8,6 +8,7 @@
 //!
 //! Nothing of a secret is shown: [`secrets`] says only whether it differs. One that was not compared counts as a difference.
 
+mod derived;
 mod resource_secrets;
 mod secrets;
 
@@ -79,8 +80,13 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         differs |= is_new || !changes.is_empty();
         lines.push(format!("{kind} {name} {what}"));
         lines.extend(changes.iter().map(|change| format!("  {}", line(change))));
-        let fields: Vec<Value> = changes.into_iter().map(self::data).collect();
-        data.push(json!({ "kind": kind, "name": name, "new": is_new, "changes": fields }));
+        let derived = derived::following(document, &changes);
+        lines.extend(derived.iter().map(|change| format!("  by the tier, {}", line(change))));
+        let [fields, derived]: [Vec<Value>; 2] =
+            [changes, derived].map(|all| all.into_iter().map(self::data).collect());
+        data.push(json!({
+            "kind": kind, "name": name, "new": is_new, "changes": fields, "derived": derived,
+        }));
     }
     session.out.page(&Page::line(json!({ "documents": data }), lines.join("\n")))?;
     Ok(if args.exit_code && differs { Exit::Differs } else { Exit::Success })

@@ -16,6 +16,7 @@ pub(crate) mod cluster;
 pub(crate) mod cluster_recover;
 pub(crate) mod cluster_upgrade;
 pub(crate) mod completion;
+pub(crate) mod coverage;
 pub(crate) mod demo;
 pub(crate) mod diff;
 pub(crate) mod dns;
@@ -37,6 +38,8 @@ pub(crate) mod overrides;
 pub(crate) mod page;
 pub(crate) mod pause;
 mod planned;
+pub(crate) mod policy;
+mod records;
 pub(crate) mod resources;
 pub(crate) mod schema;
 pub(crate) mod secret;
@@ -98,6 +101,8 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Dns(args) => dns::run(args, &session).await,
         Command::Events(args) => events::run(args, &session).await,
         Command::Doctor(args) => doctor::run(&args, &session).await,
+        Command::Coverage(args) => coverage::run(&args, &session).await,
+        Command::Policy(args) => policy::run(args, &session).await,
         Command::Completion(args) => completion::run(&args, &session),
         Command::Man(args) => man::run(&args),
         Command::Version => version::run(&session),

@@ -303,6 +303,15 @@ pub(super) fn policy(spec: &pb::Service) -> &'static str {
     }
 }
 
+/// The recovery objectives on a line of their own; nothing for a service without any.
+fn objectives(spec: &pb::Service) -> String {
+    let Some(pb::RecoveryObjectives { rto_ms, rpo_ms, mtd_ms }) = spec.objectives else {
+        return String::new();
+    };
+    let [rto, rpo, mtd] = [rto_ms, rpo_ms, mtd_ms].map(|ms| ms.map_or("-".into(), words::seconds));
+    format!("\nrto {rto}  rpo {rpo}  mtd {mtd}")
+}
+
 fn get_page(answer: &pb::GetServiceResponse) -> Page {
     let entry = answer.service.clone().unwrap_or_default();
     let spec = entry.spec.unwrap_or_default();
@@ -340,8 +349,9 @@ fn get_page(answer: &pb::GetServiceResponse) -> Page {
         )
     });
     Page::new(json::of(answer))
-        .text(head)
+        .text(head + &objectives(&spec))
         .warnings(blocked)
+        .warnings(apply::too_slow(&spec.id, &entry.recovery_shortfall))
         .table(endpoint_table(&spec, &status))
         .table(check_table(&spec))
 }

@@ -148,7 +148,7 @@ pub(super) fn gone(service: impl std::fmt::Display, endpoints: &[String]) -> Opt
 }
 
 /// That a service misses its recovery time objective, where there is such arithmetic.
-pub(super) fn too_slow(service: impl std::fmt::Display, arithmetic: &str) -> Option<String> {
+pub(crate) fn too_slow(service: impl std::fmt::Display, arithmetic: &str) -> Option<String> {
     (!arithmetic.is_empty()).then(|| format!("service {service}: objectives.rto: {arithmetic}"))
 }
 

@@ -7,6 +7,7 @@ mod abstentions;
 mod access;
 mod alerts;
 mod checks;
+mod coverage;
 mod dns;
 mod hearing;
 mod newcomers;
@@ -35,7 +36,7 @@ pub(crate) struct Args {
     /// End with 2 where something is wrong.
     #[arg(long)]
     exit_code: bool,
-    /// Leave out what takes long: states, audit chains, secrets, and the targets of records.
+    /// Leave out what takes long: states, audit chains, secrets, coverage, and the targets of records.
     #[arg(long)]
     quick: bool,
     /// How many names are asked for over DNS, at each member.
@@ -139,6 +140,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if !args.quick {
         findings.extend(checks::audit(&client, &survey).await);
         findings.extend(secrets::judge(&mut session.client()?).await);
+        findings.extend(coverage::judge(&mut session.client()?).await);
         findings.extend(records::judge(&mut session.client()?, &zones).await);
     }
     findings.extend(signing::parents(&client).await);

@@ -1,0 +1,119 @@
+//! What a replay cannot judge, in sentences. People must not take "no move differs" for more than it is.
+
+use holdfast_core::Timestamp;
+use holdfast_core::policy_replay::{ReplayedPolicy, paired};
+use holdfast_core::spec::{Check, Service};
+use holdfast_seal::change_secrets;
+
+use crate::words;
+
+/// Checks, endpoints or windows that a sentence names.
+const MOST_NAMED: usize = 8;
+
+/// All doubts about the replay of a changed service, beside that of the stored one.
+pub(super) fn all(
+    (changed, found): (&Service, &ReplayedPolicy),
+    stored: Option<&(Service, ReplayedPolicy)>,
+    has_holes: bool,
+) -> Vec<String> {
+    let mut doubts = match stored {
+        Some((stored, _)) => unjudged(stored, changed),
+        None => vec![
+            "changes of checks, quorum and addresses are not judged; --before FILE tells whether there are any"
+                .to_owned(),
+        ],
+    };
+    if has_holes || found.begins_late {
+        doubts.push("records are missing, so orders, pauses and verdicts may be; export the log without filters".to_owned());
+    }
+    doubts.extend(naming(
+        &found.unobserved,
+        "these endpoints have no recorded verdict, so the replay never finds them up",
+    ));
+    doubts.extend(naming(
+        &found.undeclared,
+        "the manifest lacks these endpoints, which have recorded verdicts",
+    ));
+    if found.recorded.more + found.replayed.more > 0 {
+        doubts.push(
+            "there are too many moves, and the later ones are left out; choose a later --since"
+                .to_owned(),
+        );
+    }
+    let difference = stored.map(|(_, baseline)| first_difference(baseline));
+    if let Some(Some(at)) = difference {
+        doubts.push(format!("at {at} even the unchanged service replays otherwise than it moved, so not every difference comes from your change"));
+    }
+    if difference != Some(None) {
+        doubts.extend(found.changed_at.map(|at| format!("the service last changed at {at}, and moved by other declarations before; compare from then on with --since {at}")));
+    }
+    doubts.extend(naming(
+        &found.windows,
+        "the replay leaves out these maintenance windows, which may cover the service",
+    ));
+    doubts
+}
+
+/// The time of the first move that only one of log and replay has.
+pub(super) fn first_difference(found: &ReplayedPolicy) -> Option<Timestamp> {
+    let mut pairs = paired(&found.recorded, &found.replayed).into_iter();
+    pairs.find_map(|(was, would)| was.xor(would)).map(|alone| alone.at)
+}
+
+fn naming<T: ToString>(names: impl IntoIterator<Item = T>, what: &str) -> Option<String> {
+    let names: Vec<String> = names.into_iter().map(|name| name.to_string()).collect();
+    (!names.is_empty()).then(|| format!("{what}: {}", words::first(&names, MOST_NAMED)))
+}
+
+/// A check without its secrets, which the cluster has sealed and a manifest has not.
+fn comparable(check: &Check) -> Check {
+    let mut check = check.clone();
+    let Ok(()) =
+        change_secrets(&mut check, |_, _| Ok::<_, std::convert::Infallible>(Some("-".into())));
+    check
+}
+
+/// The changes that would have changed the verdicts, which the log cannot tell.
+fn unjudged(stored: &Service, changed: &Service) -> Vec<String> {
+    let [old, new] =
+        [stored, changed].map(|it| it.checks.iter().map(comparable).collect::<Vec<_>>());
+    let gone = old.iter().filter(|check| new.iter().all(|other| other.name != check.name));
+    let checks = new.iter().filter(|check| !old.contains(check)).chain(gone);
+    let moved = changed.endpoints().filter_map(|(_, new)| {
+        let (_, old) = stored.endpoint(&new.name)?;
+        ((&old.address, old.port) != (&new.address, new.port)).then_some(&new.name)
+    });
+    let quorum = "NOT JUDGED: the change of quorum; the log has opinions only at each verdict, so verdicts stay as they were";
+    let doubts = [
+        naming(
+            checks.map(|check| &check.name),
+            "NOT JUDGED: the log has no probes, so verdicts stay as they were despite the change of these checks",
+        ),
+        (stored.quorum != changed.quorum).then(|| quorum.to_owned()),
+        naming(moved, "NOT JUDGED: these endpoints keep the verdicts on their old addresses"),
+    ];
+    doubts.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::manifest::sample::{SERVICE, service};
+
+    #[test]
+    fn changes_that_would_have_changed_verdicts_are_not_judged() {
+        let told = |old: &str, new: &str| {
+            unjudged(&service(SERVICE), &service(&SERVICE.replace(old, new)))
+        };
+        assert_eq!(told("  checks:", "  failover: { hold_down: 1h }\n  checks:"), [""; 0]);
+        for (old, new, end) in [
+            ("type: tcp", "type: tcp, fall: 9", "the change of these checks: tcp"),
+            ("name: tcp", "name: web", "the change of these checks: web, tcp"),
+            ("  checks:", "  quorum: { regions: all }\n  checks:", "verdicts stay as they were"),
+            (":80", ":81", "their old addresses: e1"),
+        ] {
+            let told = told(old, new);
+            assert!(told.len() == 1 && told[0].ends_with(end), "{new}: {told:?}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Gaps are found and changes are tried on what really happened: the binary is asked, with an agent of its own on loopback.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+mod sandbox;
+
+use sandbox::Sandbox;
+
+/// Rounds of heartbeats until the failover, with pauses between them.
+const ROUNDS: u32 = 300;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Its endpoints report by themselves.
+const CART: &str = r#"
+apiVersion: holdfast/v1
+kind: Service
+metadata: { name: cart }
+spec:
+  tier: 1
+  dns: { name: cart.c.test }
+  pools:
+    - { name: eu, region: eu, endpoints: [{ name: e1, address: "{http}" }] }
+    - { name: us, region: us, endpoints: [{ name: e2, address: "127.0.0.2:80" }] }
+  checks: [{ name: beat, type: heartbeat, ttl: 5s }]
+  objectives: { rto: 60s }
+  failover: { mode: enforce }
+"#;
+
+fn write(sandbox: &Sandbox, file: &str, text: &str) {
+    let text = text.replace("{http}", &sandbox.http.to_string());
+    std::fs::write(sandbox.dir.path().join(file), text).expect("it can be written");
+}
+
+fn data(sandbox: &Sandbox, line: &str) -> Value {
+    serde_json::from_str(&sandbox.printed(line, "json")).expect("it is JSON")
+}
+
+/// The exit code, and all that a command says.
+fn said(sandbox: &Sandbox, line: &str) -> (Option<i32>, String) {
+    let done = sandbox.run(line);
+    (done.status.code(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned())
+}
+
+fn gaps_of_cart(sandbox: &Sandbox) -> Vec<Value> {
+    let gaps = data(sandbox, "coverage --tier 1")["gaps"].take();
+    gaps.as_array().expect("a list").iter().map(|gap| gap["gap"].clone()).collect()
+}
+
+/// Endpoint e1 reports once, and e2 until it has taken over.
+fn fail_over(sandbox: &Sandbox) {
+    sandbox.printed("endpoint heartbeat cart e1 beat --once", "table");
+    let has_moved = (0..ROUNDS).any(|_| {
+        std::thread::park_timeout(PAUSE);
+        sandbox.printed("endpoint heartbeat cart e2 beat --once", "table");
+        sandbox.printed("service get cart", "table").contains("answer us[e2]")
+    });
+    assert!(has_moved, "{}", sandbox.printed("explain cart", "table"));
+}
+
+#[test]
+fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
+    let sandbox = Sandbox::new();
+    for line in [
+        "ca init --cluster c",
+        "ca issue agent a1 --address 127.0.0.1",
+        "ca issue user ada",
+        "secret new-key seal.key",
+    ] {
+        sandbox.printed(line, "table");
+    }
+    let _agent = sandbox.start();
+    write(&sandbox, "cart.yaml", CART);
+    sandbox.printed("apply -f all.yaml cart.yaml", "table");
+
+    write(&sandbox, "slow.yaml", &CART.replace("cart.c.test }", "cart.c.test, ttl: 300s }"));
+    let (code, text) = said(&sandbox, "apply -f slow.yaml");
+    assert!(code == Some(1) && text.contains("60s cannot be reached: detection 5s + "), "{text}");
+
+    assert_eq!(gaps_of_cart(&sandbox), ["owner", "runbook", "objective", "drill"]);
+    fail_over(&sandbox);
+    assert_eq!(gaps_of_cart(&sandbox), ["owner", "runbook", "objective"]);
+    assert_eq!(said(&sandbox, "coverage --tier 1 --fail-under 50").0, Some(0));
+    assert_eq!(said(&sandbox, "coverage --tier 1 --fail-under 51").0, Some(1));
+    assert!(said(&sandbox, "doctor").1.contains("owner (cart and 1 more)"));
+
+    let (code, text) = said(&sandbox, "policy replay -f cart.yaml --exit-code");
+    assert!(
+        code == Some(0) && text.contains("unchanged, it replays exactly as it moved"),
+        "{text}"
+    );
+    assert!(text.contains("failed  us[e2]    us[e2]"), "{text}");
+    write(&sandbox, "shy.yaml", &CART.replace("enforce", "observe").replace("5s", "9s"));
+    sandbox.printed("audit export --out log.jsonl", "json");
+    let line = "policy replay -f shy.yaml --audit log.jsonl --before cart.yaml --exit-code";
+    let (code, text) = said(&sandbox, line);
+    assert!(code == Some(2) && text.contains("- (held by observe_mode)"), "{text}");
+    assert!(text.contains("NOT JUDGED: the log has no probes"), "{text}");
+    assert_eq!(said(&sandbox, line).1, text, "a replay is deterministic");
+}
