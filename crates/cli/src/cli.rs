@@ -9,9 +9,10 @@ use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::{
-    agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage, policy, demo, dns,
-    doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance, man,
-    overrides, page, pause, resources, secret, service, settings, silence, slo, status, tsig, zone,
+    agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
+    demo, dns, doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance,
+    man, overrides, page, pause, policy, resources, secret, service, settings, silence, slo,
+    status, tsig, zone,
 };
 use crate::manifest;
 use crate::options::Options;

@@ -3,6 +3,7 @@
 mod diagram;
 mod impact;
 mod owners;
+mod urgency;
 
 use holdfast_core::ServiceId;
 use holdfast_core::spec::{Prefix, Service};

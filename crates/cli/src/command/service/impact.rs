@@ -8,9 +8,11 @@ use holdfast_core::spec::{Dependency, Tier};
 use serde_json::{Value, json};
 
 use super::diagram::{Edge, Language, diagram};
+use super::urgency::{Burn, Burns};
+use crate::command::slo::figures;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Column, Page, Table, Tone, note};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -42,7 +44,15 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         (Some(language), id) => {
             session.out.raw(&diagram(language, &edges(&all, id.as_ref())))?;
         }
-        (None, Some(id)) => session.out.page(&page_of(&all, id))?,
+        (None, Some(id)) => {
+            let burns = Burns::read(&session.client()?, args.stale).await;
+            // Agents of earlier releases have no objectives.
+            let burns = burns.unwrap_or_else(|failure| {
+                note(&format!("! the priority goes by tier alone: {}", failure.message()));
+                Burns::default()
+            });
+            session.out.page(&page_of(&all, id, &burns))?;
+        }
         (None, None) => session.out.page(&page(&all))?,
     }
     Ok(Exit::Success)
@@ -92,12 +102,15 @@ fn effect(one: &AffectedService<'_>) -> &'static str {
 }
 
 /// Everything that the failure of one service reaches.
-fn page_of(all: &Dependencies<'_>, id: &ServiceId) -> Page {
-    let columns = ["SERVICE", "EFFECT", "DEPTH", "THROUGH", "TIER", "TEAM"];
+fn page_of(all: &Dependencies<'_>, id: &ServiceId, burns: &Burns) -> Page {
+    let columns =
+        ["SERVICE", "EFFECT", "DEPTH", "THROUGH", "TIER", "TEAM", "PRIORITY", "BURN", "BUDGET"];
     let mut table = Table::new(columns.map(Column::new));
     let affected = all.impact(id);
     let mut rows = Vec::new();
-    for one in &affected {
+    let services: Vec<_> = affected.iter().map(|one| one.service).collect();
+    for (one, priority) in affected.iter().zip(burns.priorities(&services)) {
+        let Burn { rate, remaining } = burns.of_service(one.service);
         let tier = one.service.dns.tier.map(Tier::number);
         let team = one.service.context.owner.team.as_str();
         table.row([
@@ -107,6 +120,9 @@ fn page_of(all: &Dependencies<'_>, id: &ServiceId) -> Page {
             Cell::new(one.through),
             tier.map_or_else(|| Cell::new("-"), Cell::new),
             Cell::new(words::dash(team)),
+            Cell::new(priority),
+            Cell::new(figures::burn(rate)),
+            Cell::new(figures::share(remaining)),
         ]);
         rows.push(json!({
             "service": one.service.id.to_string(),
@@ -115,6 +131,9 @@ fn page_of(all: &Dependencies<'_>, id: &ServiceId) -> Page {
             "through": one.through.to_string(),
             "tier": tier,
             "team": team,
+            "priority": priority,
+            "burn_rate": rate,
+            "budget_remaining": remaining,
         }));
     }
     let mut cycles = all.cycles();
@@ -182,10 +201,11 @@ mod tests {
     fn the_impact_of_a_service_names_what_fails_and_through_what() {
         let services = sample();
         let all = Dependencies::of(&services);
-        let page = page_of(&all, &services[0].id);
+        let page = page_of(&all, &services[0].id, &Burns::default());
         let csv = page.render(Format::Csv, false).expect("printable");
-        let expected = "service,effect,depth,through,tier,team\npayments,fails,1,db,-,-\n\
-            web,fails,2,payments,-,-\nnews,fails,3,web,-,-\n";
+        let expected = "service,effect,depth,through,tier,team,priority,burn,budget\n\
+            payments,fails,1,db,-,-,1,-,-\nweb,fails,2,payments,-,-,2,-,-\n\
+            news,fails,3,web,-,-,3,-,no data\n";
         assert_eq!(csv, expected);
         let text = page.render(Format::Table, false).expect("printable");
         let expected = "3 services depend on db, directly or not\n! single point of failure: db \
