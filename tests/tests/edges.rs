@@ -51,6 +51,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "holdfast",
         &[
             "holdfast-agent",
+            "holdfast-audit",
             "holdfast-calendar",
             "holdfast-console",
             "holdfast-seal",
