@@ -31,6 +31,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("holdfast-calendar", &["holdfast-core"]),
     ("holdfast-page", &["holdfast-core"]),
     ("holdfast-console", &["holdfast-core"]),
+    ("holdfast-report", &["holdfast-core", "holdfast-calendar"]),
     (
         "holdfast-agent",
         &[
@@ -54,6 +55,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "holdfast-audit",
             "holdfast-calendar",
             "holdfast-console",
+            "holdfast-report",
             "holdfast-seal",
             "holdfast-wire",
             "holdfast-core",

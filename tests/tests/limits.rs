@@ -26,6 +26,15 @@ const INCIDENT: &str = "core/src/incident";
 /// The first cell of each row, and its values in order.
 const ROWS: &[(&str, &[Value])] = &[
     ("requests a second, in the long run", &[(SERVER, "RATE", "0")]),
+    (
+        "failures, failovers, incidents and changes of both periods",
+        &[("report/src/reporting.rs", "MOST_KEPT", "")],
+    ),
+    (
+        "slices and levels of all objectives in both periods",
+        &[("report/src/objectives.rs", "MOST_MARKS", "")],
+    ),
+    ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
     ("requests in one burst", &[(SERVER, "RATE", "1")]),
     ("requests that are not answered yet", &[(PLACES, "REQUESTS", "1"), (PLACES, "REQUESTS", "0")]),
     (

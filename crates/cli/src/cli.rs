@@ -11,8 +11,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use crate::command::{
     agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
     demo, dns, doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance,
-    man, overrides, page, pause, policy, resources, secret, service, settings, silence, slo,
-    status, tsig, zone,
+    man, overrides, page, pause, policy, report, resources, secret, service, settings, silence,
+    slo, status, tsig, zone,
 };
 use crate::manifest;
 use crate::options::Options;
@@ -124,6 +124,8 @@ pub(crate) enum Command {
     /// Follow, search, verify and export the audit log.
     #[command(subcommand)]
     Audit(audit::Args),
+    /// Report availability, failures and recovery times of a month or quarter.
+    Report(report::Args),
     /// Show DNS answers and their propagation, and lower TTLs.
     #[command(subcommand)]
     Dns(dns::Args),
@@ -330,6 +332,12 @@ mod tests {
         "settings set --ttl-floor 10s --max-moves none",
         "audit tail --last 5",
         "audit search --service shop --kind verdict.* --since 1h --limit 7",
+        "report --period 2027-Q1 --time-zone Europe/Paris --team payments --out q1.html",
+        "report --service shop --service web --audit a.jsonl --format md",
+        "report verify q1.html --audit a.jsonl -o json",
+        "slo simulate shop-availability --target 99.95 --window 7d --threshold 99",
+        "slo import a.yaml b.yaml --prometheus https://prometheus.example.test",
+        "slo export --openslo",
         "audit verify",
         "audit export --out a.jsonl",
         "dns answer www.example.test AAAA",
@@ -443,6 +451,9 @@ mod tests {
             ("settings set", "--ttl-floor"),
             ("settings set --max-moves few", "neither a number"),
             ("ca issue ghost g", "ghost"),
+            ("report --team a --vendor b", "cannot be used with"),
+            ("report verify q1.html", "--audit"),
+            ("slo simulate fast --threshold 200ms", "keeps no latencies"),
             ("completion tcsh", "tcsh"),
             ("get ghost g", "there are service, zone, role, binding"),
             ("access can-i fly", "administer"),

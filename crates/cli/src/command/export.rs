@@ -76,7 +76,7 @@ async fn export_at(client: &Client, at: Timestamp, session: &Session) -> Outcome
     Err(Failure::error(message).next("look for them in a backup, or in your repository"))
 }
 
-fn print_all(session: &Session, manifests: &[Manifest]) -> Outcome {
+pub(crate) fn print_all(session: &Session, manifests: &[Manifest]) -> Outcome {
     if session.out.format == Form::Json {
         let list = manifests.iter().map(manifest::to_json).collect::<Result<Value, _>>();
         session.out.json(&list.map_err(unwritable)?)?;

@@ -4,7 +4,6 @@ mod edit;
 mod factors;
 mod followup;
 mod handoff;
-mod markdown;
 mod places;
 mod postmortem;
 mod template;

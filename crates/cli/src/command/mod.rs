@@ -40,6 +40,7 @@ pub(crate) mod pause;
 mod planned;
 pub(crate) mod policy;
 mod records;
+pub(crate) mod report;
 pub(crate) mod resources;
 pub(crate) mod schema;
 pub(crate) mod secret;
@@ -98,6 +99,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Cluster(args) => cluster::run(args, &session).await,
         Command::Settings(args) => settings::run(args, &session).await,
         Command::Audit(args) => audit::run(args, &session).await,
+        Command::Report(args) => report::run(args, &session).await,
         Command::Dns(args) => dns::run(args, &session).await,
         Command::Events(args) => events::run(args, &session).await,
         Command::Doctor(args) => doctor::run(&args, &session).await,

@@ -1,7 +1,10 @@
 //! `holdfast slo …`: objectives with their error budgets, and the events that they count.
 
+pub(crate) mod declared;
 pub(crate) mod figures;
+mod interchange;
 mod show;
+mod simulate;
 
 use holdfast_core::{ResourceName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
@@ -27,6 +30,12 @@ pub(crate) enum Args {
     Show(show::Args),
     /// Report counted events to an objective.
     Events(EventsArgs),
+    /// Show how an objective would have done at another target, window or threshold.
+    Simulate(simulate::Args),
+    /// Print the manifests for objectives in OpenSLO or in Sloth's format.
+    Import(interchange::ImportArgs),
+    /// Print objectives as manifests, or in OpenSLO.
+    Export(interchange::ExportArgs),
 }
 
 /// Arguments of `slo list`.
@@ -92,6 +101,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::List(args) => list(&args, session).await,
         Args::Show(args) => show::run(&args, session).await,
         Args::Events(args) => events(&args, session).await,
+        Args::Simulate(args) => simulate::run(args, session).await,
+        Args::Import(args) => interchange::import(args, session),
+        Args::Export(args) => interchange::export(&args, session).await,
     }
 }
 

@@ -349,7 +349,7 @@ fn marked(text: &str) -> String {
 type ParserError = (Option<(u64, u64)>, String);
 
 /// The documents of a text. Errors: in the parser's own words.
-fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ParserError> {
+pub(crate) fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ParserError> {
     let options = serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_documents: MAX_DOCUMENTS + 1,

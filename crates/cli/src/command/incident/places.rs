@@ -1,10 +1,10 @@
 //! The named places of a report, each with the facts of an incident that fill it, in Markdown.
 
 use holdfast_core::Timestamp;
+use holdfast_report::markdown_text as plain;
 use holdfast_wire::pb::v1 as pb;
 use pb::timeline_entry::Entry;
 
-use super::markdown::plain;
 use super::{commander, date, entry_line, factors, one_line, times};
 use crate::command::change;
 use crate::words;

@@ -6,7 +6,7 @@ const MEANING: &str = r"\`*_[]<>#|~&!$@";
 /// A text in one line, in which no character has a meaning for Markdown or HTML.
 ///
 /// So it is no heading, list, link, picture, table cell or tag, even alone at the start of a line.
-pub(super) fn plain(text: &str) -> String {
+pub fn markdown_text(text: &str) -> String {
     let text = text.trim();
     let marker = marker(text);
     let mut plain = String::with_capacity(text.len());
@@ -65,7 +65,7 @@ mod tests {
             ("a\n# b", r"a \# b"),
             ("ist über 90 °C", "ist über 90 °C"),
         ] {
-            assert_eq!(plain(text), expected, "{text}");
+            assert_eq!(markdown_text(text), expected, "{text}");
         }
     }
 }

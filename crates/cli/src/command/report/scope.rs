@@ -1,0 +1,84 @@
+//! The scope of a report: which services and objectives a team or a vendor has today.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::ServiceId;
+use holdfast_core::resource::Slo;
+use holdfast_report::ReportScope;
+
+use crate::client::Client;
+use crate::command::slo::declared;
+use crate::failure::Failure;
+use crate::words;
+
+/// The label of objectives that names their vendor.
+const VENDOR: &str = "vendor";
+/// Most names that an error lists.
+const MOST_NAMED: usize = 10;
+
+/// Arguments that choose the scope; without any, it is all services.
+#[derive(Debug, clap::Args)]
+#[group(multiple = false)]
+pub(super) struct ScopeArgs {
+    /// Report on this service; may be given again.
+    #[arg(long, value_name = "NAME")]
+    service: Vec<ServiceId>,
+    /// Report on the services and objectives that this team owns today.
+    #[arg(long, value_name = "NAME")]
+    team: Option<String>,
+    /// Report on the objectives that have this label `vendor` today, and on their services.
+    #[arg(long, value_name = "NAME")]
+    vendor: Option<String>,
+}
+
+impl ScopeArgs {
+    /// Returns the scope of the named services, which needs no agent.
+    pub(super) fn named(&self) -> ReportScope {
+        let names: Vec<String> = self.service.iter().map(ToString::to_string).collect();
+        match names.is_empty() {
+            true => ReportScope::all(),
+            false => ReportScope::of(words::first(&names, MOST_NAMED), self.service.clone()),
+        }
+    }
+
+    /// Returns the scope. Errors: nothing has this team or vendor.
+    pub(super) async fn resolved(&self, client: &mut Client) -> Result<ReportScope, Failure> {
+        if let Some(vendor) = &self.vendor {
+            let slos = declared::objectives(client).await?;
+            let vendor_of = |slo: &Slo| slo.labels.get(VENDOR).cloned();
+            let theirs = || slos.iter().filter(|(_, slo)| vendor_of(slo).as_ref() == Some(vendor));
+            let services = theirs().map(|(_, slo)| slo.service.clone());
+            let objectives = Some(theirs().map(|(name, _)| name.clone()).collect());
+            let scope = ReportScope::of(format!("vendor {vendor}"), services);
+            let known = slos.values().filter_map(vendor_of);
+            let how = "give objectives labels: { vendor: NAME }";
+            return found(ReportScope { objectives, ..scope }, known, how);
+        }
+        let Some(team) = &self.team else { return Ok(self.named()) };
+        let (slos, services) =
+            (declared::objectives(client).await?, declared::services(client).await?);
+        let owners = services.iter().map(|(id, service)| (id, &service.context.owner.team));
+        let of_slos = slos.values().filter_map(|slo| Some((&slo.service, slo.owner.as_ref()?)));
+        let owners: Vec<(&ServiceId, &String)> = owners.chain(of_slos).collect();
+        let theirs = owners.iter().filter(|(_, owner)| *owner == team).map(|(id, _)| (*id).clone());
+        let known = owners.iter().map(|(_, owner)| (*owner).clone());
+        found(ReportScope::of(format!("team {team}"), theirs), known, "give services owner.team")
+    }
+}
+
+/// Returns a scope that has services. Errors: it has none, with the names that have some.
+fn found(
+    scope: ReportScope,
+    known: impl Iterator<Item = String>,
+    how: &str,
+) -> Result<ReportScope, Failure> {
+    if scope.services.as_ref().is_some_and(|services| !services.is_empty()) {
+        return Ok(scope);
+    }
+    let known = Vec::from_iter(BTreeSet::from_iter(known.filter(|name| !name.is_empty())));
+    let next = match known.is_empty() {
+        true => how.to_owned(),
+        false => format!("name one of these: {}", words::first(&known, MOST_NAMED)),
+    };
+    Err(Failure::error(format!("nothing is declared for {}", scope.title)).next(next))
+}

@@ -1,0 +1,67 @@
+//! The forms of a report: Markdown and HTML for people, CSV and JSON for programs.
+//!
+//! Each has all sheets, and ends with the recipe from which the report can be computed again.
+
+mod csv;
+mod escape_csv;
+mod escape_markdown;
+mod html;
+mod json;
+mod markdown;
+
+pub use escape_csv::csv_text;
+pub use escape_markdown::markdown_text;
+
+use jiff::tz::TimeZone;
+use serde::{Deserialize, Serialize};
+
+use crate::recipe::ReportRecipe;
+use crate::request::ReportRequest;
+use crate::sheet::{Figure, Sheet};
+
+/// Form in which a report is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ReportForm {
+    /// Markdown with tables.
+    Markdown,
+    /// One page that needs no script and no other file.
+    Html,
+    /// One figure a line: sheet, row, subject, column and value.
+    Csv,
+    /// One object with a list for each sheet.
+    Json,
+}
+
+/// A computed report.
+#[derive(Debug)]
+pub struct AvailabilityReport {
+    pub(crate) request: ReportRequest,
+    pub(crate) title: String,
+    /// Sentences that say which time the report covers.
+    pub(crate) covers: String,
+    pub(crate) zone: TimeZone,
+    pub(crate) sheets: Vec<Sheet>,
+    /// Sequence of the last audit record that it rests on.
+    pub(crate) through: u64,
+}
+
+impl AvailabilityReport {
+    /// Returns the text of the report; equal reports give equal bytes.
+    pub fn written(&self, form: ReportForm) -> String {
+        let recipe = ReportRecipe { request: self.request.clone(), form, through: self.through };
+        let recipe = recipe.to_string();
+        match form {
+            ReportForm::Markdown => markdown::written(self, &recipe),
+            ReportForm::Html => html::written(self, &recipe),
+            ReportForm::Csv => csv::written(self, &recipe),
+            ReportForm::Json => json::written(self, &recipe),
+        }
+    }
+}
+
+/// Returns for each column whether it has numbers, which are set to the right.
+fn numeric(sheet: &Sheet) -> Vec<bool> {
+    let column = |place: usize| sheet.rows.iter().any(|row| Figure::is_number(&row[place]));
+    (0..sheet.layout.columns.len()).map(column).collect()
+}

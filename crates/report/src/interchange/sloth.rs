@@ -1,0 +1,60 @@
+//! Reads Sloth's `prometheus/v1`, and the same as a resource of Kubernetes, whose keys differ in case.
+
+use holdfast_core::resource::{Slo, SloWindow};
+use serde_json::Value;
+
+use super::source::{self, Side};
+use super::{Drafts, ImportHints, add_labels, description, list, percent, service, text};
+
+/// The window that Sloth takes unless its command line names another one.
+const WINDOW: SloWindow = SloWindow::Rolling { days: 30 };
+
+pub(super) fn read(spec: &Value, hints: &ImportHints) -> Result<Drafts, String> {
+    let mut drafts = Drafts::default();
+    for one in list(spec, "/slos") {
+        let name = text(one, "/name").ok_or("an item of slos has no name; write one")?;
+        let slo = objective(spec, one, hints, &mut drafts.warnings);
+        let slo = slo.map_err(|problem| format!("{name}: {problem}"))?;
+        let prefix = text(spec, "/service").unwrap_or(slo.service.name());
+        let name = format!("{prefix}-{name}").to_ascii_lowercase().replace(['_', '.'], "-");
+        drafts.objectives.push((name, slo));
+    }
+    match drafts.objectives.is_empty() {
+        true => Err("it has no slos; write a list of them".to_owned()),
+        false => Ok(drafts),
+    }
+}
+
+fn objective(
+    spec: &Value,
+    one: &Value,
+    hints: &ImportHints,
+    warnings: &mut Vec<String>,
+) -> Result<Slo, String> {
+    let mut slo = Slo::new(service(text(spec, "/service"), hints)?);
+    slo.target = Some(percent(&one["objective"], 100.0)?);
+    slo.windows = vec![WINDOW];
+    slo.description = description(text(one, "/description"));
+    add_labels(&mut slo, &spec["labels"], warnings);
+    add_labels(&mut slo, &one["labels"], warnings);
+    let query = |keys: [&str; 2]| keys.into_iter().find_map(|key| text(&one["sli"], key));
+    let bad = query(["/events/error_query", "/events/errorQuery"]);
+    let total = query(["/events/total_query", "/events/totalQuery"]);
+    match (bad.zip(total), query(["/raw/error_ratio_query", "/raw/errorRatioQuery"])) {
+        (Some((bad, total)), None) => {
+            source::count(&mut slo, source::url(None, hints)?, (Side::Bad, bad), total);
+            source::scale_rates(&mut slo);
+        }
+        (None, Some(ratio)) => {
+            source::average(&mut slo, source::url(None, hints)?, (Side::Bad, ratio));
+        }
+        _ => return Err("sli: write both queries of events, or raw; plugins are not run".into()),
+    }
+    let is_off = |keys: [&str; 2]| keys.iter().any(|key| one["alerting"][key]["disable"] == true);
+    match (is_off(["page_alert", "pageAlert"]), is_off(["ticket_alert", "ticketAlert"])) {
+        (true, true) => slo.alerts = Some(false),
+        (false, false) => {}
+        _ => warnings.push("pages and tickets are both on; let a route drop one of them".into()),
+    }
+    Ok(slo)
+}

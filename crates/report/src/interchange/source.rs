@@ -1,0 +1,61 @@
+//! Queries of other programs as queries for the events of one slice.
+//!
+//! Queries are wrapped and never edited, so their ratio stays what it was.
+
+use holdfast_core::resource::{BudgetMethod, Indicator, PrometheusSource, Slo};
+
+use super::ImportHints;
+
+/// Seconds of a slice of events, unless the objective declares another length.
+const USUAL_SLICE: u64 = 60;
+
+/// What a query gives.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    Good,
+    Bad,
+}
+
+/// Returns the URL that a data source or the hints name.
+pub(super) fn url(named: Option<&str>, hints: &ImportHints) -> Result<String, String> {
+    let url = named.or(hints.prometheus.as_deref()).map(str::to_owned);
+    url.ok_or_else(|| "it names no URL of Prometheus; give one with --prometheus".to_owned())
+}
+
+/// Lets an objective count the events of two queries.
+pub(super) fn count(slo: &mut Slo, url: String, (side, part): (Side, &str), total: &str) {
+    let part = |wanted| (side == wanted).then(|| part.trim().to_owned());
+    let (good, bad, total) = (part(Side::Good), part(Side::Bad), total.trim().to_owned());
+    slo.indicator = Indicator::Prometheus;
+    slo.prometheus = Some(PrometheusSource { url, total, good, bad, ..Default::default() });
+}
+
+/// Turns queries for events a second into those for the events of a slice.
+pub(super) fn scale_rates(slo: &mut Slo) {
+    let seconds = slo.slice.map_or(USUAL_SLICE, |slice| slice.0.as_secs());
+    let Some(source) = slo.prometheus.as_mut().filter(|one| one.total.contains("rate(")) else {
+        return;
+    };
+    for query in source.good.iter_mut().chain(&mut source.bad).chain([&mut source.total]) {
+        *query = format!("{} * {seconds}", enclosed(query));
+    }
+}
+
+/// Lets an objective take the mean of a ratio. Each slice with a value has 1,000 events.
+pub(super) fn average(slo: &mut Slo, url: String, (side, ratio): (Side, &str)) {
+    let ratio = enclosed(ratio);
+    count(slo, url, (side, &format!("{ratio} * 1000")), &format!("{ratio} * 0 + 1000"));
+    slo.method = slo.method.or(Some(BudgetMethod::RatioTimeslices));
+}
+
+/// Lets an objective count the slices in which a value passes a comparison, such as `<= bool 2`.
+pub(super) fn compare(slo: &mut Slo, url: String, value: &str, comparison: &str) {
+    let value = enclosed(value);
+    count(slo, url, (Side::Good, &format!("{value} {comparison}")), &format!("{value} * 0 + 1"));
+}
+
+fn enclosed(query: &str) -> String {
+    // A comment lasts until the end of its line.
+    let end = if query.contains('#') { "\n" } else { "" };
+    format!("({}{end})", query.trim())
+}

@@ -1,0 +1,82 @@
+//! Reports: turns audit records into availability, failures and recovery times.
+//!
+//! ```text
+//! audit records ─▶ Reporting ─▶ AvailabilityReport ─▶ Markdown, HTML, CSV, JSON, each with a recipe
+//!       │              ▲                                                              │
+//!       │              └── ReportRequest: period, time zone, scope ◀──────────────────┘ verify
+//!       └────────▶ WhatIf: one objective on other terms
+//!
+//! OpenSLO, Sloth ─▶ import_objectives ─▶ Slo ─▶ export_openslo ─▶ OpenSLO
+//! ```
+//!
+//! Availability comes from the ledger of `core`, which the agents run too.
+//!
+//! What must never become true: a report that depends on anything but its request and the records;
+//! a figure from a chain with a gap; a text of users that becomes markup or a formula.
+//! What it deliberately does not do: read files, ask agents, or look at a clock.
+#![warn(missing_docs)]
+
+mod changes;
+mod failover;
+mod failure;
+mod form;
+mod history;
+mod incidents;
+mod interchange;
+mod method;
+mod objectives;
+mod recipe;
+mod reliability;
+mod reporting;
+mod request;
+mod sheet;
+mod spread;
+#[cfg(test)]
+mod tests;
+mod what_if;
+
+pub use form::{AvailabilityReport, ReportForm, csv_text, markdown_text};
+pub use interchange::{ImportError, ImportHints, ImportedSlos, export_openslo, import_objectives};
+pub use recipe::{LineDifference, ReportRecipe, first_difference};
+pub use reporting::Reporting;
+pub use request::{ReportRequest, ReportScope};
+pub use what_if::{OtherTerms, SloOutcome, WhatIf};
+
+/// Reason why there is no report.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ReportError {
+    /// The period or its time zone is invalid.
+    #[error("{0}")]
+    Period(String),
+    /// A record is not the next one of the chain.
+    #[error("audit record {expected} is missing, and record {found} is in its place")]
+    Gap {
+        /// Sequence of the missing record.
+        expected: u64,
+        /// Sequence of the record that came.
+        found: u64,
+    },
+    /// A record does not fit its hash, or the one before it.
+    #[error("audit record {0} does not fit its hash or the record before it")]
+    Changed(u64),
+    /// No record is older than the end of the period.
+    #[error("the audit log has no record from before the end of {0}")]
+    NoRecords(String),
+    /// There is more than the memory of a report is bounded to.
+    #[error("there are more than {most} {what}")]
+    TooMany {
+        /// What was counted.
+        what: &'static str,
+        /// The limit.
+        most: usize,
+    },
+    /// The text has no recipe that can be read.
+    #[error("it does not end with the recipe of a report, or that is damaged")]
+    NoRecipe,
+    /// The recipe is of another release.
+    #[error("it was computed with the formulas of number {0}, which this release does not have")]
+    OtherFormulas(u32),
+    /// The terms of a what-if do not fit the objective.
+    #[error("{0}")]
+    Terms(String),
+}

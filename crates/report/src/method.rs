@@ -1,0 +1,136 @@
+//! The appendix of a report: its formulas, its source, and digests that pin both down.
+
+use std::collections::BTreeMap;
+
+use holdfast_core::Timestamp;
+use holdfast_core::audit::{Hash, Head, Record};
+use holdfast_core::event::Event;
+use holdfast_core::resource::{ResourceKind, ResourceSpec};
+
+use crate::recipe::FORMULAS;
+use crate::request::{Periods, ReportRequest, ReportScope};
+use crate::sheet::{Figure, Layout, Sheet};
+
+const LAYOUT: Layout = Layout {
+    key: "method",
+    title: "Method",
+    if_empty: "",
+    columns: &[("subject", "subject"), ("text", "method")],
+};
+
+/// What the figures mean.
+const DEFINITIONS: [(&str, &str); 12] = [
+    ("raw", "1 − bad / measured, in time or events. Percentages are cut, and never rounded up."),
+    (
+        "adjusted",
+        "The same with exclusions. Excluded time counts as good (neutral), or not at all (drop).",
+    ),
+    ("coverage", "Measured time / all time. Below 90 %, the data is insufficient."),
+    (
+        "budget left",
+        "1 − bad / ((1 − target) × whole period), adjusted. The terms are those at the end of the report.",
+    ),
+    ("trend", "Adjusted availability less that of the period before, in percentage points."),
+    (
+        "failure",
+        "Every served endpoint is down, from the first failed probe on. Outages less than 5 minutes apart are one failure. It belongs to the period in which it began. Exclusions do not apply.",
+    ),
+    ("MTBF", "Of a service: time up / failures. In Times: from mitigation to the next failure."),
+    (
+        "MTTD, MTTA",
+        "From the first failed probe to the verdict, and from there to the first acknowledged alert of the service.",
+    ),
+    (
+        "MTTM, MTTR",
+        "From the first failed probe until a served endpoint is up, and until all failed endpoints are. Unfinished ones are not counted.",
+    ),
+    (
+        "median, p90",
+        "p90 is the nearest rank. The true median lies between its bounds with 95 % confidence, from n = 6 on. Means of few times say little.",
+    ),
+    (
+        "recovery time",
+        "From the first failed probe, or an order, until all asked name servers and resolvers gave the new answer.",
+    ),
+    (
+        "without a service",
+        "Incidents and changes of several services, or of none, are listed in every scope.",
+    ),
+];
+
+/// The digest of each declared service and objective of a scope.
+#[derive(Debug, Default)]
+pub(crate) struct Declarations(BTreeMap<String, String>);
+
+impl Declarations {
+    pub(crate) fn record(&mut self, record: &Record, scope: &ReportScope) {
+        let service = record.content.service.as_ref().filter(|service| scope.covers(service));
+        match (&record.content.event, service) {
+            (Event::ServiceApplied { digest }, Some(service)) => {
+                self.0.insert(format!("service/{service}"), digest.clone());
+            }
+            (Event::ServiceDeleted, Some(service)) => {
+                self.0.remove(&format!("service/{service}"));
+            }
+            (Event::ResourceApplied { resource }, _) => {
+                let ResourceSpec::Slo(slo) = &resource.spec else { return };
+                let key = format!("slo/{}", resource.name);
+                self.0.remove(&key);
+                if scope.has_objective(&resource.name, &slo.service) {
+                    let json = serde_json::to_vec(&record.as_written(resource));
+                    self.0.insert(key, Hash::of(&json.expect("it is plain data")).to_string());
+                }
+            }
+            (Event::ResourceDeleted { key }, _) if key.kind == ResourceKind::Slo => {
+                self.0.remove(&format!("slo/{}", key.name));
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn digest(&self) -> Hash {
+        let lines = self.0.iter().map(|(key, digest)| format!("{key} {digest}\n"));
+        Hash::of(lines.collect::<String>().as_bytes())
+    }
+}
+
+/// What the appendix says.
+#[derive(Debug)]
+pub(crate) struct Method<'a> {
+    pub(crate) request: &'a ReportRequest,
+    pub(crate) periods: &'a Periods,
+    pub(crate) declarations: Hash,
+    pub(crate) chain: Head,
+    pub(crate) began_at: Timestamp,
+}
+
+impl Method<'_> {
+    pub(crate) fn sheet(&self) -> Sheet {
+        let Self { request, periods, declarations, chain, began_at } = self;
+        let ReportScope { title, services, objectives } = &request.scope;
+        let listed = |names: Option<Vec<String>>| {
+            Figure::text(names.map_or_else(|| "all".to_owned(), |names| names.join(", ")))
+        };
+        let services = services.as_ref().map(|all| all.iter().map(ToString::to_string).collect());
+        let objectives =
+            objectives.as_ref().map(|all| all.iter().map(ToString::to_string).collect());
+        let facts = [
+            ("scope", Figure::text(title)),
+            ("services", listed(services)),
+            ("objectives", listed(objectives)),
+            ("period", Figure::text(&periods.name)),
+            ("time zone", Figure::text(&request.zone)),
+            ("from", Figure::At(periods.present.from)),
+            ("until", Figure::At(periods.present.until)),
+            ("source", Figure::text("The audit log: verdicts of a quorum, and recorded events.")),
+            ("first record", Figure::At(*began_at)),
+            ("audit records", Figure::text(format_args!("1..{}", chain.length))),
+            ("audit head", Figure::text(chain.hash)),
+            ("declarations", Figure::text(declarations)),
+            ("formulas", Figure::text(FORMULAS)),
+        ];
+        let definitions = DEFINITIONS.map(|(subject, text)| (subject, Figure::text(text)));
+        let rows = facts.into_iter().chain(definitions);
+        Sheet::new(&LAYOUT, rows.map(|(subject, figure)| vec![Figure::text(subject), figure]))
+    }
+}

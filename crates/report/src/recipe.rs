@@ -1,0 +1,76 @@
+//! The recipe at the end of a report, and the comparison of a report with its recomputed text.
+//!
+//! The recipe is one word: a mark with the number of the formulas, and JSON in Base32. So it needs
+//! no escape in any form. A release that changes a byte of reports gives the mark the next number.
+
+use std::fmt;
+
+use data_encoding::BASE32_NOPAD;
+use serde::{Deserialize, Serialize};
+
+use crate::ReportError;
+use crate::form::ReportForm;
+use crate::request::ReportRequest;
+
+/// Begin of a recipe.
+const MARK: &str = "holdfast-report:";
+/// Number of the formulas and layouts of this release.
+pub(crate) const FORMULAS: &str = "1";
+
+/// How to compute a report again from the audit log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ReportRecipe {
+    /// What the report is about.
+    pub request: ReportRequest,
+    /// Form of the report.
+    pub form: ReportForm,
+    /// Sequence of the last audit record that the report rests on.
+    pub through: u64,
+}
+
+impl ReportRecipe {
+    /// Reads the recipe of a report. Errors: there is none, or this release cannot follow it.
+    pub fn of(report: &str) -> Result<Self, ReportError> {
+        // Texts of users stand before it, and may look like one.
+        let (_, rest) = report.rsplit_once(MARK).ok_or(ReportError::NoRecipe)?;
+        let (formulas, rest) = rest.split_once(':').ok_or(ReportError::NoRecipe)?;
+        if formulas != FORMULAS {
+            let number = formulas.parse().map_err(|_| ReportError::NoRecipe)?;
+            return Err(ReportError::OtherFormulas(number));
+        }
+        let word = rest.split(|one: char| !one.is_ascii_alphanumeric()).next().unwrap_or_default();
+        let json = BASE32_NOPAD.decode(word.as_bytes()).map_err(|_| ReportError::NoRecipe)?;
+        serde_json::from_slice(&json).map_err(|_| ReportError::NoRecipe)
+    }
+}
+
+impl fmt::Display for ReportRecipe {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let json = serde_json::to_vec(self).map_err(|_| fmt::Error)?;
+        write!(f, "{MARK}{FORMULAS}:{}", BASE32_NOPAD.encode(&json))
+    }
+}
+
+/// The first line in which a report differs from its recomputed text.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LineDifference<'a> {
+    /// Number of the line, from 1.
+    pub line: usize,
+    /// The line of the report; `None` if that has ended.
+    pub written: Option<&'a str>,
+    /// The recomputed line; `None` if that text has ended.
+    pub computed: Option<&'a str>,
+}
+
+/// Returns the first line that differs. How lines end makes no difference.
+pub fn first_difference<'a>(written: &'a str, computed: &'a str) -> Option<LineDifference<'a>> {
+    let (mut written, mut computed) = (written.trim_end().lines(), computed.trim_end().lines());
+    let pairs = (1..).map(|line| LineDifference {
+        line,
+        written: written.next(),
+        computed: computed.next(),
+    });
+    let mut pairs = pairs.take_while(|pair| pair.written.is_some() || pair.computed.is_some());
+    pairs.find(|pair| pair.written != pair.computed)
+}

@@ -1,0 +1,6 @@
+//! Reports of what a real state machine recorded.
+
+mod group;
+mod interchange;
+mod reports;
+mod what_if;
