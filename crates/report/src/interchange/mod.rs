@@ -82,6 +82,7 @@ pub fn import_objectives(
             if !names.insert(name.clone()) {
                 return Err(wrong(format!("two objectives are called {name}; rename one")));
             }
+            source::follow_slices(&mut slo);
             check(&mut slo, &mut warnings).map_err(wrong)?;
             imported.objectives.push((name, slo));
         }

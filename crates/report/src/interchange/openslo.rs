@@ -179,7 +179,7 @@ impl<'a> Reader<'a> {
         } else if is_claimed {
             self.warnings.push("rate and increase give no counter, so counter is false".into());
         }
-        if has_range && !queries.total.contains(".window") {
+        if queries.total.contains("increase(") && !queries.total.contains(".window") {
             self.warnings
                 .push("write [{{.window}}] in the queries, to count each event once".into());
         }
@@ -203,7 +203,8 @@ impl<'a> Reader<'a> {
         match self.metric(metric)? {
             Metric::Prometheus { url, query } => {
                 source::compare(slo, url, query, &format!("{sign} bool {value}"));
-                self.warnings.push("the threshold is compared once in each slice".into());
+                self.warnings
+                    .push("the threshold is compared at each scrape, not for each event".into());
             }
             Metric::Own(Indicator::Latency) if sign == "<=" => {
                 slo.indicator = Indicator::Latency;

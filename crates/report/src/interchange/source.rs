@@ -2,12 +2,15 @@
 //!
 //! Queries are wrapped and never edited, so their ratio stays what it was.
 
-use holdfast_core::resource::{BudgetMethod, Indicator, PrometheusSource, Slo};
+use holdfast_core::resource::{BudgetMethod, Indicator, Period, PrometheusSource, Slo};
 
 use super::ImportHints;
 
 /// Seconds of a slice of events, unless the objective declares another length.
 const USUAL_SLICE: u64 = 60;
+
+/// What agents replace with the length of a slice.
+const WINDOW: &str = "{{.window}}";
 
 /// What a query gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,10 +51,21 @@ pub(super) fn average(slo: &mut Slo, url: String, (side, ratio): (Side, &str)) {
     slo.method = slo.method.or(Some(BudgetMethod::RatioTimeslices));
 }
 
-/// Lets an objective count the slices in which a value passes a comparison, such as `<= bool 2`.
+/// Lets an objective count the time in which a value passes a comparison, such as `<= bool 2`.
 pub(super) fn compare(slo: &mut Slo, url: String, value: &str, comparison: &str) {
     let value = enclosed(value);
     count(slo, url, (Side::Good, &format!("{value} {comparison}")), &format!("{value} * 0 + 1"));
+}
+
+/// Lets each query that names no window give its mean in a slice, as agents need it.
+pub(super) fn follow_slices(slo: &mut Slo) {
+    let Some(source) = slo.prometheus.as_mut().filter(|source| !source.counter) else { return };
+    let step = Period(source.scrape());
+    for query in source.good.iter_mut().chain(&mut source.bad).chain([&mut source.total]) {
+        if !query.contains(".window") {
+            *query = format!("avg_over_time({}[{WINDOW}:{step}])", enclosed(query));
+        }
+    }
 }
 
 fn enclosed(query: &str) -> String {

@@ -43,13 +43,15 @@ fn openslo_is_read_through_its_references_and_its_traps_are_named() {
             },
         }),
     );
-    let queue = |name, target, comparison| {
-        let good = format!("(max(queue_age_seconds)) {comparison}");
+    let queue = |name, target, comparison: &str| {
+        let [good, total] = [comparison, "* 0 + 1"].map(|rest: &str| {
+            format!("avg_over_time(((max(queue_age_seconds)) {rest})[{{{{.window}}}}:15s])")
+        });
         slo(
             name,
             json!({
                 "service": "shop", "target": target, "windows": ["28d"], "indicator": "prometheus",
-                "prometheus": { "url": URL, "good": good, "total": "(max(queue_age_seconds)) * 0 + 1" },
+                "prometheus": { "url": URL, "good": good, "total": total },
                 "alerts": false,
             }),
         )
