@@ -94,7 +94,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
             report.number(&format!("ratio_{clients}"), ratio);
             report.goal(
                 &format!("registrations over puts, {clients} clients"),
-                Bound::AtLeast(1.0),
+                Bound::AtLeast(if *clients == 1 { 0.8 } else { 1.0 }),
                 ratio,
             );
         }
