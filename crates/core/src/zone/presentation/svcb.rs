@@ -64,12 +64,29 @@ pub(super) fn parse<'a>(words: impl Iterator<Item = &'a Word>) -> Result<SvcPara
             Some(at) => (&word[..at], Some(&word[at + 1..])),
             None => (&*word, None),
         };
-        let key: SvcKey = String::from_utf8_lossy(key).parse()?;
+        let name = String::from_utf8_lossy(key);
+        let key: SvcKey = name.parse()?;
         let value = wire_value(key, value).map_err(|problem| format!("{key}: {problem}"))?;
+        check_named(&name, &value)?;
         params.push((key, value));
     }
     params.sort_by_key(|(key, _)| *key);
     Ok(SvcParams(params))
+}
+
+/// Checks the value of a key in [`ONLY_READ`]. Clients reject the whole answer for a wrong one.
+fn check_named(name: &str, value: &[u8]) -> Result<(), &'static str> {
+    let template = core::str::from_utf8(value).unwrap_or_default();
+    let expressions = template.split('{').skip(1).filter_map(|rest| rest.split_once('}'));
+    let mut variables =
+        expressions.flat_map(|(list, _)| list.split([',', '?', '&', '/', ';', '+', ':', '*']));
+    match name {
+        "dohpath" if !template.starts_with('/') || !variables.any(|one| one == "dns") => {
+            Err("dohpath: write a path with the variable dns, such as /dns-query{?dns}")
+        }
+        "ohttp" if !value.is_empty() => Err("ohttp: has no value; write ohttp alone"),
+        _ => Ok(()),
+    }
 }
 
 /// Returns each parameter with its value in one text.

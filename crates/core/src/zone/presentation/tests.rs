@@ -155,8 +155,8 @@ fn bindings_follow_the_vectors_of_the_rfc() {
             r#"16 foo.example.org. alpn="f\\\\oo\\,bar,h2""#,
         ),
         (
-            "1 . key667=\"a b\"c dohpath=/dns-query{?dns} ohttp alpn=h2",
-            "1 . alpn=\"h2\" key7=\"/dns-query{?dns}\" key8 key667=\"a bc\"",
+            "1 . key667=\"a b\"dohpath=/dns-query{?dns} ohttp alpn=h2",
+            "1 . alpn=\"h2\" key7=\"/dns-query{?dns}\" key8 key667=\"a b\"",
         ),
         ("1 . alpn=h2 no-default-alpn ech=AEX+", "1 . alpn=\"h2\" no-default-alpn ech=\"AEX+\""),
     ] {
@@ -176,6 +176,11 @@ fn bindings_follow_the_vectors_of_the_rfc() {
         "1 foo.example.com. mandatory=key123,key123 key123=abc",
         "1 foo.example.com. no-default-alpn",
         "0 foo.example.com. port=1",
+        "1 . alpn=h2 dohpath",
+        "1 . alpn=h2 dohpath=/dns-query",
+        "1 . alpn=h2 dohpath=dns-query{?dns}",
+        "1 . alpn=h2 ohttp=1",
+        "1 . key667=\"a b\"c",
         "1 . key65535=x",
         "1 . key0004=x",
     ] {

@@ -155,7 +155,7 @@ impl<'a> Lines<'a> {
                 b')' => open = false,
                 _ => {
                     let before = words.last().filter(|_| end == Some(self.at - 1));
-                    let joined = before.is_some_and(|word| !word.quoted || word.joined);
+                    let joined = before.is_some_and(|word| !word.quoted);
                     let quoted = byte == b'"';
                     let raw = if quoted { self.quoted()? } else { self.plain()? };
                     words.push(Word { raw, quoted, joined });
