@@ -38,6 +38,7 @@ use std::process::ExitCode;
 
 use clap::error::ContextKind;
 use clap::{CommandFactory as _, Parser as _};
+use holdfast_core::pem;
 
 use crate::cli::Cli;
 use crate::exit::Exit;
@@ -57,6 +58,11 @@ fn threads() -> usize {
 fn main() -> ExitCode {
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
+        // The parser's error would quote the key.
+        Err(error) if pem::holds_key(&error.to_string()) => {
+            output::note(&format!("error: {}", pem::NO_FILE));
+            return Exit::Usage.into();
+        }
         Err(error) => {
             let mut error = cli::as_written(error, Cli::command(), std::env::args_os());
             let meant = cli::meant(&error, &Cli::command(), std::env::args_os());

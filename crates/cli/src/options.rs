@@ -39,10 +39,10 @@ pub(crate) struct Options {
     #[arg(long, global = true, env = "HOLDFAST_CA", value_name = "FILE", value_parser = file())]
     pub ca: Option<PathBuf>,
     /// PEM file with the client's certificate.
-    #[arg(long, global = true, env = "HOLDFAST_CERT", value_name = "FILE", value_parser = file())]
+    #[arg(long, global = true, env = "HOLDFAST_CERT", hide_env_values = true, value_name = "FILE", value_parser = file())]
     pub cert: Option<PathBuf>,
     /// PEM file with the private key of the client's certificate.
-    #[arg(long, global = true, env = "HOLDFAST_KEY", value_name = "FILE", value_parser = file())]
+    #[arg(long, global = true, env = "HOLDFAST_KEY", hide_env_values = true, value_name = "FILE", value_parser = file())]
     pub key: Option<PathBuf>,
     /// Connect without TLS, which is allowed for loopback addresses only.
     #[arg(long, global = true)]

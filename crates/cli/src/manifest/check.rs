@@ -440,6 +440,9 @@ fn read_pair(cert: &Path, key: Option<&Path>) -> Result<String, Problem> {
 }
 
 fn read_pem(path: &Path, why_not: fn(&[u8]) -> &'static str) -> Result<String, String> {
+    if pem::holds_key(&path.to_string_lossy()) {
+        return Err(pem::NO_FILE.to_owned());
+    }
     let unreadable =
         |why: &dyn std::fmt::Display| format!("{} cannot be read: {why}", path.display());
     let size = std::fs::metadata(path).map_err(|e| unreadable(&e))?.len();

@@ -43,7 +43,8 @@ pub(crate) fn is_empty(text: &str, format: Format) -> bool {
     };
     text.lines().all(|line| {
         let content = line.split('#').next().unwrap_or_default().trim();
-        content.split_whitespace().all(|word| around.contains(&word))
+        let is_directive = matches!(format, Format::Yaml) && content.starts_with("%YAML ");
+        is_directive || content.split_whitespace().all(|word| around.contains(&word))
     })
 }
 

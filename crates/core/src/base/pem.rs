@@ -23,6 +23,15 @@ const DER_KEY: &str =
 const PKCS12: &str =
     "it is PKCS#12; convert it to PEM: openssl pkcs12 -nodes -in FILE -out FILE.pem";
 
+/// What to say in place of a file's name for which [`holds_key`] is `true`.
+pub const NO_FILE: &str =
+    "a private key stands in place of a file's name; save it in a file, and name that";
+
+/// Returns `true` if a text has a private key in PEM, or any PEM in base64, so that nobody may print it.
+pub fn holds_key(text: &str) -> bool {
+    text.contains("PRIVATE KEY-----") || text.contains("LS0tLS1CRUdJTi")
+}
+
 /// Returns the reason why a reader finds no certificate in a PEM text, or cannot read one.
 pub fn why_no_certificate(pem: &[u8]) -> &'static str {
     hindrance(pem, &["CERTIFICATE"]).unwrap_or(NO_CERTIFICATE)

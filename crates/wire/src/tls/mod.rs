@@ -29,6 +29,9 @@ pub enum TlsError {
         /// What the system says.
         why: String,
     },
+    /// The name of a file is the key itself.
+    #[error("{}", holdfast_core::pem::NO_FILE)]
+    NoFile,
     /// A file belongs to somebody else.
     #[error(
         "cannot read {file}: permission denied; make it, and the directories above it, readable for the group of the user \
