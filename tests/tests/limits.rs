@@ -35,6 +35,10 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("report/src/objectives.rs", "MOST_MARKS", "")],
     ),
     ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
+    (
+        "alerts about uses of the role `breakglass`",
+        &[("core/src/state/breakglass.rs", "MOST_ALERTS", "")],
+    ),
     ("requests in one burst", &[(SERVER, "RATE", "1")]),
     ("requests that are not answered yet", &[(PLACES, "REQUESTS", "1"), (PLACES, "REQUESTS", "0")]),
     (

@@ -3,7 +3,7 @@
 mod ack;
 mod left_open;
 mod notifications;
-mod route;
+pub(super) mod route;
 mod test;
 
 use holdfast_core::alert::AlertKey;

@@ -146,6 +146,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if stopped.is_none() {
         bindings::judge(&client, &documents, &mut applied).await;
         doubts::judge_matchers(&client, &documents, &mut applied).await;
+        doubts::judge_journeys(&client, &documents, &mut applied).await;
     }
     let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
     let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);

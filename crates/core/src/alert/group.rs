@@ -131,6 +131,8 @@ pub struct Situation<'a> {
     pub silences: &'a Silences,
     /// All alerts by group; `None` by older rules, by which a cause hides alerts from everybody.
     pub sorted: Option<SortedAlerts<'a>>,
+    /// A cause on a slow way hides nothing; `false` by older rules.
+    pub heeds_waits: bool,
     /// Times of all maintenance windows.
     pub calendars: &'a Calendars,
     /// Alerts that maintenance windows mute.

@@ -126,6 +126,11 @@ impl Way {
         })
     }
 
+    /// Returns `true` if this way waits much longer than another one before its first notice.
+    pub(crate) fn lags_behind(&self, other: &Self) -> bool {
+        self.group_wait > other.group_wait + MOST_LAG
+    }
+
     /// Returns the receivers, each with the time after which it is told.
     pub(super) fn steps(&self) -> impl Iterator<Item = (Duration, &ResourceName)> {
         let first = self.receiver.iter().map(|receiver| (Duration::ZERO, receiver));
@@ -133,6 +138,8 @@ impl Way {
     }
 }
 
+/// Longest time by which the notice of a cause may delay that of an alert which it explains.
+const MOST_LAG: Duration = Duration::from_secs(60);
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);

@@ -70,7 +70,8 @@ impl<'a> Hearing<'a> {
             return false;
         }
         let muting = |own: &Way| self.windows.muting((key, &alert.labels), slice::from_ref(own));
-        self.ways(alert).iter().any(|own| own.covers(way) && muting(own).is_empty())
+        let in_time = |own: &Way| own.covers(way) && !own.lags_behind(way);
+        self.ways(alert).iter().any(|own| in_time(own) && muting(own).is_empty())
     }
 }
 

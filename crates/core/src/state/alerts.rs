@@ -243,7 +243,7 @@ impl State {
         groups.peek().is_some() && !groups.any(knows)
     }
 
-    fn end_alert(&mut self, work: &mut Work<'_>, key: &AlertKey, stored: &Arc<Alert>) {
+    pub(super) fn end_alert(&mut self, work: &mut Work<'_>, key: &AlertKey, stored: &Arc<Alert>) {
         let mut alert = Alert::clone(stored);
         alert.end(self.data.at);
         self.put_alert(key, alert);

@@ -25,6 +25,8 @@ use crate::time::Timestamp;
 const ALERTED_FOR: Duration = Duration::from_secs(3600);
 /// Most uses that have an alert at a time; the audit log has all others, too.
 const MOST_ALERTS: usize = 100;
+/// First logic version in which an acknowledged alert ends, so that a further use has one.
+const MAKES_ROOM: u32 = 11;
 
 /// Returns the firing alerts about uses.
 fn firing(data: &Snapshot) -> impl Iterator<Item = (&AlertKey, &Arc<Alert>)> {
@@ -74,7 +76,14 @@ impl State {
         let event = Event::BreakglassUsed { binding: binding.clone(), command: command.clone() };
         work.say(None, event);
         if firing(&self.data).count() >= MOST_ALERTS {
-            return;
+            // The user can acknowledge these alerts, so acknowledged ones must not hide a new use.
+            let answered = firing(&self.data).filter(|(_, alert)| alert.acknowledged.is_some());
+            let oldest = answered.min_by_key(|(_, alert)| alert.decision);
+            let oldest = oldest.filter(|_| self.data.logic_version >= MAKES_ROOM);
+            let Some((key, alert)) = oldest.map(|(key, alert)| (key.clone(), alert.clone())) else {
+                return;
+            };
+            self.end_alert(work, &key, &alert);
         }
         let user = entry.actor.name.as_str();
         let labels = [("user", user), ("binding", binding.as_str()), ("command", command.as_str())];
@@ -101,5 +110,41 @@ impl State {
         name.truncate(name.floor_char_boundary(Labels::LONGEST_VALUE));
         name.truncate(name.trim_end().len());
         name
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::command::{ActorKind, Entry};
+    use crate::resource::{Resource, ResourceKind, ResourceSpec};
+    use crate::state::testing::{apply, with_route};
+
+    #[test]
+    fn a_user_who_acknowledges_every_alert_about_them_leaves_one_more() {
+        let at = Timestamp(1);
+        let mut state = with_route(at);
+        for (role, user) in [("admin", "user:ann"), ("breakglass", "user:eve")] {
+            let written = json!({ "role": role, "subjects": [user] });
+            let spec = ResourceSpec::read(ResourceKind::Binding, written).expect("it can be read");
+            let resource = Resource { name: ResourceName::new(role).expect("a name"), spec };
+            apply(&mut state, at, Command::ApplyResource { resource, if_revision: None });
+        }
+        let mut command = Command::Pause { reason: "look".into(), lasting: ALERTED_FOR };
+        for uses in 1..=MOST_ALERTS + 5 {
+            let entry = Entry {
+                at,
+                actor: Actor::new(ActorKind::Person, "eve"),
+                request_id: None,
+                command,
+            };
+            state.apply(state.index() + 1, &entry).outcome.result.expect("allowed");
+            assert_eq!(firing(&state.data).count(), uses.min(MOST_ALERTS));
+            let open = firing(&state.data).find(|(_, alert)| alert.acknowledged.is_none());
+            let key = open.expect("the last use has an alert").0.clone();
+            command = Command::AcknowledgeAlert { key, comment: String::new(), withdraw: false };
+        }
     }
 }

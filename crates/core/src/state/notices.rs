@@ -28,6 +28,8 @@ use crate::event::Event;
 use crate::id::ResourceName;
 use crate::resource::{ReceiverType, ResourceKey, ResourceKind, ResourceSpec};
 
+/// First logic version in which a cause on a slow route holds no alert back.
+const HEEDS_WAITS: u32 = 11;
 /// Most times that an entry looks at one group; each receiver needs one, or two at most.
 const MOST_LOOKS: usize = 64;
 /// Most alerts of a group that an entry looks at for each change of one of them.
@@ -164,6 +166,7 @@ impl State {
             alerts: &self.data.alerts,
             silences: &self.index.groups.rules.silences,
             sorted: by_receiver.then(|| self.index.groups.sorted()),
+            heeds_waits: self.data.logic_version >= HEEDS_WAITS,
             calendars: &self.index.windows.calendars,
             mutes: &self.index.windows.mutes,
             failing: &self.data.outbox.failing,

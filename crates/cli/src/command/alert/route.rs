@@ -84,7 +84,7 @@ async fn declared(session: &Session, stale: bool) -> Result<Resources, Failure> 
     Ok(collected(found))
 }
 
-fn collected(found: impl IntoIterator<Item = Resource>) -> Resources {
+pub(crate) fn collected(found: impl IntoIterator<Item = Resource>) -> Resources {
     let mut all = Resources::new();
     for one in found {
         let key = one.key();

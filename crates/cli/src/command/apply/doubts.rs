@@ -1,6 +1,7 @@
 //! What a declaration says and hardly means: it is taken, with a warning that names what to write instead.
 
 mod checks;
+mod journeys;
 mod labels;
 mod records;
 mod targets;
@@ -18,6 +19,7 @@ use crate::command::service::{lacking, review_due};
 use crate::manifest::idle_keys;
 use crate::words;
 
+pub(super) use journeys::judge_journeys;
 pub(super) use labels::{judge_matchers, of_resource};
 pub(super) use records::of_zone;
 pub(super) use targets::names_of_services;

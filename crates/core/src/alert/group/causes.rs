@@ -68,9 +68,10 @@ impl<'a> Causes<'a> {
     }
 
     fn judge(&self, key: &AlertKey, alert: &Alert) -> Cause {
-        let Situation { alerts, silences, sorted, at, .. } = self.situation;
+        let Situation { alerts, silences, sorted, heeds_waits, at, .. } = self.situation;
         let Some(sorted) = sorted else { return Cause { reaches: true, silenced_at: None } };
-        let mut ways = sorted.ways(key).filter(|way| way.covers(self.way));
+        let is_late = |way: &Way| heeds_waits && way.lags_behind(self.way);
+        let mut ways = sorted.ways(key).filter(|way| way.covers(self.way) && !is_late(way));
         let reaches = ways.any(|way| self.situation.muted(way, (key, alert)).until.is_none());
         let later = silences.values().filter(|silence| silence.span.from > at);
         let later = later.filter(|silence| silence.mutes(alerts, key, alert));

@@ -118,6 +118,7 @@ impl Desk {
         let group = sorted.groups.get(key).unwrap_or(&empty);
         let situation = Situation {
             sorted: Some(sorted),
+            heeds_waits: true,
             alerts: &self.alerts,
             silences: &self.silences,
             calendars: &self.calendars,
