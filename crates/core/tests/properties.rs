@@ -209,7 +209,7 @@ fn tick(at: Timestamp) -> Entry {
 
 /// Logs of which half have objectives.
 fn any_intents() -> impl Strategy<Value = Vec<Intent>> {
-    prop_oneof![intents(ENTRIES), intents_with_objectives(ENTRIES)]
+    prop_oneof![intents(ENTRIES).boxed(), intents_with_objectives(ENTRIES).boxed()]
 }
 
 proptest! {

@@ -135,8 +135,8 @@ pub(crate) fn intents(most: usize) -> impl Strategy<Value = Vec<Intent>> {
 
 /// Such logs under the newest rules, with objectives and their events in between.
 pub(crate) fn intents_with_objectives(most: usize) -> impl Strategy<Value = Vec<Intent>> {
-    let more = vec((5..most, passing(), measured()), 0..most / 2);
-    (intents(most), more).prop_map(|(mut all, more)| {
+    let more = vec((5..most, passing(), measured()).boxed(), 0..most / 2);
+    (intents(most).boxed(), more).prop_map(|(mut all, more)| {
         let plain = |passing, what| Intent { passing, request: None, what };
         let first = (0..3).map(|name| (5, Passing::By(1), Measured::Declare { name, kind: name }));
         for (place, passing, what) in more.into_iter().chain(first) {

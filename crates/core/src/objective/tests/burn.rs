@@ -120,7 +120,7 @@ fn a_replay_at_another_target_has_other_pages() {
 #[test]
 fn deadlines_miss_no_page() {
     let (mut dice, mut all) = (Dice(7), 0);
-    for _ in 0..3 {
+    for _ in 0..8 {
         let (mut history, mut second) = (History::up(json!({})), 0);
         while second < 4 * HOUR {
             let level = [FULL_OUTAGE, 300_000, 20_000][dice.below(3) as usize];

@@ -25,7 +25,7 @@ fn a_wrong_objective_is_refused_with_its_field() {
         (json!({ "windows": ["28d", "28d"] }), "windows"),
         (json!({ "weights": { "eu": 0 } }), "weights"),
         (json!({ "owner": " " }), "owner"),
-        (json!({ "labels": { "two words": "x" } }), "labels"),
+        (json!({ "labels": { "": "x" } }), "labels"),
         (json!({ "threshold": "200ms" }), "threshold"),
         (json!({ "indicator": "latency" }), "threshold"),
         (json!({ "method": "timeslices" }), "method"),

@@ -296,3 +296,44 @@ fn the_first_answer_of_prometheus_for_a_slice_counts() {
     let objective = group.state.data.objectives.get(&name("up")).expect("it is declared");
     assert_eq!(objective.unasked(), group.now);
 }
+
+#[test]
+fn reports_and_waivers_need_their_rights_and_their_own_name() {
+    let mut group = Group::with(service(), json!({ "indicator": "events" }));
+    let declare = |kind, name: &str, written| {
+        let spec = ResourceSpec::read(kind, written).expect("it can be read");
+        Command::ApplyResource {
+            resource: Resource { name: self::name(name), spec },
+            if_revision: None,
+        }
+    };
+    let admins = json!({ "role": "admin", "subjects": ["user:root"] });
+    group.must(declare(ResourceKind::Binding, "people", admins));
+    for (on, is_allowed) in [("service/other", false), ("service/shop", true)] {
+        let programs = json!({ "role": "deployer", "subjects": ["workload:ci"], "on": [on] });
+        group.must(declare(ResourceKind::Binding, "programs", programs));
+        assert_eq!(group.count(None, (0, 0, 1000), None).is_ok(), is_allowed, "{on}");
+    }
+    for (role, subject) in [("approver", "user:ann"), ("deployer", "user:bob")] {
+        group.must(declare(
+            ResourceKind::Binding,
+            role,
+            json!({ "role": role, "subjects": [subject] }),
+        ));
+    }
+    for (actor, approved_by, target, problem) in [
+        ("bob", "bob", 99.9, Some("no role that allows `approve`")),
+        ("bob", "bob", 99.5, Some("no role that allows `approve`")),
+        ("root", "ann", 99.9, Some("root cannot approve in the name of ann")),
+        ("ann", "ann", 99.5, Some("no role that allows `declare`")),
+        ("ann", "ann", 99.9, None),
+        ("bob", "ann", 99.5, None),
+    ] {
+        let waiver = json!({ "approved_by": approved_by, "reason": "a fix", "until": "2029-01-01T00:00:00Z" });
+        let written = json!({ "service": "shop", "indicator": "events", "target": target, "waivers": [waiver] });
+        let command = declare(ResourceKind::Slo, "up", written);
+        let refused = group.apply(Actor::new(ActorKind::Person, actor), command, None).err();
+        assert_eq!(refused.is_some(), problem.is_some(), "{actor} {target}: {refused:?}");
+        assert!(refused.unwrap_or_default().contains(problem.unwrap_or_default()), "{problem:?}");
+    }
+}
