@@ -5,9 +5,10 @@ mod verify;
 
 use std::path::{Path, PathBuf};
 
-use holdfast_calendar::{CalendarPeriod, CalendarUnit};
+use holdfast_calendar::CalendarPeriod;
 use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
+use holdfast_core::resource::CalendarUnit;
 use holdfast_report::{ReportError, ReportForm, ReportRequest, Reporting};
 use holdfast_wire::pb::v1 as pb;
 
