@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use holdfast_core::id::ChangeId;
 use holdfast_core::incident::{ChangeDetails, ChangeReport};
 use holdfast_core::objective::{GateRequest, GateVerdict, gate};
@@ -14,6 +15,7 @@ use holdfast_core::view::ServiceStatus;
 use holdfast_core::{Actor, Command, ServiceId, Timestamp, View};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
+use ring::digest::{SHA256, digest};
 
 use crate::agreement::Consensus;
 use crate::metrics::GATE_CHECKS;
@@ -53,7 +55,7 @@ impl GateQuestion {
             (answer.decision, answer.reason) = (pb::GateAnswer::Block.into(), reason);
         }
         if self.security && answer.decision() == pb::GateAnswer::Block {
-            let change = self.record_pass(agreement, within).await?;
+            let change = self.record_pass(agreement, now, within).await?;
             answer.decision = pb::GateAnswer::Warn.into();
             answer.reason =
                 format!("a security fix passes, recorded as change {change}: {}", answer.reason);
@@ -84,18 +86,33 @@ impl GateQuestion {
     }
 
     /// Records the pass as a change outside the cluster, and returns its number.
-    async fn record_pass(&self, group: &dyn Consensus, within: Duration) -> Result<u64, Refusal> {
+    ///
+    /// Clients ask several agents if one is slow. So equal questions of one minute are one change.
+    async fn record_pass(
+        &self,
+        group: &dyn Consensus,
+        now: Timestamp,
+        within: Duration,
+    ) -> Result<u64, Refusal> {
+        let (risk, within) = (self.risk.label(), within / 3);
+        let question = format!("{:?} {} {} {risk}", self.by.kind, self.by.name, self.service);
+        let question = HEXLOWER.encode(digest(&SHA256, question.as_bytes()).as_ref());
+        let key = format!("gate {question} {}", now.0 / 60_000);
         let begin = ChangeReport::Begin {
             service: Some(self.service.clone()),
             author: String::new(),
-            text: format!("a security fix of {} risk passed the closed gate", self.risk.label()),
+            text: format!("a security fix of {risk} risk passed the closed gate"),
             link: String::new(),
-            key: String::new(),
+            key: key.clone(),
             details: ChangeDetails::default(),
         };
-        let change = self.report(group, begin, within / 2).await?;
-        self.report(group, ChangeReport::End { change: ChangeId(change) }, within / 2).await?;
-        Ok(change)
+        let index = self.report(group, begin, within).await?;
+        group.read_index(within).await?;
+        let view = group.view().borrow().clone();
+        let known = view.changes.iter().rev().find(|(_, change)| change.key == key);
+        let change = known.map_or(ChangeId(index), |(id, _)| *id);
+        self.report(group, ChangeReport::End { change }, within).await?;
+        Ok(change.0)
     }
 
     async fn report(

@@ -172,6 +172,8 @@ async fn the_status_of_the_http_gate_is_its_decision() {
         ("GET /gate?service=shop&risk=low", 200, json!("warn"), 0),
         ("GET /gate?service=shop&security=true", 400, Value::Null, 0),
         ("POST /gate?service=shop&security=true", 200, json!("warn"), 1),
+        // A client that repeats its question makes no second record.
+        ("POST /gate?service=shop&security=true", 200, json!("warn"), 1),
         ("GET /gate?service=shpo", 404, Value::Null, 1),
         ("GET /gate?service=web&rsik=high", 400, Value::Null, 1),
         ("GET /gate?service=web&risk=none", 400, Value::Null, 1),
