@@ -22,7 +22,6 @@ use serde::{Deserialize, Serialize};
 use super::ledger::Amounts;
 use super::{BurnRule, EventCount, FULL_OUTAGE, Objective, length, overlap};
 use crate::alert::Span;
-use crate::plan::{next_turn, under_way};
 use crate::time::{Timestamp, millis};
 
 /// Number of calm short windows after which an alert ends.
@@ -126,7 +125,7 @@ impl Objective {
                 dues.extend(watch.next_change(*state, now));
             }
             if self.ledger.level().is_some_and(|level| level > 0) {
-                dues.extend(next_turn(excluded, now));
+                dues.extend(excluded.iter().flat_map(|span| [span.from, span.until]));
             }
         }
         Burning { due: dues.into_iter().filter(|due| *due > now).min(), ..next }
@@ -190,7 +189,8 @@ impl Watch<'_> {
     /// Returns when the state changes if the level stays, or a time up to which it does not.
     fn next_change(&self, state: BurnState, now: Timestamp) -> Option<Timestamp> {
         let level = self.objective.ledger.level()?;
-        let level = if under_way(self.excluded, now).is_some() { 0 } else { level };
+        let is_excluded = self.excluded.iter().any(|span| (span.from..span.until).contains(&now));
+        let level = if is_excluded { 0 } else { level };
         let breaches = u128::from(level) * self.rule.long.as_millis()
             >= self.objective.terms.threshold(&self.rule);
         let coarse = millis(self.rule.short / STEPS_A_WINDOW);

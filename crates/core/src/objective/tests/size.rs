@@ -65,7 +65,7 @@ fn a_year_of_flapping_fits_and_keeps_the_sum_of_each_day() {
     let (mut year, mut dice) = (Year::new(json!({})), Dice(1));
     // Every third minute, so that the test is quick; in the last days, each minute.
     for minute in 0..DAYS * 1440 {
-        let flaps = minute % 3 == 0 || minute > (DAYS - 4) * 1440;
+        let flaps = minute.is_multiple_of(3) || minute > (DAYS - 4) * 1440;
         let (lasting, level) = (1 + dice.below(50_000), 1 + dice.below(1_000_000));
         let from = at(minute * MINUTE);
         let steps = [(from, level as u32), (Timestamp(from.0 + lasting), 0)];
