@@ -80,7 +80,7 @@ fn an_imported_objective_is_simulated_reported_and_verified() {
     save(&sandbox, "better.md", saved(&sandbox, "a.md").replace("99.5 %", "99.9 %"));
     fails(&sandbox, "report verify better.md --audit audit.jsonl", "DIFFERS better.md, line 9");
     save(&sandbox, "edited.jsonl", log.replace("\"bad\":5000", "\"bad\":1000"));
-    fails(&sandbox, "report verify a.md --audit edited.jsonl", "does not fit its hash");
+    fails(&sandbox, "report verify a.md --audit edited.jsonl", "was edited");
     save(&sandbox, "short.jsonl", log.lines().next().expect("it has records"));
     fails(&sandbox, "report verify a.md --audit short.jsonl", "ends before record");
 }

@@ -62,6 +62,9 @@ pub enum ReportError {
     /// No record is older than the end of the period.
     #[error("the audit log has no record from before the end of {0}")]
     NoRecords(String),
+    /// None of the services of a scope was declared in the period.
+    #[error("no such service was declared in {0}")]
+    NoServices(String),
     /// There is more than the memory of a report is bounded to.
     #[error("there are more than {most} {what}")]
     TooMany {

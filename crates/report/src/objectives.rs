@@ -224,9 +224,9 @@ impl Measurement {
             (None, _) => "no data",
             _ if !adjusted.is_sufficient() => "insufficient data",
             (Some(true), false) => "met",
-            (Some(true), true) => "met so far",
             (Some(false), false) => "missed",
-            (Some(false), true) => "missed so far",
+            (_, true) if adjusted.remaining.is_some_and(|left| left < 0.0) => "over budget",
+            (_, true) => "within budget",
         };
         let has_data = raw.availability.is_some();
         let (of_time, of_events) = (!terms.counts_events(), terms.counts_events());

@@ -15,7 +15,7 @@ use crate::spread::Spread;
 const SERVICES: Layout = Layout {
     key: "services",
     title: "Services",
-    if_empty: "No such service was declared.",
+    if_empty: "No service was declared.",
     columns: &[
         ("service", "service"),
         ("failures", "failures"),

@@ -101,13 +101,17 @@ impl Reporting {
         self.periods.present.until
     }
 
-    /// Returns the report of the records so far. Errors: none of them is old enough.
+    /// Returns the report of the records so far. Errors: none is old enough, or of the scope.
     pub fn report(&self) -> Result<AvailabilityReport, ReportError> {
         let Self { request, periods, services, incidents, .. } = self;
         if self.read.length == 0 || self.began_at >= periods.present.until {
             return Err(ReportError::NoRecords(periods.name.clone()));
         }
         let reliability = Reliability { services, incidents, periods };
+        let by_service = reliability.services();
+        if request.scope.services.is_some() && by_service.rows.is_empty() {
+            return Err(ReportError::NoServices(periods.name.clone()));
+        }
         let (declarations, chain) = (self.declarations.digest(), self.rests_on);
         let method = Method { request, periods, declarations, chain, began_at: self.began_at };
         Ok(AvailabilityReport {
@@ -117,7 +121,7 @@ impl Reporting {
             zone: periods.zone.clone(),
             sheets: vec![
                 self.objectives.sheet(periods),
-                reliability.services(),
+                by_service,
                 reliability.times(),
                 reliability.failures(),
                 reliability.failovers(),

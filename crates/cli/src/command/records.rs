@@ -62,7 +62,9 @@ pub(super) fn from_file(
         }
         let text = line.trim_start_matches('\u{feff}').trim_end();
         if !text.is_empty() {
-            let is_none = |problem| wrong(&format_args!("line {number} is no record: {problem}"));
+            let is_none = |problem| {
+                wrong(&format_args!("line {number} was edited, or is no record: {problem}"))
+            };
             take(&record_from_json(text).map_err(is_none)?)?;
         }
     }

@@ -169,6 +169,7 @@ pub(super) fn refused(error: ReportError) -> Failure {
             "check the log with `holdfast audit verify`; a file must be exported without a filter",
         ),
         ReportError::NoRecords(_) => (Exit::Error, "name a later period: --period this-month"),
+        ReportError::NoServices(_) => (Exit::Error, "check the name: holdfast service list"),
         ReportError::TooMany { .. } => (Exit::Error, "ask for a shorter time or fewer services"),
         ReportError::NoRecipe => (Exit::Error, "name a whole file that `holdfast report` wrote"),
         ReportError::OtherFormulas(_) => (Exit::Error, "verify it with the release that wrote it"),

@@ -289,3 +289,21 @@ fn a_period_before_the_log_has_no_report() {
     let report = fed(request, &Group::new().records).and_then(|one| one.report());
     assert_eq!(report.err(), Some(ReportError::NoRecords("2026-Q4".into())));
 }
+
+#[test]
+fn a_mistyped_service_gets_no_faultless_report() {
+    let scope = ReportScope::of("shpo".into(), [read("shpo")]);
+    let reporting = fed(ReportRequest { scope, ..march() }, &Group::new().records);
+    let report = reporting.and_then(|one| one.report());
+    assert_eq!(report.err(), Some(ReportError::NoServices("2027-03".into())));
+}
+
+#[test]
+fn a_period_that_lasts_is_judged_by_the_budget_of_all_of_it() {
+    let records = two_months().0.records;
+    for (until, result) in [("03-20 08:40:00", "within budget"), ("03-20 08:50:00", "over budget")]
+    {
+        let report = data(ReportRequest { until: Some(time(until)), ..march() }, &records);
+        assert_eq!(report["objectives"][0]["result"], result, "{until}");
+    }
+}
