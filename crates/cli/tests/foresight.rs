@@ -91,6 +91,10 @@ fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
         "{text}"
     );
     assert!(text.contains("failed  us[e2]    us[e2]"), "{text}");
+    let (_, text) = said(&sandbox, "policy replay -f cart.yaml --lose us");
+    let loss =
+        "without region us (1 endpoint, 0 observers): after an hour, clients are STILL SENT THERE";
+    assert!(text.contains(loss), "nothing else is up: {text}");
     write(&sandbox, "shy.yaml", &CART.replace("enforce", "observe").replace("5s", "9s"));
     sandbox.printed("audit export --out log.jsonl", "json");
     let line = "policy replay -f shy.yaml --audit log.jsonl --before cart.yaml --exit-code";

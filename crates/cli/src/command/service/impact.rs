@@ -204,7 +204,7 @@ mod tests {
         let page = page_of(&all, &services[0].id, &Burns::default());
         let csv = page.render(Format::Csv, false).expect("printable");
         let expected = "service,effect,depth,through,tier,team,priority,burn,budget\n\
-            payments,fails,1,db,-,-,1,-,-\nweb,fails,2,payments,-,-,2,-,-\n\
+            payments,fails,1,db,-,-,1,-,no data\nweb,fails,2,payments,-,-,2,-,no data\n\
             news,fails,3,web,-,-,3,-,no data\n";
         assert_eq!(csv, expected);
         let text = page.render(Format::Table, false).expect("printable");
