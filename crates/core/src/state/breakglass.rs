@@ -126,10 +126,11 @@ mod tests {
     fn a_user_who_acknowledges_every_alert_about_them_leaves_one_more() {
         let at = Timestamp(1);
         let mut state = with_route(at);
-        for (role, user) in [("admin", "user:ann"), ("breakglass", "user:eve")] {
+        let bindings = [("people", "admin", "user:ann"), ("glass", "breakglass", "user:eve")];
+        for (name, role, user) in bindings {
             let written = json!({ "role": role, "subjects": [user] });
             let spec = ResourceSpec::read(ResourceKind::Binding, written).expect("it can be read");
-            let resource = Resource { name: ResourceName::new(role).expect("a name"), spec };
+            let resource = Resource { name: ResourceName::new(name).expect("a name"), spec };
             apply(&mut state, at, Command::ApplyResource { resource, if_revision: None });
         }
         let mut command = Command::Pause { reason: "look".into(), lasting: ALERTED_FOR };

@@ -195,7 +195,7 @@ pub(super) fn read(file: &Path) -> Result<Vec<u8>, TlsError> {
 }
 
 fn unreadable(file: &Path, error: &std::io::Error) -> TlsError {
-    if holdfast_core::pem::holds_key(&file.to_string_lossy()) {
+    if pem::holds_key(&file.to_string_lossy()) {
         return TlsError::NoFile;
     }
     let file = file.to_owned();
