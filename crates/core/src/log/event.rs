@@ -26,6 +26,7 @@ use crate::ttl::TtlCause;
 
 /// A fact that happened in the group, named in the past tense.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::large_enum_variant, reason = "an applied resource is whole; events are few")]
 pub enum Event {
     /// A zone was created or replaced.
     ZoneApplied {
