@@ -93,5 +93,26 @@ async fn connect_to(address: SocketAddr) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(address).await?;
     // Without it the end of a request can wait for a delayed acknowledgement.
     stream.set_nodelay(true)?;
+    // Else the kernel sends a request for minutes after its attempt or its agent has ended, and a
+    // trigger can arrive after its resolve.
+    stream.set_zero_linger()?;
     Ok(stream)
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_connection_that_is_dropped_leaves_nothing_in_the_kernel() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let stream = connect_to(listener.local_addr().expect("bound")).await.expect("it listens");
+        let (mut accepted, _) = listener.accept().await.expect("a connection");
+        drop(stream);
+        let ended = accepted.read_u8().await.expect_err("nothing was sent");
+        assert_eq!(ended.kind(), io::ErrorKind::ConnectionReset);
+    }
 }
