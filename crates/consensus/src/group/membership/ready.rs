@@ -1,8 +1,8 @@
 //! Whether a member that is to vote or to lead keeps up: if not, the change is refused, with how far behind it is.
 //!
 //! A voter that lags holds up the quorum, and a leader that lags the whole group. As the member may be catching up, the
-//! leader asks it for a while before it proposes the change. A member that does not answer is not judged here, nor is one
-//! of an earlier version, which does not say how far it is.
+//! leader asks it for a while before it proposes the change. A member that does not answer in that time is refused, too.
+//! One of an earlier version does not say how far it is, and is not judged here.
 
 use std::time::Duration;
 
@@ -24,6 +24,9 @@ use crate::network::IDENTIFY;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// A member keeps up if it applies within this time what the leader has applied.
 const KEEPS_UP: Duration = Duration::from_secs(1);
+
+/// A member does not answer.
+struct Silent;
 
 impl Group {
     /// Checks that a member which is to vote or to lead keeps up. Errors: the refusal.
@@ -47,32 +50,44 @@ impl Group {
         }
         // What else stands against the change, the state says in its own words.
         let Some(member) = machine.member(*id) else { return Ok(()) };
-        let Some(lag) = self.lag_of(&member_at(*id, &member), until).await else { return Ok(()) };
-        let entries = if lag == 1 { "entry" } else { "entries" };
-        let refused = Rejection::Membership {
-            problem: format!("agent {id} is {lag} {entries} behind"),
-            next_step: "wait until it has caught up, then try again".to_owned(),
+        let (problem, next_step) = match self.lag_of(&member_at(*id, &member), until).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(lag)) => {
+                let entries = if lag == 1 { "entry" } else { "entries" };
+                (
+                    format!("is {lag} {entries} behind"),
+                    "wait until it has caught up, then try again",
+                )
+            }
+            Err(Silent) => (
+                "does not answer the leader".to_owned(),
+                "start it or mend its network, then try again",
+            ),
         };
+        let (problem, next_step) = (format!("agent {id} {problem}"), next_step.to_owned());
+        let refused = Rejection::Membership { problem, next_step };
         Err(Outcome { index: self.applied_here(), result: Err(refused) })
     }
 
-    /// How many entries the member is behind in the end; `None` once it keeps up, and where that is not known.
-    async fn lag_of(&self, peer: &PeerAddress, until: Instant) -> Option<u64> {
+    /// How many entries the member is behind in the end; `None` once it keeps up, and where it does not say that. Errors:
+    /// in the end it does not answer.
+    async fn lag_of(&self, peer: &PeerAddress, until: Instant) -> Result<Option<u64>, Silent> {
         let begun = Instant::now();
         let until = (begun + PATIENCE).min(begun + until.saturating_duration_since(begun) / 2);
         loop {
             let goal = self.applied_here();
             let in_time = (Instant::now() + KEEPS_UP).min(until);
-            let mut applied = self.applied_by(peer).await?;
-            while applied < goal && Instant::now() < in_time {
-                tokio::time::sleep(IDENTIFY_PAUSE).await;
-                applied = self.applied_by(peer).await?;
-            }
-            if applied >= goal {
-                return None;
-            }
+            let applied = loop {
+                match self.applied_by(peer).await {
+                    Ok(applied) if applied.is_none_or(|applied| applied >= goal) => {
+                        return Ok(None);
+                    }
+                    last if Instant::now() >= in_time => break last,
+                    _ => tokio::time::sleep(IDENTIFY_PAUSE).await,
+                }
+            };
             if Instant::now() >= until {
-                return Some(self.applied_here().saturating_sub(applied));
+                return Ok(applied?.map(|applied| self.applied_here().saturating_sub(applied)));
             }
         }
     }
@@ -81,9 +96,10 @@ impl Group {
         self.0.machine.progress().borrow().applied
     }
 
-    /// Up to which entry the member has applied the log, where it answers and says so.
-    async fn applied_by(&self, peer: &PeerAddress) -> Option<u64> {
-        let answer = self.0.link.ask(peer, IDENTIFY, Bytes::new(), IDENTIFY_TIMEOUT).await.ok()?;
-        decode::<IdentifyReply>("identity", &answer).ok()?.applied
+    /// Up to which entry the member has applied the log, where it says so. Errors: it does not answer.
+    async fn applied_by(&self, peer: &PeerAddress) -> Result<Option<u64>, Silent> {
+        let answer = self.0.link.ask(peer, IDENTIFY, Bytes::new(), IDENTIFY_TIMEOUT).await;
+        let answer = answer.map_err(|_| Silent)?;
+        Ok(decode::<IdentifyReply>("identity", &answer).ok().and_then(|reply| reply.applied))
     }
 }

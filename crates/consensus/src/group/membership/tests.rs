@@ -209,10 +209,11 @@ async fn leadership_is_not_handed_to_a_voter_that_is_away() {
     let mut cluster = Cluster::formed(5).await;
     let leader = cluster.leader().await;
     let [away, at, ..] = others(&cluster, &[leader])[..] else { panic!("five members") };
-    kill_noticed(&mut cluster, leader, away).await;
+    cluster.kill(away);
     let term = cluster.status(leader).term;
-    let asked = cluster.try_change(at, 1, lead(away)).await;
-    assert!(matches!(asked, Err(ProposeError::Unknown(_))), "{asked:?}");
+    let asked = cluster.try_change(at, 1, lead(away)).await.expect("an answer").result;
+    let Err(Rejection::Membership { problem, .. }) = asked else { panic!("{asked:?}") };
+    assert_eq!(problem, format!("agent {away} does not answer the leader"));
     assert_eq!((cluster.leader().await, cluster.status(leader).term), (leader, term));
 }
 
