@@ -24,6 +24,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The pause between two looks at it.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
+/// Why nobody goes on alone beside voters that can form a quorum again, and what to do.
+const MOST_RUN: &str = "most voters run and do not hear each other; a recovery by force could leave two clusters that both decide";
+const STOP_OTHERS: &str =
+    "mend the network between them (holdfast doctor), or first stop all agents but one";
+
 /// Arguments of `cluster recover`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -59,6 +64,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return Err(Failure::error(message).next("holdfast cluster status"));
     }
     session.out.aside(&page);
+    if most_run(&survey).is_some() && left_behind(&survey).is_empty() {
+        return Err(Failure::error(MOST_RUN).next(STOP_OTHERS));
+    }
     let name = &chosen.listed.name;
     let action = format!(
         "let {name} go on alone as cluster {cluster_name}, and shut all other members out for good"
@@ -223,6 +231,8 @@ fn advice(survey: &Survey, chosen: &Member, has_most: bool) -> (String, bool) {
     } else if !behind.is_empty() {
         let told = behind.iter().map(|(text, next)| format!("{text}; {next}\n"));
         format!("{}nothing has to be recovered before that is done", told.collect::<String>())
+    } else if most_run(survey).is_some() {
+        format!("{MOST_RUN}\n{STOP_OTHERS}")
     } else if let Some(why) = chosen.stopped() {
         format!(
             "{name} has stopped, and cannot go on alone: {why}\nbring back another agent with its data directory, or all of \
@@ -237,14 +247,18 @@ fn advice(survey: &Survey, chosen: &Member, has_most: bool) -> (String, bool) {
     (text, false)
 }
 
-/// Whether most voters run, and one of them heard a quorum so lately that an election may be under way.
-fn may_elect(survey: &Survey) -> bool {
+/// The voters that run, if they are a majority.
+fn most_run(survey: &Survey) -> Option<Vec<&Member>> {
     let voters = survey.members.iter().filter(|member| member.listed.voter);
     let runs = |member: &&Member| member.answer.is_ok() && member.stopped().is_none();
     let running: Vec<&Member> = voters.clone().filter(runs).collect();
-    let heard_lately =
-        |member: &&Member| member.answer.as_ref().is_ok_and(|seen| !is_cut_off(seen));
-    running.len() > voters.count() / 2 && running.iter().any(heard_lately)
+    (running.len() > voters.count() / 2).then_some(running)
+}
+
+/// Whether most voters run, and one of them heard a quorum so lately that an election may be under way.
+fn may_elect(survey: &Survey) -> bool {
+    let heard_lately = |member: &Member| member.answer.as_ref().is_ok_and(|seen| !is_cut_off(seen));
+    most_run(survey).is_some_and(|running| running.into_iter().any(heard_lately))
 }
 
 /// Which survivors have stopped, and why: nobody goes on with what they have.
@@ -330,7 +344,7 @@ mod tests {
 
     #[test]
     fn everybody_is_shown_with_what_they_have() {
-        let survey = survey(&[None, Some((5, 80)), Some((5, 79))]);
+        let survey = survey(&[None, Some((5, 80)), Some((5, 79)), None]);
         let shown = |wanted| {
             let chosen = chosen(&survey, wanted).expect("it answers");
             page(&survey, chosen).render(Format::Table, false).expect("printable")
@@ -339,6 +353,7 @@ mod tests {
             a1      yes    UNREACHABLE  -                        -        -\n\
             a2      yes    ANSWERS      5/80                     7        1m30s ago\n\
             a3      yes    ANSWERS      5/79                     7        before it started\n\
+            a4      yes    UNREACHABLE  -                        -        -\n\
             a2 has most: holdfast cluster recover a2 --force-new-cluster\n";
         assert_eq!(shown(None), expected);
         assert!(shown(Some("a3")).contains("a3 has less than another survivor"));
@@ -352,7 +367,8 @@ mod tests {
             let chosen = chosen(&survey, None).expect("one answers");
             page(&survey, chosen).render(Format::Table, false).expect("printable")
         };
-        assert!(shown(|_| {}).contains("--force-new-cluster"));
+        let apart = shown(|_| {});
+        assert!(apart.ends_with(&format!("{MOST_RUN}\n{STOP_OTHERS}\n")), "{apart}");
         let heard = shown(|seen| seen.quorum = true);
         assert!(heard.ends_with("there is a quorum: nothing has to be recovered\n"), "{heard}");
         let elects = shown(|seen| seen.quorum_lost_ms = Some(900));
