@@ -1,14 +1,34 @@
 //! The quorum's margin: how many voters the group can still lose and go on deciding.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use holdfast_consensus::GroupStatus;
+use holdfast_consensus::{GroupStatus, MemberStatus};
 use holdfast_core::AgentId;
 use holdfast_core::view::Agent;
 
+/// Time without an acknowledgement after which the leader counts a voter as lost.
+const LOST_AFTER: Duration = Duration::from_secs(10);
+
+/// Returns `true` if this agent leads, and a member acknowledges nothing to it.
+fn is_lost(status: &GroupStatus, member: &MemberStatus) -> bool {
+    // Only the leader knows how far the logs match. Of itself, it has a time only while its disk hangs.
+    let leads = status.members.iter().any(|one| one.matched.is_some());
+    let is_other = status.leader != Some(member.id);
+    leads && member.acknowledged_ago.map_or(is_other, |ago| ago > LOST_AFTER)
+}
+
+/// Returns `true` if this agent leads, some voters acknowledge nothing, and the others have none to spare.
+pub(crate) fn lacks_spare_voter(status: &GroupStatus) -> bool {
+    let voters = || status.members.iter().filter(|member| member.voter);
+    let (all, lost) = (voters().count(), voters().filter(|one| is_lost(status, one)).count());
+    lost > 0 && all - lost <= all / 2 + 1
+}
+
 /// Returns the number of voters that the group can spare; -1 without a quorum.
 ///
-/// A voter that observes endpoints counts as lost while the group does not hear its reports.
+/// A voter that observes endpoints counts as lost while the group does not hear its reports. The leader
+/// also counts one as lost that acknowledges nothing.
 pub(crate) fn quorum_margin(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>) -> i32 {
     if !status.quorum_ok {
         return -1;
@@ -17,7 +37,8 @@ pub(crate) fn quorum_margin(status: &GroupStatus, agents: &BTreeMap<AgentId, Age
     let (mut voters, mut heard) = (0, 0);
     for voter in status.members.iter().filter(|member| member.voter) {
         voters += 1;
-        heard += i32::from(!agents.get(&voter.id).is_some_and(is_silent));
+        heard +=
+            i32::from(!agents.get(&voter.id).is_some_and(is_silent) && !is_lost(status, voter));
     }
     // The quorum itself answers, whatever became of the reports.
     (heard - (voters / 2 + 1)).max(0)
@@ -25,7 +46,6 @@ pub(crate) fn quorum_margin(status: &GroupStatus, agents: &BTreeMap<AgentId, Age
 
 #[cfg(test)]
 mod tests {
-    use holdfast_consensus::MemberStatus;
     use holdfast_core::{AgentName, BootId, RegionName};
 
     use super::*;
@@ -43,6 +63,34 @@ mod tests {
         };
         let agents = (1..=6).map(|id| (AgentId(id), agent(id))).collect();
         quorum_margin(&GroupStatus { members, quorum_ok, ..GroupStatus::default() }, &agents)
+    }
+
+    #[test]
+    fn a_voter_that_reports_and_acknowledges_nothing_is_lost_to_the_leader() {
+        let status = |matched, last| {
+            let members = (1..).zip([None, Some(Duration::ZERO), last]);
+            let members = members.map(|(id, acknowledged_ago)| MemberStatus {
+                voter: true,
+                matched,
+                acknowledged_ago,
+                ..member(id)
+            });
+            GroupStatus {
+                members: members.collect(),
+                leader: Some(AgentId(1)),
+                quorum_ok: true,
+                ..GroupStatus::default()
+            }
+        };
+        for (status, margin) in [
+            (status(Some(7), Some(LOST_AFTER)), 1),
+            (status(Some(7), Some(2 * LOST_AFTER)), 0),
+            (status(Some(7), None), 0),
+            (status(None, None), 1),
+        ] {
+            assert_eq!(quorum_margin(&status, &BTreeMap::new()), margin, "{status:?}");
+            assert_eq!(lacks_spare_voter(&status), margin == 0, "{status:?}");
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::disk::Disk;
 use crate::facts::AgentFacts;
+use crate::margin::lacks_spare_voter;
 use crate::tasks::Tasks;
 
 /// Pause between two looks.
@@ -54,6 +55,8 @@ struct Health {
     disk_full: bool,
     /// The disk takes no data.
     disk_hangs: bool,
+    /// This agent leads, and the voters that acknowledge have none to spare.
+    quorum_at_risk: bool,
 }
 
 /// Looks for everything but the clock, which only a report can tell.
@@ -95,6 +98,8 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
         // A disk that hangs could also hold up this question.
         disk_full: !disk_hangs && facts.disk().and_then(Disk::problem).is_some(),
         disk_hangs,
+        quorum_at_risk: facts.group().logic_version() >= AgentTrouble::QUORUM_FROM
+            && lacks_spare_voter(&facts.group().status().borrow()),
     }
 }
 
@@ -112,6 +117,7 @@ impl Health {
             (AgentTrouble::AuditStore, self.audit_halted.then_some(Severity::Error)),
             (AgentTrouble::Disk, self.disk_full.then_some(Severity::Warning)),
             (AgentTrouble::DiskHangs, self.disk_hangs.then_some(Severity::Error)),
+            (AgentTrouble::Quorum, self.quorum_at_risk.then_some(Severity::Error)),
         ];
         let holding = all.into_iter().filter_map(|(trouble, severity)| {
             severity.map(|severity| AgentCondition { trouble, severity })
@@ -128,9 +134,13 @@ impl Troubles {
 
     async fn keep_reporting(&self) {
         let mut reported: Option<(Vec<AgentCondition>, Instant)> = None;
-        let mut clock_off = Duration::ZERO;
+        let (mut clock_off, mut was_at_risk) = (Duration::ZERO, false);
         loop {
-            let found = (self.look)().conditions(clock_off);
+            let health = (self.look)();
+            // A new leader has not heard every voter yet, so one look is not enough.
+            let quorum_at_risk = health.quorum_at_risk && was_at_risk;
+            was_at_risk = health.quorum_at_risk;
+            let found = Health { quorum_at_risk, ..health }.conditions(clock_off);
             let due = match &reported {
                 None => self.with_known(found).await,
                 Some((known, at)) if *known == found && at.elapsed() < REPEAT_EVERY => None,
@@ -273,6 +283,7 @@ mod tests {
             (ends(Duration::ZERO), AgentTrouble::Certificate, error),
             (Health { audit_halted: true, ..healthy }, AgentTrouble::AuditStore, error),
             (Health { disk_full: true, ..healthy }, AgentTrouble::Disk, warning),
+            (Health { quorum_at_risk: true, ..healthy }, AgentTrouble::Quorum, error),
             (Health { disk_hangs: true, ..healthy }, AgentTrouble::DiskHangs, error),
         ] {
             let conditions = found.conditions(Duration::ZERO);
@@ -287,6 +298,28 @@ mod tests {
         let span = (Timestamp(1_000), Timestamp(3_000));
         for (time, off) in [(400, 600), (1_000, 0), (2_000, 0), (3_000, 0), (3_700, 700)] {
             assert_eq!(outside(Timestamp(time), span), Duration::from_millis(off), "{time}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_without_a_spare_voter_raises_the_alert_of_the_cluster() {
+        let group = group().await;
+        let at_risk = Arc::new(AtomicBool::new(true));
+        let seen = at_risk.clone();
+        let look =
+            move || Health { quorum_at_risk: seen.load(Ordering::Relaxed), ..Health::default() };
+        tokio::spawn(
+            troubles(&group, Duration::ZERO, Arc::new(look)).run(CancellationToken::new()),
+        );
+        let key = AlertKey::new("QuorumAtRisk", "cluster");
+        for fires in [true, false] {
+            at_risk.store(fires, Ordering::Relaxed);
+            let mut views = group.view();
+            let seen = views.wait_for(|view| {
+                view.alerts.get(&key).is_some_and(|alert| alert.is_firing() == fires)
+            });
+            let view = timeout(4 * LOOK_EVERY, seen).await.expect("in time").expect("it runs");
+            assert_eq!(view.alerts.len(), 1, "the agent has no alert of its own");
         }
     }
 

@@ -21,12 +21,22 @@ pub enum AgentTrouble {
     Disk,
     /// The agent's disk takes no data.
     DiskHangs,
+    /// The agent leads, some voters acknowledge nothing, and the others have no voter to spare.
+    Quorum,
 }
 
 impl AgentTrouble {
     /// All kinds of trouble.
-    pub const ALL: [Self; 5] =
-        [Self::Certificate, Self::Clock, Self::AuditStore, Self::Disk, Self::DiskHangs];
+    pub const ALL: [Self; 6] = [
+        Self::Certificate,
+        Self::Clock,
+        Self::AuditStore,
+        Self::Disk,
+        Self::DiskHangs,
+        Self::Quorum,
+    ];
+    /// First logic version that knows [`AgentTrouble::Quorum`].
+    pub const QUORUM_FROM: u32 = 11;
 
     /// Returns the family of the alert.
     pub fn family(self) -> AlertFamily {
@@ -36,6 +46,7 @@ impl AgentTrouble {
             Self::AuditStore => AlertFamily::AuditStoreFails,
             Self::Disk => AlertFamily::DiskFull,
             Self::DiskHangs => AlertFamily::DiskHangs,
+            Self::Quorum => AlertFamily::QuorumAtRisk,
         }
     }
 }

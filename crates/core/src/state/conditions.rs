@@ -19,7 +19,7 @@ use super::regions::{of_region, region_down};
 use super::silence_ends::of_hidden;
 use super::{AgentState, ServiceState, Snapshot, ZoneState, breakglass, outage_of};
 use crate::alert::{
-    AlertFamily, AlertKey, Labels, Outbox, OutsideAlert, OutsideReport, Severity,
+    AgentTrouble, AlertFamily, AlertKey, Labels, Outbox, OutsideAlert, OutsideReport, Severity,
     labels_of_service, owner_of,
 };
 use crate::copied::Problem;
@@ -345,6 +345,8 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
             }
         }
         let reported = state.conditions.iter().flat_map(|reported| &reported.conditions);
+        // A quorum at risk has one alert, whoever reports it.
+        let reported = reported.filter(|one| one.trouble != AgentTrouble::Quorum);
         holding.extend(reported.map(|one| of_agent(state, one.trouble.family(), one.severity)));
     }
     let pause = data.pause.as_ref();
@@ -426,9 +428,14 @@ fn of_agent(state: &AgentState, family: AlertFamily, severity: Severity) -> (Ale
 }
 
 /// Returns `true` if some voters are silent, and the others have no voter to spare.
+///
+/// A voter can report its probes and yet not vote. Only the leader knows that, and reports it.
 fn is_quorum_at_risk(data: &Snapshot) -> bool {
     let voters = &data.membership.voters;
     let is_silent = |id: &AgentId| data.agents.get(id).is_some_and(AgentState::fell_silent);
     let silent = voters.iter().filter(|id| is_silent(id)).count();
+    let heard = data.agents.values().filter(|state| !state.fell_silent());
+    let mut reported = heard.flat_map(|state| &state.conditions).flat_map(|one| &one.conditions);
     silent > 0 && voters.len() - silent <= voters.len() / 2 + 1
+        || reported.any(|one| one.trouble == AgentTrouble::Quorum)
 }

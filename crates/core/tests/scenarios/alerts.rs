@@ -37,6 +37,7 @@ pub(crate) fn trouble(words: &Words, agent: AgentId, boot: u64, sequence: u64) -
             "audit" => AgentTrouble::AuditStore,
             "disk" => AgentTrouble::Disk,
             "hanging" => AgentTrouble::DiskHangs,
+            "quorum" => AgentTrouble::Quorum,
             other => panic!("there is no trouble {other:?}"),
         };
         AgentCondition { trouble, severity: Severity::Warning }

@@ -151,6 +151,7 @@ impl Convert for AgentTrouble {
             Self::AuditStore => pb::AgentTrouble::AuditStore as i32,
             Self::Disk => pb::AgentTrouble::Disk as i32,
             Self::DiskHangs => pb::AgentTrouble::DiskHangs as i32,
+            Self::Quorum => pb::AgentTrouble::Quorum as i32,
         }
     }
 
@@ -161,6 +162,7 @@ impl Convert for AgentTrouble {
             Ok(pb::AgentTrouble::AuditStore) => Ok(Self::AuditStore),
             Ok(pb::AgentTrouble::Disk) => Ok(Self::Disk),
             Ok(pb::AgentTrouble::DiskHangs) => Ok(Self::DiskHangs),
+            Ok(pb::AgentTrouble::Quorum) => Ok(Self::Quorum),
             Ok(pb::AgentTrouble::Unspecified) => Err(DecodeError::missing("")),
             Err(_) => Err(DecodeError::invalid("", format!("there is no value {number}"))),
         }

@@ -145,7 +145,7 @@ const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentState { agent boot sequence paged conditions @9 }
-    AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs ]
+    AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
     AlertLevel [ journey services ]
     AllDown [ FailOpen LastKnownGood Fallback FailClosed ]
