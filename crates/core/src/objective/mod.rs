@@ -193,10 +193,31 @@ impl Objective {
         };
         let after = before.unwrap_or_default().and(count, self.terms.slice);
         let before = before.map_or_else(Amounts::default, |count| self.amounts_of(count));
+        self.cover_until(span.from);
         self.ledger.add(span, self.amounts_of(after) - before);
         self.heard_until = self.heard_until.max(span.until);
         if self.terms.indicator == Indicator::Events {
             self.open.insert(span.from, after);
+        }
+    }
+
+    /// Counts the slices since the last report as measured, unless the objective was unmeasured.
+    ///
+    /// A program reports what it counted since then. So one that reports seldom leaves no gaps,
+    /// which would keep the burn rules from firing.
+    fn cover_until(&mut self, until: Timestamp) {
+        let (from, terms) = (self.heard_until, &self.terms);
+        let is_pushed = terms.indicator == Indicator::Events && terms.counts_events();
+        let is_in_time = self.unmeasured_from().is_some_and(|unmeasured| until < unmeasured);
+        if !is_pushed || !is_in_time || from == self.since || until <= from {
+            return;
+        }
+        let measured = millis(until.since(from));
+        self.ledger.add(Span { from, until }, Amounts { measured, ..Amounts::default() });
+        let mut begin = from;
+        while begin < until {
+            self.open.insert(begin, EventCount::default());
+            begin = self.slice_at(begin).until;
         }
     }
 

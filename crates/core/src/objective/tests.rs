@@ -87,6 +87,16 @@ impl History {
     }
 }
 
+#[test]
+fn a_program_that_reports_every_fifth_slice_is_measured_all_the_time_and_pages() {
+    let begun = History::new(json!({ "indicator": "events", "slice": "1m" }));
+    let life = (0..4).fold(begun, |life, report| life.events(300 * report, 1000, 1000));
+    let late = SliceCount { at: at(700), count: Some(EventCount { bad: 0, total: 1000 }) };
+    let objective = life.enter(910, LedgerEntry::Events(Vec::from([late]))).until(960).objective;
+    assert_eq!(objective.ledger.within(span(0, 960)).measured, 960_000, "each slice counts once");
+    assert!(objective.burning.pages());
+}
+
 /// Numbers that look random, and are the same in each run.
 pub(crate) struct Dice(pub(crate) u64);
 
