@@ -42,7 +42,7 @@ const DEFINITIONS: [(&str, &str); 12] = [
     ),
     (
         "MTTM, MTTR",
-        "From the first failed probe until a served endpoint is up, and until all failed endpoints are. Unfinished ones are not counted.",
+        "From the first failed probe until the last outage of a failure ends, and until all failed endpoints are up. Unfinished ones are not counted.",
     ),
     (
         "median, p90",

@@ -171,7 +171,7 @@ impl<'a> Reader<'a> {
             queries.counter = is_claimed;
             return;
         }
-        let has_range = ["rate(", "increase("].iter().any(|name| queries.total.contains(name));
+        let has_range = ["rate", "increase"].iter().any(|name| source::calls(&queries.total, name));
         queries.counter = is_claimed && !has_range;
         if queries.counter {
             let advice = "a restart of a counter costs a slice; prefer increase(…[{{.window}}])";

@@ -36,7 +36,7 @@ pub(super) fn count(slo: &mut Slo, url: String, (side, part): (Side, &str), tota
 /// Turns queries for events a second into those for the events of a slice.
 pub(super) fn scale_rates(slo: &mut Slo) {
     let seconds = slo.slice.map_or(USUAL_SLICE, |slice| slice.0.as_secs());
-    let Some(source) = slo.prometheus.as_mut().filter(|one| one.total.contains("rate(")) else {
+    let Some(source) = slo.prometheus.as_mut().filter(|one| calls(&one.total, "rate")) else {
         return;
     };
     for query in source.good.iter_mut().chain(&mut source.bad).chain([&mut source.total]) {
@@ -66,6 +66,11 @@ pub(super) fn follow_slices(slo: &mut Slo) {
             *query = format!("avg_over_time({}[{WINDOW}:{step}])", enclosed(query));
         }
     }
+}
+
+/// Returns `true` if a query calls a function whose name ends like this.
+pub(super) fn calls(query: &str, function: &str) -> bool {
+    query.split(function).skip(1).any(|rest| rest.trim_start().starts_with('('))
 }
 
 fn enclosed(query: &str) -> String {
