@@ -149,18 +149,20 @@ fn change(cluster: &Cluster, place: usize, number: u32) -> Result<()> {
     Ok(())
 }
 
-/// Makes changes, which may fail, until the log of each agent in `places` says that its disk is full.
+/// Makes changes, which may fail, until the logs of most agents in `places` say that their disks are full.
+///
+/// Once most agents have stopped, the last one gets nothing more to write, and may never notice.
 fn change_until_full(cluster: &Cluster, places: &[usize]) -> Result<()> {
     let mut changes = 0;
     poll::until("agents that noticed their full disks", 2 * LIMIT, || {
         changes += 1;
         let _refused = cluster.leader().and_then(|leader| change(cluster, leader, changes));
+        let mut noticed = 0;
         for &place in places {
             let log = std::fs::read_to_string(cluster.nodes()[place].log())?;
-            if !log.contains(FULL) {
-                bail!("no word of it from agent {place} after {changes} changes");
-            }
+            noticed += usize::from(log.contains(FULL));
         }
+        ensure!(noticed > places.len() / 2, "{noticed} noticed it after {changes} changes");
         Ok(())
     })
 }
