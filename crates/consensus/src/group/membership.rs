@@ -131,12 +131,13 @@ impl Group {
         if let Err(refused) = self.check_ready(proposal, until).await {
             return Ok(refused);
         }
+        let proposal = &self.with_heir(proposal, until).await;
         let Ok(alone) = tokio::time::timeout_at(until, proposer.changing.lock()).await else {
             let why = "another change of membership is under way";
             return Err(Failure::new(FailureKind::Overloaded, why));
         };
         proposer.complete_change(until).await?;
-        let agreed = proposer.propose(&self.with_heir(proposal), until).await?;
+        let agreed = proposer.propose(proposal, until).await?;
         if agreed.result.is_err() {
             return Ok(agreed);
         }
@@ -147,18 +148,6 @@ impl Group {
         }
         // What was superseded meanwhile has another answer since.
         Ok(proposal.request_id.and_then(|id| self.0.machine.answer_to(id)).unwrap_or(agreed))
-    }
-
-    /// The proposal with a voter to hand leadership to, where it names none and one answers.
-    fn with_heir(&self, proposal: &Proposal) -> Proposal {
-        let mut proposal = proposal.clone();
-        if let Command::RequestMembership(MembershipChange::TransferLeadership(to)) =
-            &mut proposal.command
-            && *to == MembershipChange::ANY_VOTER
-        {
-            *to = self.heir().unwrap_or(*to);
-        }
-        proposal
     }
 
     /// The voter that lags least behind this leader, of those that answer it.

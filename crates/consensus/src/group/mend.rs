@@ -11,23 +11,28 @@
 //! No entry that this member acknowledged is lost. A replacement must be the same entry: it fits
 //! the stored checksum, or both members know its index as committed. A snapshot holds only
 //! committed entries. The vote cannot be replaced, since no other member knows it for certain.
+//!
+//! A snapshot of a later term ends the entries that do not follow it: they can never be committed.
+//! The member enters that term, or it would look like an older copy that lacks these entries.
 
 use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::peer::{MAX_CHUNK_BYTES, MessageKind, PeerAddress, PeerRefusal, RefusalReason};
-use openraft::storage::RaftLogReader as _;
+use openraft::impls::leader_id_std::LeaderId;
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use openraft::vote::{RaftLeaderId as _, RaftVote as _};
 use tokio::sync::oneshot;
 
 use super::Group;
 use crate::codec::rpc::{EntriesCall, EntriesReply, SnapshotPartCall, SnapshotPartReply};
 use crate::codec::{self, decode, encode};
 use crate::config::{Member, Storage};
-use crate::log_store::{Job, LogIo, READ_BYTES, Write, entry_of, log_id_of};
+use crate::log_store::{Job, LogIo, LogStore, READ_BYTES, Write, entry_of, log_id_of};
 use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT};
 use crate::state_machine::SnapshotIo;
-use crate::types::{LogId, SnapshotMeta};
+use crate::types::{LogId, SnapshotMeta, Vote};
 
 /// The time limit for the answer of another member.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -35,6 +40,9 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// is the pause.
 const SNAPSHOT_TRIES: u32 = 10;
 const SNAPSHOT_PAUSE: Duration = Duration::from_millis(200);
+
+/// An id that no member has.
+const NOBODY: u64 = 0;
 
 /// Finds and replaces the damaged parts of the stored log and snapshot.
 pub(super) struct Mender<'a> {
@@ -217,6 +225,17 @@ impl Mender<'_> {
     }
 }
 
+/// Enters the term of the snapshot if the vote is older, without voting for a member in it.
+pub(super) async fn learn_term(log: &LogStore, snapshot: Option<LogId>) -> io::Result<()> {
+    let voted = log.durable().0.map_or(0, |vote| vote.leader_id().term());
+    match snapshot.map(|last| *last.leader_id).filter(|term| *term > voted) {
+        Some(term) => {
+            log.clone().save_vote(&Vote::from_leader_id(LeaderId::new(term, NOBODY), false)).await
+        }
+        None => Ok(()),
+    }
+}
+
 /// Writes to the log, and returns when the write is durable.
 pub(super) async fn perform(io: &dyn LogIo, write: Write) -> io::Result<()> {
     let (sender, durable) = oneshot::channel();
@@ -326,11 +345,14 @@ fn failed(error: impl std::fmt::Display) -> PeerRefusal {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_core::AgentId;
+
     use super::*;
     use crate::config::GroupConfig;
     use crate::error::StartError;
     use crate::log_store::{MemoryDisk, SyncPolicy};
-    use crate::testing_net::{Cluster, member};
+    use crate::testing::person;
+    use crate::testing_net::{Cluster, declaration, member};
 
     /// A cluster with 30 zones, of which one follower is stopped; it and its disk.
     async fn stopped(mut cluster: Cluster) -> (Cluster, u64, MemoryDisk) {
@@ -438,6 +460,31 @@ mod tests {
         assert_eq!(group.lost().await, "it differs");
         cluster.stop(hurt).await;
         check_is_mended_to(cluster, hurt, 2).await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_loses_entries_which_nobody_committed_is_no_older_copy() {
+        let mut cluster = Cluster::formed(3).await;
+        let hurt = cluster.leader().await;
+        let others = [hurt % 3 + 1, (hurt + 1) % 3 + 1];
+        cluster.declare(hurt, 1).await;
+        let committed = cluster.status(hurt).last_log_index;
+        cluster.net.isolate(&[hurt]);
+        let asks = (100..130).map(|n| cluster.group(hurt).propose(None, person(), declaration(n)));
+        futures_util::future::join_all(asks).await;
+        // Any message of the leader tells the others how far its log reaches.
+        let promised = cluster.group(hurt).0.link.promises.own();
+        for other in others {
+            cluster.group(other).0.link.promises.note(AgentId(hurt), promised);
+        }
+        let next = cluster.leader_among(&others).await;
+        cluster.declare(next, 2).await;
+        assert!(promised.index > cluster.status(next).last_log_index, "{promised:?}");
+        cluster.kill(hurt);
+        let Storage::Memory(disk) = &cluster.storages[&hurt] else { unreachable!("simulated") };
+        disk.damage(committed + 1);
+        cluster.net.heal();
+        check_is_mended_to(cluster, hurt, 3).await;
     }
 
     /// Entries below the snapshot are kept for members that lag; this one does without them.

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use super::batches::Batches;
 use super::clock::Stamper;
 use super::former::{TOLD_FOR, Teller};
-use super::mend::{Mender, perform};
+use super::mend::{Mender, learn_term, perform};
 use super::notes::Notes;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
 use super::recover::leave_when_superseded;
@@ -121,7 +121,7 @@ impl Group {
         let blank = Promises::new(config.me.id, identity.boot, Promise::default());
         let link = link(&config, seams, &identity, blank)?;
         let snapshots = SnapshotIo::of(&config.storage);
-        let mut reached = 0;
+        let mut snapshot = None;
         if fresh {
             ask_peers(&config, &link).await?;
         } else {
@@ -136,11 +136,13 @@ impl Group {
                     why: error.to_string(),
                 },
             };
-            reached = mended.map_err(damaged)?.map_or(0, |last| last.index);
+            snapshot = mended.map_err(damaged)?;
         }
         let log = LogStore::open(io).map_err(failed)?;
         begin_generation(&config, &link.generation, &log).await?;
+        learn_term(&log, snapshot).await.map_err(failed)?;
         let (vote, last) = log.durable();
+        let reached = snapshot.map_or(0, |last| last.index);
         let term = vote.map_or(0, |vote| vote.leader_id().term());
         let began = Promise { boot: before, term, index: last.max(reached) };
         let promises = Promises::new(config.me.id, identity.boot, began);

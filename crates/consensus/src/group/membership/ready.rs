@@ -7,6 +7,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use holdfast_core::membership::MembershipChange;
 use holdfast_core::{Command, Outcome, Rejection};
 use holdfast_wire::command::Proposal;
@@ -67,6 +69,34 @@ impl Group {
         let (problem, next_step) = (format!("agent {id} {problem}"), next_step.to_owned());
         let refused = Rejection::Membership { problem, next_step };
         Err(Outcome { index: self.applied_here(), result: Err(refused) })
+    }
+
+    /// The proposal with the first voter that keeps up as the next leader, where it names none.
+    pub(super) async fn with_heir(&self, proposal: &Proposal, until: Instant) -> Proposal {
+        let mut proposal = proposal.clone();
+        let Command::RequestMembership(MembershipChange::TransferLeadership(
+            to @ MembershipChange::ANY_VOTER,
+        )) = &mut proposal.command
+        else {
+            return proposal;
+        };
+        let (machine, me) = (&self.0.machine, self.0.config.me.id);
+        let voters = machine.view().borrow().voters.clone();
+        let others =
+            voters.iter().filter(|id| **id != me).filter_map(|id| {
+                let peer = member_at(*id, &machine.member(*id)?);
+                Some(async move {
+                    matches!(self.lag_of(&peer, until).await, Ok(None)).then_some(peer.id)
+                })
+            });
+        let mut asked: FuturesUnordered<_> = others.collect();
+        while let Some(answer) = asked.next().await {
+            if let Some(heir) = answer {
+                *to = heir;
+                break;
+            }
+        }
+        proposal
     }
 
     /// How many entries the member is behind in the end; `None` once it keeps up, and where it does not say that. Errors:

@@ -205,6 +205,20 @@ async fn a_leader_that_may_choose_its_heir_takes_one_that_answers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leadership_is_not_handed_to_a_voter_that_has_just_fallen_silent() {
+    for silent in 0..2 {
+        let mut cluster = Cluster::formed(3).await;
+        let leader = cluster.leader().await;
+        let voters = others(&cluster, &[leader]);
+        cluster.agree().await;
+        cluster.kill(voters[silent]);
+        let any = MembershipChange::TransferLeadership(MembershipChange::ANY_VOTER);
+        cluster.change(leader, 1, any).await;
+        assert_eq!(requests(&cluster, leader, &lead(voters[1 - silent])), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn leadership_is_not_handed_to_a_voter_that_is_away() {
     let mut cluster = Cluster::formed(5).await;
     let leader = cluster.leader().await;
