@@ -116,6 +116,13 @@ const ROWS: &[(&str, &[Value])] = &[
             (CALLS_PORT, "SILENCE", ""),
         ],
     ),
+    ("objectives that are asked for at once", &[("agent/src/objectives/turns.rs", "AT_ONCE", "")]),
+    (
+        "objectives that are asked for at one URL at once",
+        &[("agent/src/objectives/turns.rs", "AT_ONE_SERVER", "")],
+    ),
+    ("moments of one query", &[("notify/src/prometheus.rs", "MOST", "")]),
+    ("time for an answer to a query", &[("notify/src/http.rs", "LIMIT", "")]),
     ("failovers that wait for DNS to serve them", &[(FAILOVERS, "mod.rs/MOST_WAITING", "")]),
     ("spans that wait for the collector", &[(FAILOVERS, "export.rs/MOST_SPANS", "")]),
     ("spans of one request", &[(FAILOVERS, "export.rs/BATCH", "")]),

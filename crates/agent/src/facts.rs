@@ -20,6 +20,7 @@ use crate::config::AgentConfig;
 use crate::disk::Disk;
 use crate::http::HealthPart;
 use crate::margin::quorum_margin;
+use crate::objectives::Indicators;
 use crate::outlook::Outlook;
 use crate::renewal::Renewal;
 use crate::replicas::Replicas;
@@ -69,6 +70,8 @@ pub(crate) struct Sources {
     pub(crate) started_at: Timestamp,
     /// The agent's certificate; `None` in plaintext.
     pub(crate) certificate: Option<Arc<Renewal>>,
+    /// What came of the questions to Prometheus.
+    pub(crate) indicators: Indicators,
 }
 
 impl AgentFacts {
@@ -125,6 +128,11 @@ impl AgentFacts {
     /// For how long failures are in doubt at the most, where they wait for an anchor or an agent elsewhere.
     pub(crate) fn longest_doubt(&self) -> Duration {
         if self.sources.outlook.anchored() { LONGEST_DOUBT } else { Duration::ZERO }
+    }
+
+    /// What came of the questions to Prometheus.
+    pub(crate) fn indicators(&self) -> &Indicators {
+        &self.sources.indicators
     }
 
     /// The group.

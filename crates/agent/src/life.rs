@@ -271,7 +271,7 @@ impl Inside<'_> {
             facts::stopped(served, dns.as_ref(), &why)
         };
         let stop = CancellationToken::new();
-        let metrics = Exposition::of(&self.config.metrics, None);
+        let metrics = Exposition::of(&self.config.metrics, None, self.clock.clone());
         let said = http::serve(listener, parts, || {}, metrics, stop.clone());
         let ending = async {
             sleep(pause).await;
@@ -320,7 +320,7 @@ impl Inside<'_> {
             let token = agent.tasks.cancel_token();
             agent.tasks.supervise("certificate", move || tls.clone().follow(token.clone()));
         }
-        self.begin_exchanges(&agent, &dns_addresses);
+        let indicators = self.begin_exchanges(&agent, &dns_addresses);
         let facts = AgentFacts::new(Sources {
             config: config.clone(),
             tasks: agent.tasks.clone(),
@@ -335,6 +335,7 @@ impl Inside<'_> {
             geo: self.dns.map(|dns| dns.geo().clone()).unwrap_or_default(),
             started_at: self.started_at,
             certificate: tls.clone(),
+            indicators,
         });
         troubles::begin(&agent.tasks, &facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
@@ -345,7 +346,7 @@ impl Inside<'_> {
         servers.spawn(serve_api(api_listener, &agent, &facts, parts, serving.clone()));
         servers.spawn(calls.serve(&agent.group, &facts, serving.clone()));
         if let Some(listener) = http_listener {
-            servers.spawn(serve_http(listener, facts, serving.clone()));
+            servers.spawn(serve_http(listener, facts, self.clock.clone(), serving.clone()));
         }
         tracing::info!(agent = %config.node.name, cluster = config.cluster.id, "the agent runs");
 
@@ -368,7 +369,11 @@ impl Inside<'_> {
     }
 
     /// Begins what the agent exchanges with other servers and with people.
-    fn begin_exchanges(&self, agent: &RunningAgent, dns_addresses: &[SocketAddr]) {
+    fn begin_exchanges(
+        &self,
+        agent: &RunningAgent,
+        dns_addresses: &[SocketAddr],
+    ) -> objectives::Indicators {
         let config = &self.config;
         let updates = Updates::new(agent.group.clone(), self.answers.clone());
         self.transfers.lead_updates(Some(Box::new(updates)));
@@ -378,9 +383,9 @@ impl Inside<'_> {
         agent.begin_converging(self.clock.clone());
         effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
         failovers::begin(agent, self.clock.clone(), config, policy);
-        objectives::begin(&agent.tasks, &agent.group, &self.keys, policy, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
         pages::begin(agent, self.clock.clone(), &self.keys, config, policy);
+        objectives::begin(&agent.tasks, &agent.group, &self.keys, policy, self.clock.clone())
     }
 
     /// Starts the agent; one that answers DNS and cannot start its group goes on with what the others decide. So does one
@@ -577,10 +582,11 @@ fn serve_api(
 async fn serve_http(
     listener: TcpListener,
     facts: AgentFacts,
+    clock: Arc<dyn Clock>,
     stop: CancellationToken,
 ) -> Result<(), AgentError> {
     let measured = facts.clone();
-    let metrics = Exposition::of(&facts.config().metrics, Some(facts.group().view()));
+    let metrics = Exposition::of(&facts.config().metrics, Some(facts.group().view()), clock);
     let (readiness, measure) = (move || facts.readiness(), move || measured.measure());
     http::serve(listener, readiness, measure, metrics, stop.clone()).await;
     stop.cancelled().await;

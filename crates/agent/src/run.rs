@@ -386,6 +386,10 @@ impl NodeFacts for AgentFacts {
         self.disk().and_then(Disk::problem)
     }
 
+    fn indicator_problem(&self, slo: &holdfast_core::ResourceName) -> Option<String> {
+        self.indicators().problem(slo)
+    }
+
     fn manual(&self) -> Option<String> {
         self.config().cluster.manual.clone()
     }

@@ -2,6 +2,7 @@
 
 mod exposition;
 mod help;
+mod objectives;
 mod services;
 
 use std::cell::Cell;

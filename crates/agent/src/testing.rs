@@ -9,6 +9,7 @@ use futures_util::stream::BoxStream;
 use holdfast_consensus::{
     Fatal, Group, GroupConfig, Member, MemoryDisk, NoAudit, Seams, Storage, SyncPolicy,
 };
+use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_core::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, NameServer, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
@@ -82,11 +83,34 @@ pub(crate) fn service(ttl: Duration, pools: Vec<Pool>) -> Service {
 
 /// The view of a state with the zone and these services.
 pub(crate) fn view_of(services: impl IntoIterator<Item = Service>) -> View {
-    let mut state = State::new(GroupId(1));
     let declare = |service| Command::ApplyService { service, if_revision: None };
+    view_after(Timestamp(1), services.into_iter().map(declare))
+}
+
+/// The view of a state with `shop` and these objectives of it, which begin at this time.
+pub(crate) fn view_of_objectives(
+    at: Timestamp,
+    objectives: impl IntoIterator<Item = (String, serde_json::Value)>,
+) -> View {
+    let service = service(Duration::from_secs(5), vec![pool("eu", 1, ("e", "192.0.2.1"))]);
+    let declare = |(name, mut spec): (String, serde_json::Value)| {
+        spec["service"] = "shop".into();
+        let spec = ResourceSpec::read(ResourceKind::Slo, spec).expect("it can be read");
+        let resource = Resource { name: name.parse().expect("valid"), spec };
+        Command::ApplyResource { resource, if_revision: None }
+    };
+    let first = [
+        Command::RaiseLogicVersion { version: State::LOGIC_VERSION },
+        Command::ApplyService { service, if_revision: None },
+    ];
+    view_after(at, first.into_iter().chain(objectives.into_iter().map(declare)))
+}
+
+fn view_after(at: Timestamp, commands: impl Iterator<Item = Command>) -> View {
+    let mut state = State::new(GroupId(1));
     let zone = Command::ApplyZone { zone: zone(), if_revision: None };
-    for command in [zone].into_iter().chain(services.into_iter().map(declare)) {
-        let entry = Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command };
+    for command in [zone].into_iter().chain(commands) {
+        let entry = Entry { at, request_id: None, actor: Actor::system(), command };
         state.apply(state.index() + 1, &entry).outcome.result.expect("it is possible");
     }
     View::clone(&state.view())

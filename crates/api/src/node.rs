@@ -12,7 +12,7 @@ use holdfast_core::recovery::GroupTimes;
 use holdfast_core::spec::Zone;
 use holdfast_core::steer::Place;
 use holdfast_core::view::Answers;
-use holdfast_core::{AgentId, Timestamp};
+use holdfast_core::{AgentId, ResourceName, Timestamp};
 use holdfast_wire::lookup::Lookup;
 
 /// A supervised task.
@@ -93,6 +93,11 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn anchor_problem(&self) -> Option<String>;
     /// Why the leader refuses changes, as far as this node knows; `None` if it takes them.
     fn changes_refused(&self) -> Option<String> {
+        None
+    }
+    /// Why Prometheus gave this node no events for an objective; `None` unless it leads.
+    fn indicator_problem(&self, slo: &ResourceName) -> Option<String> {
+        let _ = slo;
         None
     }
     /// URL at which people read the manual; `None` without one.

@@ -143,11 +143,7 @@ impl Delivery {
 
     /// Hides these secrets in the reason, and makes it one short line.
     pub(crate) fn without(self, secrets: &[&Secret]) -> Self {
-        // A cut before could leave a part of a secret that is not found any more.
-        let clean = |reason: String| {
-            let hidden = secrets.iter().fold(reason, |text, secret| secret.hidden_in(&text));
-            cut(&one_line(&hidden), LONGEST_REASON)
-        };
+        let clean = |reason: String| cleaned(reason, secrets);
         match self {
             Self::Done(sent) => Self::Done(sent),
             Self::Partly(reason) => Self::Partly(clean(reason)),
@@ -161,6 +157,13 @@ impl Delivery {
             Self::Broken(reason) => Self::Broken(clean(reason)),
         }
     }
+}
+
+/// Hides these secrets in what a server said, and makes it one short line.
+pub(crate) fn cleaned(said: String, secrets: &[&Secret]) -> String {
+    // A cut before could leave a part of a secret that is not found any more.
+    let hidden = secrets.iter().fold(said, |text, secret| secret.hidden_in(&text));
+    cut(&one_line(&hidden), LONGEST_REASON)
 }
 
 #[cfg(test)]

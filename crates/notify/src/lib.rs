@@ -44,7 +44,7 @@ pub use notification::{FurtherAlert, Notification, NotificationSeverity, Notific
 pub use otlp::{SpanAttributes, SpansTaken, TraceCollector, TraceSpan};
 pub use pace::Pace;
 pub use pagerduty::PagerDuty;
-pub use prometheus::{PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
+pub use prometheus::{PrometheusLogin, PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
 pub use published_page::PublishedPage;
 pub use receiver::OpenReceiver;
 pub use secret::Secret;

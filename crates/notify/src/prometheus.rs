@@ -6,17 +6,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use data_encoding::BASE64;
 use holdfast_core::Timestamp;
 use serde_json::Value;
 use url::form_urlencoded;
 
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, cleaned};
 use crate::http::{Answer, Http, Post};
 use crate::secret::Secret;
 use crate::tls::authorities_in;
 
 /// The time for which the server may work on a query, less than that of the exchange.
 const EVALUATION: &str = "8s";
+/// The beginning of a hint about a query's style. Some servers list these among their warnings.
+const HINT: &str = "PromQL info";
 
 /// A server that answers queries, with its secret opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,10 +28,33 @@ pub struct PrometheusServer {
     pub url: String,
     /// The tenant of a server that has several.
     pub tenant: Option<String>,
-    /// The value of the header `Authorization`.
-    pub authorization: Option<Secret>,
+    /// How the agent proves who it is.
+    pub login: Option<PrometheusLogin>,
     /// Certificates of the authorities to trust in place of the system's.
     pub ca_pem: Option<String>,
+}
+
+/// What a server of queries knows its clients by.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PrometheusLogin {
+    /// A bearer token.
+    Token(Secret),
+    /// A user and the password, for basic authentication (RFC 7617).
+    Basic(String, Secret),
+}
+
+impl PrometheusLogin {
+    /// Returns the value of the header `Authorization`, and the secret in it.
+    fn secrets(&self) -> [Secret; 2] {
+        let (header, secret) = match self {
+            Self::Token(token) => (format!("Bearer {}", token.reveal()), token),
+            Self::Basic(user, password) => {
+                let pair = format!("{user}:{}", password.reveal());
+                (format!("Basic {}", BASE64.encode(pair.as_bytes())), password)
+            }
+        };
+        [Secret::new(header), secret.clone()]
+    }
 }
 
 /// The moments at which a query is evaluated, in equal steps.
@@ -52,8 +78,8 @@ impl QueryMoments {
 pub struct QuerySeries {
     /// The value at each moment that has one, which may be NaN or infinite.
     pub values: BTreeMap<Timestamp, f64>,
-    /// The server warned, so the values may lack data.
-    pub is_partial: bool,
+    /// The server's first warning, with which the values may lack data.
+    pub warning: Option<String>,
 }
 
 /// Why a query gives no series.
@@ -72,11 +98,17 @@ impl PrometheusServer {
         (query, moments): (&str, QueryMoments),
         at: Timestamp,
     ) -> Result<QuerySeries, QueryFailure> {
+        let is_instant = moments.first == moments.last;
         let answered = match self.request(query, moments, at) {
-            Ok(request) => http.send(&request).await.and_then(|answer| read(&answer)),
+            Ok(request) => http.send(&request).await.and_then(|answer| read(answer, is_instant)),
             Err(why) => Err(Delivery::Broken(why)),
         };
-        let secrets: Vec<&Secret> = self.authorization.iter().collect();
+        let secrets: Vec<Secret> = self.login.iter().flat_map(PrometheusLogin::secrets).collect();
+        let secrets: Vec<&Secret> = secrets.iter().collect();
+        let answered = answered.map(|QuerySeries { values, warning }| QuerySeries {
+            values,
+            warning: warning.map(|said| cleaned(said, &secrets)),
+        });
         answered.map_err(|failed| match failed.without(&secrets) {
             Delivery::Refused(reason) | Delivery::Broken(reason) => QueryFailure::Wrong(reason),
             Delivery::Later { reason, .. }
@@ -101,7 +133,8 @@ impl PrometheusServer {
             "/api/v1/query_range"
         };
         let tenant = self.tenant.iter().map(|tenant| ("x-scope-orgid", tenant.clone()));
-        let login = self.authorization.iter().map(|it| ("authorization", it.reveal().to_owned()));
+        let login =
+            self.login.iter().map(|it| ("authorization", it.secrets()[0].reveal().to_owned()));
         Ok(Post {
             body: form.finish(),
             content_type: "application/x-www-form-urlencoded",
@@ -112,10 +145,30 @@ impl PrometheusServer {
     }
 }
 
+/// Returns the outcome for an answer that is no success.
+fn failure(mut answer: Answer) -> Delivery {
+    let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let error = body["error"].as_str();
+    if let Some(error) = error {
+        answer.body = error.as_bytes().to_vec();
+    }
+    let next = match answer.status {
+        401 | 403 => "check the token, the user and the tenant",
+        404 | 405 if error.is_none() => {
+            "write the url up to /api/v1, and without that; Mimir's ends with /prometheus"
+        }
+        _ if answer.is_passing() => return answer.later(),
+        _ => return answer.refused(),
+    };
+    // The next step comes first, because a long text is cut.
+    let said = String::from_utf8_lossy(&answer.body);
+    Delivery::Refused(format!("{next}: it answered {}: {said}", answer.status))
+}
+
 /// Reads an answer. Errors: it has no single series.
-fn read(answer: &Answer) -> Result<QuerySeries, Delivery> {
+fn read(answer: Answer, is_instant: bool) -> Result<QuerySeries, Delivery> {
     if !answer.is_success() {
-        return Err(if answer.is_passing() { answer.later() } else { answer.refused() });
+        return Err(failure(answer));
     }
     let several = || Delivery::Refused("the query gives several series; put it into sum()".into());
     if !answer.is_whole {
@@ -129,15 +182,25 @@ fn read(answer: &Answer) -> Result<QuerySeries, Delivery> {
     {
         _ if body["status"] != "success" => return Err(strange()),
         (Some("scalar"), _) => std::slice::from_ref(result),
+        (Some("matrix"), _) if is_instant => {
+            return Err(Delivery::Refused(
+                "the query gives a range; put it into increase()".into(),
+            ));
+        }
         (Some("vector" | "matrix"), Some([])) => &[],
+        (_, Some([series])) if series.get("histogram").or(series.get("histograms")).is_some() => {
+            let why = "the query gives a histogram; put it into histogram_count()";
+            return Err(Delivery::Refused(why.into()));
+        }
         (Some("vector"), Some([series])) => std::slice::from_ref(&series["value"]),
         (Some("matrix"), Some([series])) => series["values"].as_array().ok_or_else(strange)?,
         (Some("vector" | "matrix"), Some(_)) => return Err(several()),
         _ => return Err(strange()),
     };
+    let mut warnings = body["warnings"].as_array().into_iter().flatten().filter_map(Value::as_str);
     Ok(QuerySeries {
         values: samples.iter().map(sample).collect::<Option<_>>().ok_or_else(strange)?,
-        is_partial: body["warnings"].as_array().is_some_and(|warnings| !warnings.is_empty()),
+        warning: warnings.find(|warning| !warning.starts_with(HINT)).map(str::to_owned),
     })
 }
 

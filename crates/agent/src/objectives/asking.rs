@@ -1,32 +1,29 @@
 //! The leader's task that asks Prometheus for each slice that is due, and records the answer.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt as _, stream};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use holdfast_consensus::{Group, RaftRole};
-use holdfast_core::resource::{ResourceKey, ResourceKind, ResourceSpec, ResourceState};
+use holdfast_core::resource::ResourceSpec;
 use holdfast_core::seam::Clock;
-use holdfast_core::{Actor, Command, ResourceName, Timestamp, View};
+use holdfast_core::{Actor, Command};
 use holdfast_notify::{Courier, QueryFailure};
 use holdfast_seal::SealingKeys;
 use holdfast_wire::command::Proposal;
 use metrics::{counter, describe_counter};
-use tokio::time::{Instant, sleep};
+use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::counting::{Slices, count};
+use super::counting::{Counted, count};
+use super::turns::{Indicators, Question, Turns};
 use crate::effects::unsealed;
 
 const QUERIES: &str = "holdfast_slo_queries_total";
 
 /// Pause between two looks for slices that are due.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// Pause after a failure, unless the declaration changes.
-const RETRY: Duration = Duration::from_secs(30);
-/// Most objectives that are asked for at once.
-const AT_ONCE: usize = 16;
 /// Time in which the group has to record an answer.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -37,117 +34,80 @@ pub(super) struct Asker {
     pub(super) keys: SealingKeys,
     pub(super) courier: Arc<Courier>,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) indicators: Indicators,
 }
 
-/// An objective with slices that are due.
-struct Question {
-    key: ResourceKey,
-    declared: Arc<ResourceState>,
-    slices: Slices,
-}
-
-/// The last failure of an objective.
-struct Failed {
-    revision: u64,
-    at: Instant,
-    failure: QueryFailure,
-}
-
-/// The objectives whose last question failed.
-type Failures = BTreeMap<ResourceName, Failed>;
+/// What the group has recorded. Errors: why it has recorded nothing.
+type Answer = Result<Counted, QueryFailure>;
 
 impl Asker {
     /// Asks while this agent leads, until cancelled.
     pub(super) async fn run(self, cancel: CancellationToken) {
         describe_counter!(QUERIES, "Attempts to get the events of an objective from Prometheus");
+        *self.indicators.turns() = Turns::default();
         cancel.run_until_cancelled(self.keep_asking()).await;
     }
 
     async fn keep_asking(&self) {
-        let mut failures = Failures::new();
+        let mut under_way = FuturesUnordered::new();
+        let mut looks = interval(LOOK_EVERY);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            sleep(LOOK_EVERY).await;
-            let Some(term) = self.term() else { continue };
-            let view = self.group.view().borrow().clone();
-            let now = self.clock.now().max(view.answers.at);
-            failures.retain(|name, _| view.objectives.contains_key(name));
-            let due = due(&view, &failures, now);
-            let ask = |question| self.clone().ask(question, term, now);
-            let mut answers = stream::iter(due).map(ask).buffer_unordered(AT_ONCE);
-            while let Some((question, answer)) = answers.next().await {
-                note(&mut failures, question, answer);
+            let questions: Vec<Question> =
+                std::iter::from_fn(|| self.indicators.turns().begin()).collect();
+            for question in questions {
+                under_way.push(self.clone().ask(question));
+            }
+            tokio::select! {
+                biased;
+                _ = looks.tick() => self.look(),
+                Some(()) = under_way.next() => {}
             }
         }
     }
 
-    /// Returns the term in which this agent leads.
-    fn term(&self) -> Option<u64> {
-        let status = self.group.status();
-        let status = status.borrow();
-        (status.role == RaftRole::Leader).then_some(status.term)
+    fn look(&self) {
+        let status = self.group.status().borrow().clone();
+        if status.role != RaftRole::Leader {
+            return self.indicators.turns().step_down();
+        }
+        let view = self.group.view().borrow().clone();
+        let now = self.clock.now().max(view.answers.at);
+        self.indicators.turns().line_up(&view, status.term, now);
     }
 
-    async fn ask(self, question: Question, term: u64, now: Timestamp) -> (Question, Answer) {
-        let answer = self.record(&question, term, now).await;
-        (question, answer)
+    async fn ask(self, question: Question) {
+        let answer = self.record(&question).await;
+        let is_answered = answer.is_ok();
+        let (result, problem) = match answer {
+            Ok(Counted { slices, problem }) => {
+                let is_whole = slices.iter().all(|slice| slice.count.is_some());
+                (if is_whole { "answered" } else { "incomplete" }, problem)
+            }
+            Err(QueryFailure::Later(why)) => ("failed", Some(why)),
+            Err(QueryFailure::Wrong(why)) => ("refused", Some(why)),
+        };
+        counter!(QUERIES, "result" => result).increment(1);
+        self.indicators.turns().end(question, is_answered, problem);
     }
 
-    async fn record(&self, question: &Question, term: u64, now: Timestamp) -> Answer {
+    async fn record(&self, question: &Question) -> Answer {
         let opened = unsealed(&question.key, &question.declared.spec, &self.keys);
         let source = match opened {
             Ok(ResourceSpec::Slo(slo)) => slo.prometheus,
             _ => None,
         };
-        let sealed = "no key of this agent opens prometheus.token";
+        let sealed = "no key of the leader opens the token or password; check [secrets] keys";
         let source = source.ok_or_else(|| QueryFailure::Wrong(sealed.to_owned()))?;
-        let slices = count(&self.courier, &source, question.slices, now).await?;
-        let is_whole = slices.iter().all(|slice| slice.count.is_some());
-        let slo = question.key.name.clone();
-        let command = Command::RecordEvents { slo, term: Some(term), slices };
+        let counted = count(&self.courier, &source, question.slices, self.clock.now()).await?;
+        let (slo, slices) = (question.key.name.clone(), counted.slices.clone());
+        let command = Command::RecordEvents { slo, term: Some(question.term), slices };
         let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+        let unrecorded =
+            |why: String| QueryFailure::Later(format!("they were not recorded: {why}"));
         let outcome = self.group.propose_within(proposal, PATIENCE).await;
-        let outcome = outcome.map_err(|error| QueryFailure::Later(error.to_string()))?;
-        outcome.result.map_err(|refusal| QueryFailure::Later(refusal.to_string()))?;
-        Ok(is_whole)
+        let outcome = outcome.map_err(|error| unrecorded(error.to_string()))?;
+        outcome.result.map_err(|refusal| unrecorded(refusal.to_string()))?;
+        Ok(counted)
     }
-}
-
-/// Whether each recorded slice has data.
-type Answer = Result<bool, QueryFailure>;
-
-fn due(view: &View, failures: &Failures, now: Timestamp) -> Vec<Question> {
-    let mut due = Vec::new();
-    for (name, objective) in view.objectives.iter() {
-        let key = ResourceKey { kind: ResourceKind::Slo, name: name.clone() };
-        let Some(declared) = view.resources.get(&key) else { continue };
-        let Some(source) = view.slo(name).and_then(|slo| slo.prometheus.as_ref()) else { continue };
-        let (from, length) = (objective.unasked(), objective.terms.slice.0);
-        let rests = |last: &Failed| last.revision == declared.revision && last.at.elapsed() < RETRY;
-        if !failures.get(name).is_some_and(rests)
-            && let Some(slices) = Slices::due(from, length, source.scrape(), now)
-        {
-            due.push(Question { key, declared: declared.clone(), slices });
-        }
-    }
-    due
-}
-
-/// Counts what came of a question, and logs each new reason of a failure once.
-fn note(failures: &mut Failures, question: Question, answer: Answer) {
-    let result = match &answer {
-        Ok(true) => "answered",
-        Ok(false) => "incomplete",
-        Err(QueryFailure::Later(_)) => "failed",
-        Err(QueryFailure::Wrong(_)) => "refused",
-    };
-    counter!(QUERIES, "result" => result).increment(1);
-    let slo = question.key.name;
-    let before = failures.remove(&slo);
-    let Err(failure) = answer else { return };
-    if before.is_none_or(|before| before.failure != failure) {
-        let (QueryFailure::Later(reason) | QueryFailure::Wrong(reason)) = &failure;
-        tracing::warn!(%slo, reason, "an objective got no events from Prometheus");
-    }
-    let revision = question.declared.revision;
-    failures.insert(slo, Failed { revision, at: Instant::now(), failure });
 }

@@ -2,7 +2,8 @@
 //!
 //! | answer | the slice has |
 //! |---|---|
-//! | no `total`, or 0 | no events |
+//! | a `total` of 0 | no events |
+//! | no `total` | no data |
 //! | no `bad` | no bad events |
 //! | no `good` | only bad events, if `good` had a series lately; else no data |
 //! | a warning, NaN, an infinite or negative number, or a counter that fell | no data |
@@ -13,10 +14,13 @@ use holdfast_core::Timestamp;
 use holdfast_core::objective::{EventCount, SliceCount};
 use holdfast_core::resource::PrometheusSource;
 use holdfast_core::time::millis;
-use holdfast_notify::{Courier, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret};
+use holdfast_notify::{
+    Courier, PrometheusLogin, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret,
+};
 
-/// What stands for the length of a slice in a query.
-const WINDOW: [&str; 2] = ["{{.window}}", "{{ .window }}"];
+const NO_TOTAL: &str = "total gives no series; correct the query, or check the scrapes";
+const NO_GOOD: &str = "good gives no series while total does; correct the query, or add \
+                       `or vector(0)` if no event was good";
 
 /// Slices that follow one another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +31,9 @@ pub(super) struct Slices {
 }
 
 impl Slices {
+    /// The most slices of one question. A counter needs one more moment than there are slices.
+    pub(super) const MOST: u32 = QueryMoments::MOST - 1;
+
     /// Returns the slices from this time on that ended two scrapes ago; `None` without one.
     pub(super) fn due(
         from: Timestamp,
@@ -35,9 +42,17 @@ impl Slices {
         now: Timestamp,
     ) -> Option<Self> {
         let ended = millis(now.before(2 * scrape).since(from)).checked_div(millis(length))?;
-        // A counter needs one more moment than there are slices.
-        let number = u32::try_from(ended).unwrap_or(u32::MAX).min(QueryMoments::MOST - 1);
+        let number = u32::try_from(ended).unwrap_or(u32::MAX).min(Self::MOST);
         (number > 0).then_some(Self { from, length, number })
+    }
+
+    /// Returns the first of these slices, at least one.
+    pub(super) fn first(self, most: u32) -> Self {
+        Self { number: self.number.min(most).max(1), ..self }
+    }
+
+    pub(super) fn number(self) -> u32 {
+        self.number
     }
 
     fn moments(self, is_counter: bool) -> QueryMoments {
@@ -46,82 +61,101 @@ impl Slices {
     }
 }
 
-/// What a query says about one slice.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Reading {
-    Absent,
-    Unusable,
-    Thousandths(u64),
+/// The events of slices.
+#[derive(Debug, Default)]
+pub(super) struct Counted {
+    pub(super) slices: Vec<SliceCount>,
+    /// Why the last slice has no data.
+    pub(super) problem: Option<String>,
 }
 
-/// Asks for the events of these slices. The token of the source is open. Errors: why there is no
+/// Asks for the events of these slices. The secrets of the source are open. Errors: why there is no
 /// answer.
 pub(super) async fn count(
     courier: &Courier,
     source: &PrometheusSource,
     slices: Slices,
     now: Timestamp,
-) -> Result<Vec<SliceCount>, QueryFailure> {
-    let server = PrometheusServer {
-        url: source.url.clone(),
-        tenant: source.tenant.clone(),
-        authorization: source.token.as_ref().map(|token| Secret::new(format!("Bearer {token}"))),
-        ca_pem: None,
+) -> Result<Counted, QueryFailure> {
+    let (server, moments) = (&server_of(source), slices.moments(source.counter));
+    let ask = |(key, query): (&'static str, &str), moments: QueryMoments| {
+        let query = PrometheusSource::with_window(query, slices.length);
+        async move { courier.query(server, &query, moments, now).await.map_err(|it| named(key, it)) }
     };
-    let window = format!("{}s", slices.length.as_secs());
-    let filled = |query: &str| query.replace(WINDOW[0], &window).replace(WINDOW[1], &window);
-    let part_query = filled(source.bad.as_deref().or(source.good.as_deref()).unwrap_or_default());
-    let moments = slices.moments(source.counter);
-    let total = courier.query(&server, &filled(&source.total), moments, now).await?;
-    let part = courier.query(&server, &part_query, moments, now).await?;
     let is_good = source.bad.is_none();
-    // A misspelt `good` must not spend the budget.
-    let mut is_trusted = !is_good || !part.values.is_empty();
-    if !is_trusted && total.values.values().any(|total| *total > 0.0) {
-        let first = moments.last.before((QueryMoments::MOST - 1) * moments.step);
-        let lately = QueryMoments { first, ..moments };
-        is_trusted = !courier.query(&server, &part_query, lately, now).await?.values.is_empty();
+    let key = if is_good { "good" } else { "bad" };
+    let query = source.bad.as_deref().or(source.good.as_deref()).unwrap_or_default();
+    let total = ask(("total", source.total.as_str()), moments).await?;
+    let part = ask((key, query), moments).await?;
+    // A `good` that is misspelt, or younger than `total`, must not spend the budget.
+    let mut known_since = part.values.keys().next().copied();
+    let busy_since = total.values.iter().find(|(_, total)| **total > 0.0).map(|(at, _)| *at);
+    if is_good && busy_since.is_some_and(|busy| known_since.is_none_or(|known| busy < known)) {
+        let first = moments.first.before(Slices::MOST * moments.step);
+        let lately =
+            ask((key, query), QueryMoments { first, last: moments.first, ..moments }).await?;
+        known_since = lately.values.keys().next().copied().or(known_since);
     }
-    let slice = |number: u32| {
-        let at = slices.from + number * slices.length;
-        let read = |series: &QuerySeries| reading(series, (at, at + slices.length), source.counter);
-        let part = match read(&part) {
-            Reading::Absent if is_trusted => Reading::Thousandths(0),
-            other => other,
-        };
-        SliceCount { at, count: events(read(&total), part, is_good) }
+    let events = |span: (Timestamp, Timestamp)| -> Result<EventCount, String> {
+        let total = reading("total", &total, span, source.counter)?.ok_or(NO_TOTAL)?;
+        if total == 0 {
+            return Ok(EventCount::default());
+        }
+        let is_known = !is_good || known_since.is_some_and(|known| known <= span.1);
+        let part = reading(key, &part, span, source.counter)?.or(is_known.then_some(0));
+        let part = part.ok_or(NO_GOOD)?.min(total);
+        Ok(EventCount { bad: if is_good { total - part } else { part }, total })
     };
-    Ok((0..slices.number).map(slice).collect())
+    let mut counted = Counted::default();
+    for at in (0..slices.number).map(|number| slices.from + number * slices.length) {
+        let count = events((at, at + slices.length));
+        counted.problem = count.as_ref().err().cloned();
+        counted.slices.push(SliceCount { at, count: count.ok() });
+    }
+    Ok(counted)
 }
 
+fn server_of(source: &PrometheusSource) -> PrometheusServer {
+    let token = source.token.clone().map(|token| PrometheusLogin::Token(Secret::new(token)));
+    let basic = source.user.clone().zip(source.password.clone());
+    let basic = basic.map(|(user, password)| PrometheusLogin::Basic(user, Secret::new(password)));
+    PrometheusServer {
+        url: source.url.clone(),
+        tenant: source.tenant.clone(),
+        login: token.or(basic),
+        ca_pem: source.ca_pem.clone(),
+    }
+}
+
+/// Says which query failed.
+fn named(key: &str, failure: QueryFailure) -> QueryFailure {
+    match failure {
+        QueryFailure::Later(why) => QueryFailure::Later(format!("{key}: {why}")),
+        QueryFailure::Wrong(why) => QueryFailure::Wrong(format!("{key}: {why}")),
+    }
+}
+
+/// Returns the thousandths of events that a query gives for a slice; `None` without a series.
+/// Errors: why its answer cannot be used.
 fn reading(
+    key: &str,
     series: &QuerySeries,
     (from, until): (Timestamp, Timestamp),
     is_counter: bool,
-) -> Reading {
+) -> Result<Option<u64>, String> {
+    if let Some(warning) = &series.warning {
+        return Err(format!("{key} comes with a warning: {warning}"));
+    }
     let before = series.values.get(&from).filter(|_| is_counter);
     let events = match (before, series.values.get(&until)) {
-        _ if series.is_partial => return Reading::Unusable,
-        (None, None) => return Reading::Absent,
-        (Some(before), Some(after)) => after - before,
+        (None, None) => return Ok(None),
+        (Some(before), Some(after)) if after >= before => after - before,
         (None, Some(events)) if !is_counter => *events,
-        // Nobody knows what a counter had while it was absent.
-        (None, Some(_)) | (Some(_), None) => return Reading::Unusable,
+        // Nobody knows what a counter had before it began anew.
+        _ => return Err(format!("the counter of {key} fell, began or ended; prefer increase()")),
     };
     match events.is_finite() && events >= 0.0 {
-        true => Reading::Thousandths((events * 1000.0).round() as u64),
-        false => Reading::Unusable,
-    }
-}
-
-fn events(total: Reading, part: Reading, is_good: bool) -> Option<EventCount> {
-    match (total, part) {
-        (Reading::Unusable, _) => None,
-        (Reading::Absent | Reading::Thousandths(0), _) => Some(EventCount { bad: 0, total: 0 }),
-        (Reading::Thousandths(_), Reading::Absent | Reading::Unusable) => None,
-        (Reading::Thousandths(total), Reading::Thousandths(part)) => {
-            let part = part.min(total);
-            Some(EventCount { bad: if is_good { total - part } else { part }, total })
-        }
+        true => Ok(Some((events * 1000.0).round() as u64)),
+        false => Err(format!("{key} gives {events}, which is no number of events")),
     }
 }

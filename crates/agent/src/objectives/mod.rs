@@ -1,18 +1,17 @@
-//! Objectives: the leader asks Prometheus for their events, and every agent exports their figures.
+//! The leader asks Prometheus for the events of objectives.
 //!
 //! ```text
-//! Objective::unasked ─▶ asking ─▶ Prometheus ─▶ counting ─▶ Command::RecordEvents
-//! View ─▶ gauges ─▶ /metrics
+//! Objective::unasked ─▶ turns ─▶ asking ─▶ Prometheus ─▶ counting ─▶ Command::RecordEvents
 //! ```
 //!
 //! The ledger says which slice comes next. So a new leader, or one that could not reach Prometheus,
-//! fills the gap and keeps nothing of its own.
+//! fills the gap. Only the reason of a failure stays with the leader, whose API tells it.
 
 mod asking;
 mod counting;
-mod gauges;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::sync::Arc;
 
@@ -23,22 +22,23 @@ use holdfast_probe::AddressPolicy;
 use holdfast_seal::SealingKeys;
 
 use self::asking::Asker;
+pub(crate) use self::turns::Indicators;
 use crate::tasks::Tasks;
 
-/// Begins both tasks. The policy decides which addresses the agent may connect to.
+/// Begins the task. The policy decides which addresses the agent may connect to.
 pub(crate) fn begin(
     tasks: &Tasks,
     group: &Group,
     keys: &SealingKeys,
     policy: &AddressPolicy,
     clock: Arc<dyn Clock>,
-) {
+) -> Indicators {
     let policy = policy.clone();
     let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
     let courier = Arc::new(Courier::new(may_dial));
-    let asker = Asker { group: group.clone(), keys: keys.clone(), courier, clock: clock.clone() };
+    let (group, keys, indicators) = (group.clone(), keys.clone(), Indicators::default());
+    let asker = Asker { group, keys, courier, clock, indicators: indicators.clone() };
     let token = tasks.cancel_token();
     tasks.supervise("indicators", move || asker.clone().run(token.clone()));
-    let (views, token) = (group.view(), tasks.cancel_token());
-    tasks.supervise("budgets", move || gauges::run(views.clone(), clock.clone(), token.clone()));
+    indicators
 }

@@ -7,15 +7,15 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::routing::post;
 use axum::{Json, Router};
-use holdfast_core::Timestamp;
 use holdfast_core::resource::PrometheusSource;
+use holdfast_core::{Timestamp, View};
 use holdfast_notify::Courier;
-use metrics_exporter_prometheus::PrometheusBuilder;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use super::counting::{Slices, count};
-use super::gauges::{Figure, Figures, export};
+use super::counting::{Counted, Slices, count};
+use super::turns::{AT_ONE_SERVER, Indicators, Question, RETRY, Turns};
+use crate::testing::view_of_objectives;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const SCRAPE: Duration = Duration::from_secs(15);
@@ -47,10 +47,20 @@ async fn evaluate(State(stored): State<Arc<Stored>>, form: String) -> Json<Value
 
 /// Returns the bad and all thousandths of events in the minutes from `first` until before `end`.
 async fn counted(
-    mut source: Value,
+    source: Value,
     stored: &[(&'static str, &'static str)],
     (first, end): (u32, u32),
 ) -> Vec<Option<(u64, u64)>> {
+    let slices = asked(source, stored, (first, end)).await.slices;
+    assert!(slices.iter().map(|one| one.at).eq((first..end).map(|one| BEGIN + one * MINUTE)));
+    slices.iter().map(|one| one.count.as_ref().map(|count| (count.bad, count.total))).collect()
+}
+
+async fn asked(
+    mut source: Value,
+    stored: &[(&'static str, &'static str)],
+    (first, end): (u32, u32),
+) -> Counted {
     let stored = stored.iter().map(|(query, values)| (*query, values.split(' ').collect()));
     let routes = Router::new()
         .route("/api/v1/query", post(evaluate))
@@ -62,9 +72,7 @@ async fn counted(
     let source: PrometheusSource = serde_json::from_value(source).expect("a source");
     let now = BEGIN + end * MINUTE + 2 * SCRAPE;
     let slices = Slices::due(BEGIN + first * MINUTE, MINUTE, SCRAPE, now).expect("some are due");
-    let slices = count(&Courier::new(|_| Ok(())), &source, slices, now).await.expect("it answers");
-    assert!(slices.iter().map(|one| one.at).eq((first..end).map(|one| BEGIN + one * MINUTE)));
-    slices.iter().map(|one| one.count.as_ref().map(|count| (count.bad, count.total))).collect()
+    count(&Courier::new(|_| Ok(())), &source, slices, now).await.expect("it answers")
 }
 
 #[tokio::test]
@@ -75,7 +83,7 @@ async fn a_gap_is_filled_with_what_each_slice_had() {
     let expected = [
         Some((1500, 10_000)),
         Some((0, 10_000)),
-        idle,
+        unknown,
         idle,
         Some((10_000, 10_000)),
         unknown,
@@ -102,6 +110,36 @@ async fn no_good_event_is_an_outage_only_if_there_were_some_before() {
     }
 }
 
+#[tokio::test]
+async fn a_good_that_begins_within_a_gap_makes_no_outage_of_the_time_before() {
+    let stored = [("all", "5 5 5 5 5"), ("young", "- - - 5 -"), ("old", "5 - - 5 -")];
+    let (well, outage) = (Some((0, 5000)), Some((5000, 5000)));
+    for (good, before) in [("young", None), ("old", outage)] {
+        let source = json!({ "good": good, "total": "all" });
+        assert_eq!(counted(source, &stored, (1, 4)).await, [before, well, outage], "{good}");
+    }
+}
+
+#[tokio::test]
+async fn a_slice_without_data_has_its_reason() {
+    let stored = [("all", "- 5"), ("partial", "- 5"), ("nan", "- NaN")];
+    for (good, total, reason) in [
+        ("all", "misspelt", "total gives no series"),
+        ("misspelt", "all", "good gives no series"),
+        ("partial", "all", "good comes with a warning: a store did not answer"),
+        ("all", "nan", "total gives NaN"),
+        ("all", "all", ""),
+    ] {
+        let counted = asked(json!({ "good": good, "total": total }), &stored, (0, 1)).await;
+        assert_eq!(counted.slices[0].count.is_some(), reason.is_empty(), "{reason}");
+        let problem = counted.problem.unwrap_or_default();
+        assert!(
+            problem.starts_with(reason) && problem.is_empty() == reason.is_empty(),
+            "{problem}"
+        );
+    }
+}
+
 #[test]
 fn a_slice_is_due_two_scrapes_after_its_end() {
     let due = |seconds| Slices::due(BEGIN, MINUTE, SCRAPE, BEGIN + Duration::from_secs(seconds));
@@ -110,19 +148,52 @@ fn a_slice_is_due_two_scrapes_after_its_end() {
     assert_eq!(due(86_400), due(10 * 86_400), "a long gap is filled in parts");
 }
 
-#[test]
-fn an_objective_that_is_gone_keeps_no_figure() {
-    let recorder = PrometheusBuilder::new().build_recorder();
-    let line = || {
-        let page = recorder.handle().render();
-        page.lines().find(|line| line.starts_with("holdfast_slo")).map(str::to_owned)
-    };
-    let series = "holdfast_slo_burn_rate{slo=\"up\",service=\"shop\",over=\"1h\"}";
-    metrics::with_local_recorder(&recorder, || {
-        let key = ("up".to_owned(), "shop".to_owned(), Figure::Burn("1h"));
-        let shown = export([(key, Some(2.5))].into(), &Figures::new());
-        assert_eq!(line(), Some(format!("{series} 2.5")));
-        export(Figures::new(), &shown);
-        assert_eq!(line(), Some(format!("{series} NaN")));
+/// A view with so many objectives for each server, which are called `SERVER-NUMBER`.
+fn asking(servers: &[(&str, usize)]) -> View {
+    let each = servers.iter().flat_map(|(server, many)| (0..*many).map(move |one| (server, one)));
+    let objectives = each.map(|(server, number)| {
+        let source = json!({ "url": format!("http://{server}.test"), "total": "a", "bad": "b" });
+        let spec = json!({ "target": 99.9, "indicator": "prometheus", "prometheus": source });
+        (format!("{server}-{number:02}"), spec)
     });
+    view_of_objectives(BEGIN, objectives)
+}
+
+/// Looks a day after the objectives began, and begins all questions that have a place.
+fn begun(turns: &mut Turns, view: &View) -> Vec<Question> {
+    turns.line_up(view, 1, BEGIN + 1440 * MINUTE);
+    std::iter::from_fn(|| turns.begin()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_hangs_delays_no_other_and_each_of_its_objectives_gets_a_turn() {
+    let (view, mut turns) = (asking(&[("hangs", 20), ("well", 1)]), Turns::default());
+    let mut hanging = begun(&mut turns, &view);
+    let well = hanging.pop().expect("some are due");
+    assert_eq!((well.key.name.as_str(), hanging.len()), ("well-00", AT_ONE_SERVER));
+    turns.end(well, true, None);
+    let again = begun(&mut turns, &view);
+    assert_eq!(Vec::from_iter(again.iter().map(|one| one.key.name.as_str())), ["well-00"]);
+
+    hanging.into_iter().for_each(|question| turns.end(question, false, None));
+    tokio::time::advance(RETRY).await;
+    assert_eq!(begun(&mut turns, &view)[0].key.name.as_str(), "hangs-16");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_range_that_fails_is_halved_after_a_pause_and_grows_again() {
+    let (view, indicators) = (asking(&[("slow", 1)]), Indicators::default());
+    let mut sizes = Vec::new();
+    for is_answered in [false, false, true, true, true] {
+        let question = begun(&mut indicators.turns(), &view).pop().expect("it is due");
+        let (name, problem) = (question.key.name.clone(), (!is_answered).then(|| "503".to_owned()));
+        sizes.push(question.slices.number());
+        indicators.turns().end(question, is_answered, problem.clone());
+        assert_eq!(indicators.problem(&name), problem);
+        if !is_answered {
+            assert!(begun(&mut indicators.turns(), &view).is_empty(), "it rests");
+            tokio::time::advance(RETRY).await;
+        }
+    }
+    assert_eq!(sizes, [499, 250, 125, 250, 499]);
 }

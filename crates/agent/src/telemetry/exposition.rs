@@ -1,4 +1,4 @@
-//! The page of `/metrics`: what the recorder holds and what the view says of services, within the limits of `[metrics]`.
+//! The page of `/metrics`: what the recorder holds and what the view says, within the limits of `[metrics]`.
 //!
 //! The limits apply to what the recorder renders. So they hold for every metric, and cost those who count nothing. A
 //! metric with too many series keeps the first ones in the order of their labels, so each scrape has the same ones.
@@ -7,23 +7,24 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_core::View;
+use holdfast_core::seam::Clock;
 use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::services;
+use super::{objectives, services};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
 pub(super) const SERIES_DROPPED: &str = "holdfast_series_dropped_total";
 
 /// Makes the page for each scrape.
-#[derive(Debug)]
 pub(crate) struct Exposition {
     handle: PrometheusHandle,
     limits: SeriesLimits,
     /// `None` while the agent does not run.
     view: Option<watch::Receiver<Arc<View>>>,
+    clock: Arc<dyn Clock>,
     /// One page is made at a time, however many clients ask.
     turn: Mutex<()>,
 }
@@ -33,8 +34,15 @@ impl Exposition {
     pub(crate) fn of(
         limits: &SeriesLimits,
         view: Option<watch::Receiver<Arc<View>>>,
+        clock: Arc<dyn Clock>,
     ) -> Option<Self> {
-        Some(Self { handle: super::metrics()?, limits: limits.clone(), view, turn: Mutex::new(()) })
+        Some(Self {
+            handle: super::metrics()?,
+            limits: limits.clone(),
+            view,
+            clock,
+            turn: Mutex::new(()),
+        })
     }
 
     /// Makes the page.
@@ -42,8 +50,10 @@ impl Exposition {
         beside_other_tasks(|| {
             let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
             let view = self.view.as_ref().map(|view| view.borrow().clone());
-            let services = view.map(|view| services::page_of(&view, &self.limits));
-            limited(&self.handle.render(), &self.limits) + &services.unwrap_or_default()
+            let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
+            let services = services::page_of(&view, &self.limits);
+            let objectives = objectives::page_of(&view, self.clock.now().max(view.answers.at));
+            limited(&(self.handle.render() + &objectives), &self.limits) + &services
         })
     }
 }
@@ -122,6 +132,7 @@ mod tests {
             handle: recorder.handle(),
             limits,
             view: Some(view),
+            clock: Arc::new(crate::seams::SystemClock),
             turn: Mutex::new(()),
         };
         let mut page = String::new();

@@ -87,7 +87,7 @@ pub(super) fn page_of(view: &View, limits: &SeriesLimits) -> String {
     page
 }
 
-fn head(name: &str, help: &str) -> String {
+pub(super) fn head(name: &str, help: &str) -> String {
     format!("# HELP {name} {help}\n# TYPE {name} gauge\n")
 }
 

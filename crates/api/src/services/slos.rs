@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::objective::{EventCount, SliceCount};
-use holdfast_core::resource::{Resource, ResourceSpec};
+use holdfast_core::resource::{PrometheusSource, Resource, ResourceSpec};
 use holdfast_core::spec::SpecError;
 use holdfast_core::{Command, Rejection, ResourceName, Timestamp, View};
 use holdfast_wire::pb::v1 as pb;
@@ -41,6 +41,13 @@ impl Slos {
         let view = self.0.view(consistency, within).await?;
         let now = self.0.deps.clock.now().max(view.answers.at);
         Ok((view, now))
+    }
+
+    /// Adds what this node alone knows of an objective.
+    fn add_problem(&self, slo: &mut pb::SloSummary) {
+        let name: Option<ResourceName> = slo.name.parse().ok();
+        let problem = name.and_then(|name| self.0.deps.facts.indicator_problem(&name));
+        slo.indicator_problem = problem.unwrap_or_default();
     }
 }
 
@@ -128,8 +135,7 @@ pub(super) fn check_queries(resource: &Resource) -> Result<(), Refusal> {
     let Some(source) = slo.prometheus.as_ref().filter(|source| !source.counter) else {
         return Ok(());
     };
-    let has_window =
-        |query: &String| query.contains("{{.window}}") || query.contains("{{ .window }}");
+    let has_window = |query: &String| PrometheusSource::has_window(query);
     let queries = [
         ("total", Some(&source.total)),
         ("good", source.good.as_ref()),
@@ -170,7 +176,8 @@ impl SloService for Slos {
         let call = self.0.call(request)?;
         let (view, now) = self.present(call.body.consistency, call.within).await?;
         let asked = call.body;
-        let response = computed(move || list(&view, &asked, now)).await?;
+        let mut response = computed(move || list(&view, &asked, now)).await?;
+        response.slos.iter_mut().for_each(|slo| self.add_problem(slo));
         Ok(at(response.index, response))
     }
 
@@ -181,7 +188,8 @@ impl SloService for Slos {
         let call = self.0.call(request)?;
         let (view, now) = self.present(call.body.consistency, call.within).await?;
         let asked = call.body;
-        let response = computed(move || get(&view, &asked, now)).await?;
+        let mut response = computed(move || get(&view, &asked, now)).await?;
+        response.slo.iter_mut().for_each(|slo| self.add_problem(slo));
         Ok(at(response.index, response))
     }
 

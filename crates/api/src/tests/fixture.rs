@@ -335,6 +335,10 @@ impl Propagation for Replica {
 }
 
 impl NodeFacts for Replica {
+    fn indicator_problem(&self, slo: &holdfast_core::ResourceName) -> Option<String> {
+        (slo.as_str() == "unanswered").then(|| "it answered 503".to_owned())
+    }
+
     fn identity(&self) -> NodeIdentity {
         NodeIdentity {
             cluster: "demo".to_owned(),

@@ -188,3 +188,15 @@ async fn the_status_of_the_http_gate_is_its_decision() {
     *called.node.replica.broken.lock().expect("not poisoned") = Some(lost);
     assert_eq!(called.ask("GET /gate?service=web", TOKEN, "").await.0, 503);
 }
+
+#[tokio::test]
+async fn an_objective_comes_with_the_problem_that_the_node_knows() {
+    let (called, mut slos) = start().await;
+    objective(&called, "unanswered", "shop");
+    objective(&called, "well", "shop");
+    let listed = slos.list_slos(pb::ListSlosRequest::default()).await.expect("a page").into_inner();
+    let problems: Vec<&str> = listed.slos.iter().map(|slo| &*slo.indicator_problem).collect();
+    assert_eq!(problems, ["it answered 503", ""]);
+    let shown = slos.get_slo(get("unanswered")).await.expect("it exists").into_inner();
+    assert_eq!(shown.slo.expect("a summary").indicator_problem, "it answered 503");
+}

@@ -19,7 +19,7 @@ use crate::session::{Outcome, Session};
 use crate::words::{self, parse_moment};
 
 /// Objectives of one request: all that a group can have.
-const PAGE_SIZE: u32 = 1000;
+pub(crate) const PAGE_SIZE: u32 = 1000;
 
 /// Commands of `slo`.
 #[derive(Debug, clap::Subcommand)]

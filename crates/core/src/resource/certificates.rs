@@ -4,14 +4,28 @@ use alloc::string::String;
 
 use data_encoding::BASE64;
 
+use crate::spec::{SpecError, spec_error};
+
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
 /// Tags of DER.
 const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
+/// Longest text with certificates, in bytes.
+const LONGEST_PEM: usize = 64 * 1024;
+
+/// Checks the certificates of trusted authorities. Errors: the text has something else.
+pub(super) fn check_authorities(field: &str, pem: &str) -> Result<(), SpecError> {
+    if pem.len() <= LONGEST_PEM && !pem.contains("PRIVATE KEY") && has_certificates(pem) {
+        return Ok(());
+    }
+    let problem = "write whole certificates in PEM, each from BEGIN to END, without private keys, \
+                   in at most 64 KiB";
+    Err(spec_error(field, problem))
+}
 
 /// Returns `true` if a text has a certificate, and each one is whole.
-pub(super) fn has_certificates(pem: &str) -> bool {
+fn has_certificates(pem: &str) -> bool {
     // Programs look for the marks at the beginning of a line.
     let is_indented = |line: &str| line.starts_with([' ', '\t']) && line.contains("-----");
     let mut blocks = pem.split(BEGIN).skip(1).peekable();

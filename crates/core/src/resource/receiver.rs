@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Plain;
 use super::brief::serialize_briefly;
-use super::certificates::has_certificates;
+use super::certificates::check_authorities;
 use super::mailbox::is_mailbox;
 use super::sealed_text::{check_sealed, is_sealed};
 use super::web_address::{check_url, is_host};
@@ -116,8 +116,6 @@ serialize_briefly! { Receiver {
 
 /// Longest text of a receiver in bytes.
 const LONGEST: usize = 4096;
-/// Longest text with certificates in bytes.
-const LONGEST_PEM: usize = 64 * 1024;
 /// Most elements of a list.
 const MOST: usize = 20;
 /// Length of an integration key of PagerDuty.
@@ -303,14 +301,7 @@ impl Receiver {
             return Err(spec_error(*field, problem));
         }
         check_sealed(all)?;
-        let pem = &self.ca_pem;
-        let is_public = pem.len() <= LONGEST_PEM && !pem.contains("PRIVATE KEY");
-        if pem.is_empty() || is_public && has_certificates(pem) {
-            return Ok(());
-        }
-        let problem = "write whole certificates in PEM, each from BEGIN to END, without private \
-                       keys, in at most 64 KiB";
-        Err(spec_error("ca_pem", problem))
+        if self.ca_pem.is_empty() { Ok(()) } else { check_authorities("ca_pem", &self.ca_pem) }
     }
 }
 

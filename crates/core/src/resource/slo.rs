@@ -321,7 +321,6 @@ impl Plain for Slo {
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut String)> {
-        let token = self.prometheus.as_mut().and_then(|source| source.token.as_mut());
-        token.map(|token| ("prometheus.token", token)).into_iter().collect()
+        self.prometheus.iter_mut().flat_map(PrometheusSource::secrets).collect()
     }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use holdfast_core::Timestamp;
-use holdfast_notify::{Courier, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret};
+use holdfast_notify::{
+    Courier, PrometheusLogin, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret,
+};
 use serde_json::{Value, json};
 
 use crate::fixture::courier;
@@ -20,7 +22,7 @@ async fn ask(courier: Courier, server: &Server, steps: u32) -> Result<QuerySerie
     let server = PrometheusServer {
         url: format!("{}/prometheus/", server.url),
         tenant: Some("shop".to_owned()),
-        authorization: Some(Secret::new("Bearer 0123456789")),
+        login: Some(PrometheusLogin::Token(Secret::new("0123456789"))),
         ca_pem: None,
     };
     let step = Duration::from_secs(60);
@@ -36,7 +38,7 @@ async fn one_moment_is_an_instant_query_and_several_are_a_range() {
     let mut server = Server::start([one, range]).await;
 
     let series = ask(courier(), &server, 0).await.expect("it answers");
-    assert_eq!(series, QuerySeries { values: [(FIRST, 12.5)].into(), is_partial: false });
+    assert_eq!(series, QuerySeries { values: [(FIRST, 12.5)].into(), warning: None });
     let heard = server.heard().await;
     assert!(heard.head.starts_with("POST /prometheus/api/v1/query "), "{}", heard.head);
     for header in ["x-scope-orgid: shop", "authorization: Bearer 0123456789"] {
@@ -62,7 +64,10 @@ async fn what_is_no_single_series_says_who_has_to_act() {
         (result("vector", Value::Array(vec![series.clone(); 9000])), true, "put it into sum()"),
         (result("string", json!([1, "a"])), true, "the result of a query was expected"),
         (answer(200, "<html>"), true, "check the url"),
-        (answer(400, error), true, "parse error"),
+        (answer(400, error), true, "it answered 400: parse error"),
+        (answer(404, "404 page not found"), true, "Mimir's ends with /prometheus"),
+        (result("matrix", json!([])), true, "gives a range"),
+        (result("vector", json!([{ "metric": {}, "histogram": [1, {}] }])), true, "a histogram"),
         (answer(401, "0123456789 is unknown"), true, "401: … is unknown"),
         (answer(503, "timeout"), false, "503"),
         (Turn::Half(200), false, "broke off"),
@@ -82,4 +87,31 @@ async fn a_denied_address_is_not_asked() {
     assert!(format!("{failure:?}").contains("the policy denies it"), "{failure:?}");
     // The server still has its one turn.
     assert_eq!(ask(courier(), &server, 0).await, Ok(QuerySeries::default()));
+}
+
+#[tokio::test]
+async fn a_hint_about_style_is_no_warning() {
+    let hint = "PromQL info: metric might not be a counter";
+    for (warnings, expected) in
+        [(json!([hint]), None), (json!([hint, "no store\nfor 0123456789"]), Some("no store for …"))]
+    {
+        let data = json!({ "resultType": "vector", "result": [] });
+        let body = json!({ "status": "success", "data": data, "warnings": warnings });
+        let server = Server::start([answer(200, &body.to_string())]).await;
+        let series = ask(courier(), &server, 0).await.expect("it answers");
+        assert_eq!(series.warning.as_deref(), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_password_is_sent_as_rfc_7617_says_and_is_in_no_reason() {
+    let encoded = "QWxhZGRpbjpvcGVuIHNlc2FtZQ==";
+    let mut server = Server::start([answer(401, &format!("open sesame, {encoded}"))]).await;
+    let login = Some(PrometheusLogin::Basic("Aladdin".to_owned(), Secret::new("open sesame")));
+    let to = PrometheusServer { url: server.url.clone(), tenant: None, login, ca_pem: None };
+    let moments = QueryMoments { first: FIRST, last: FIRST, step: Duration::from_secs(60) };
+    let failure = format!("{:?}", courier().query(&to, "up", moments, FIRST).await);
+    assert!(failure.contains("check the token, the user"), "{failure}");
+    assert!(!failure.contains("sesame") && !failure.contains("QWxh"), "{failure}");
+    assert!(server.heard().await.head.contains(&format!("authorization: Basic {encoded}")));
 }

@@ -1,7 +1,7 @@
 //! Writes objectives as documents of OpenSLO v1.
 //!
 //! An annotation keeps the keys for which OpenSLO has no place, so an import gives the objective
-//! again. Tokens and waivers are left out.
+//! again. Tokens, logins and waivers are left out.
 
 use holdfast_core::ResourceName;
 use holdfast_core::resource::{BudgetMethod, BurnRule, Indicator, Slo, SloTerms};
@@ -153,7 +153,7 @@ fn own_keys(slo: &Slo) -> Value {
     {
         own.insert("windows".to_owned(), json!(more));
     }
-    let source = of(&all["prometheus"], &["scrape", "tenant"]);
+    let source = of(&all["prometheus"], &["scrape", "tenant", "ca_pem"]);
     if !source.is_empty() {
         own.insert("prometheus".to_owned(), source.into());
     }

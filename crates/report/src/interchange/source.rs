@@ -9,9 +9,6 @@ use super::ImportHints;
 /// Seconds of a slice of events, unless the objective declares another length.
 const USUAL_SLICE: u64 = 60;
 
-/// What agents replace with the length of a slice.
-const WINDOW: &str = "{{.window}}";
-
 /// What a query gives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
@@ -62,8 +59,9 @@ pub(super) fn follow_slices(slo: &mut Slo) {
     let Some(source) = slo.prometheus.as_mut().filter(|source| !source.counter) else { return };
     let step = Period(source.scrape());
     for query in source.good.iter_mut().chain(&mut source.bad).chain([&mut source.total]) {
-        if !query.contains(".window") {
-            *query = format!("avg_over_time({}[{WINDOW}:{step}])", enclosed(query));
+        if !PrometheusSource::has_window(query) {
+            let window = PrometheusSource::WINDOW;
+            *query = format!("avg_over_time({}[{window}:{step}])", enclosed(query));
         }
     }
 }

@@ -61,6 +61,7 @@ impl<'a> Figures<'a> {
             firing: firing.map(|(rule, _)| rule.name.to_owned()).collect(),
             revision: self.view.resources.get(&key).map_or(0, |state| state.revision),
             counts_events: terms.counts_events(),
+            indicator_problem: String::new(),
         }
     }
 

@@ -10,6 +10,7 @@ mod checks;
 mod coverage;
 mod dns;
 mod hearing;
+mod indicators;
 mod newcomers;
 mod placement;
 mod records;
@@ -141,6 +142,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         findings.extend(checks::audit(&client, &survey).await);
         findings.extend(secrets::judge(&mut session.client()?).await);
         findings.extend(coverage::judge(&mut session.client()?).await);
+        findings.extend(indicators::judge(&source.apart(), &survey.cluster).await);
         findings.extend(records::judge(&mut session.client()?, &zones).await);
     }
     findings.extend(signing::parents(&client).await);

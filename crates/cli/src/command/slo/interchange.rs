@@ -99,8 +99,12 @@ pub(super) async fn export(args: &ExportArgs, session: &Session) -> Outcome {
             Failure::error(format!("{name} has no target, and its service has no tier with one"))
                 .next("write a target into the objective")
         })?;
-        if slo.prometheus.as_ref().is_some_and(|source| source.token.is_some()) {
-            note(&format!("! {name}: its token is left out"));
+        if slo
+            .prometheus
+            .as_ref()
+            .is_some_and(|source| source.token.is_some() || source.user.is_some())
+        {
+            note(&format!("! {name}: its token or login is left out"));
         }
         all.push((name, slo, terms));
     }

@@ -1,14 +1,16 @@
 //! `holdfast slo show`: one objective, with raw and adjusted figures side by side.
 
 use holdfast_core::ResourceName;
+use holdfast_core::resource::Indicator;
 use holdfast_wire::pb::v1 as pb;
 
 use super::figures::{amount, burn, condition_cell, percent, share};
-use crate::client::slos;
+use crate::client::{Client, slos};
 use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, Tone, json, shown};
+use crate::output::{Cell, Column, Page, Table, Tone, json, note, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
+use crate::survey::leader_view;
 use crate::words;
 
 /// Coverage below which figures say too little.
@@ -43,17 +45,43 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         };
         slos(channel).get_slo(client.request(message)).await
     });
-    session.out.page(&page(&answer.await?))?;
+    let mut answer = answer.await?;
+    if let Some(slo) = &mut answer.slo
+        && slo.indicator == Indicator::Prometheus.label()
+        && slo.indicator_problem.is_empty()
+        && !args.stale
+    {
+        match problem_at_leader(&client, &slo.name).await {
+            Some(problem) => slo.indicator_problem = problem,
+            None => note("! no leader says whether Prometheus answers; see `holdfast doctor`"),
+        }
+    }
+    session.out.page(&page(&answer))?;
     Ok(Exit::Success)
+}
+
+/// Returns why Prometheus gives the leader no events, or an empty text; `None` without a leader.
+async fn problem_at_leader(client: &Client, name: &str) -> Option<String> {
+    let seen = leader_view(client).await.ok()?;
+    let node = seen.node.as_ref().filter(|node| node.id == seen.leader)?;
+    let leader = client.only(&node.api_address, client.timeout()).ok()?;
+    let consistency = pb::Consistency::Stale as i32;
+    let message = pb::GetSloRequest { consistency, name: name.to_owned(), ..Default::default() };
+    let answer = leader.call("ask the leader", async |channel| {
+        slos(channel).get_slo(leader.request(message.clone())).await
+    });
+    Some(answer.await.ok()?.value.slo?.indicator_problem)
 }
 
 fn page(answer: &pb::GetSloResponse) -> Page {
     let slo = answer.slo.clone().unwrap_or_default();
     let (name, service, target) = (&slo.name, &slo.service, percent(slo.target));
     let title = format!("slo {name}: {target} of {service}, measured by {}", slo.indicator);
+    let problem = Some(shown(&slo.indicator_problem)).filter(|problem| !problem.is_empty());
     let mut page = Page::new(json::of(answer))
         .text(title)
         .text(shown(&slo.description))
+        .warnings(problem.map(|problem| format!("no events from Prometheus: {problem}")))
         .warnings(slo.windows.iter().flat_map(doubts))
         .table(windows(&slo));
     for table in [rules(&answer.burn_rules), exclusions(&answer.exclusions), series(&answer.series)]
@@ -164,6 +192,18 @@ fn series(points: &[pb::SloPoint]) -> Table {
 mod tests {
     use super::*;
     use crate::output::Format;
+
+    #[test]
+    fn the_reason_of_a_failing_query_is_a_warning_and_stays_text() {
+        let indicator_problem = "it answered 400: \u{1b}[2J".to_owned();
+        let slo = Some(pb::SloSummary { indicator_problem, ..Default::default() });
+        let answer = pb::GetSloResponse { slo, ..Default::default() };
+        let text = page(&answer).render(Format::Table, false).expect("printable");
+        assert!(
+            text.contains("! no events from Prometheus: it answered 400: \\u{1b}[2J"),
+            "{text}"
+        );
+    }
 
     #[test]
     fn figures_from_little_data_come_with_a_warning() {

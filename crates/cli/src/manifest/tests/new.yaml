@@ -189,7 +189,13 @@ metadata: { name: shop-orders }
 spec:
   service: shop
   indicator: prometheus
-  prometheus: { url: "https://prometheus.example.test", total: sum(orders_total), good: sum(paid_total), counter: true }
+  prometheus:
+    url: https://prometheus.example.test
+    total: sum(orders_total)
+    good: sum(paid_total)
+    counter: true
+    user: holdfast
+    password: for-tests
 ---
 apiVersion: holdfast/v1
 kind: Exclusion

@@ -321,7 +321,7 @@ const SHAPES: &[Shape] = shapes! {
     Prefix { address length }
     Prerequisite { name condition }
     Primaries { addresses key }
-    PrometheusSource { url total good bad counter scrape tenant token }
+    PrometheusSource { url total good bad counter scrape tenant token user @12 password @12 ca_pem @12 }
     PropagationDelays { zone parent }
     Provisional { id within }
     Quorum { regions veto_percent }

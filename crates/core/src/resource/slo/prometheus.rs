@@ -7,16 +7,19 @@ use core::time::Duration;
 use serde::Deserialize;
 
 use crate::resource::brief::serialize_briefly;
+use crate::resource::certificates::check_authorities;
 use crate::resource::sealed_text::check_sealed;
 use crate::resource::{Period, check_url};
 use crate::spec::{SpecError, spec_error};
 
-/// Longest URL, query, tenant and token, in bytes.
+/// Longest URL, query, tenant, user and secret, in bytes.
 const LONGEST: usize = 8192;
 /// Time between two scrapes if none is declared.
 const USUAL_SCRAPE: Duration = Duration::from_secs(15);
 /// Fewest scrapes in a slice.
 const SCRAPES: u32 = 4;
+/// What stands for the length of a slice in a query.
+const WINDOW: [&str; 2] = [PrometheusSource::WINDOW, "{{ .window }}"];
 
 /// A server with the query API of Prometheus, and the queries that count events.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -44,6 +47,15 @@ pub struct PrometheusSource {
     /// Bearer token, which is a secret.
     #[serde(default)]
     pub token: Option<String>,
+    /// User for basic authentication; it excludes `token`.
+    #[serde(default)]
+    pub user: Option<String>,
+    /// Password of that user, which is a secret.
+    #[serde(default)]
+    pub password: Option<String>,
+    /// Trusted certificate authorities in PEM; those of the agent's machine if absent.
+    #[serde(default)]
+    pub ca_pem: Option<String>,
 }
 
 serialize_briefly! { PrometheusSource {
@@ -53,10 +65,50 @@ serialize_briefly! { PrometheusSource {
     "counter": counter,
     "scrape": scrape,
     "tenant": tenant,
-    "token": token
+    "token": token,
+    "user": user,
+    "password": password,
+    "ca_pem": ca_pem
 } }
 
 impl PrometheusSource {
+    /// What agents replace with the length of a slice.
+    pub const WINDOW: &'static str = "{{.window}}";
+
+    /// Returns `true` if a query names the length of a slice.
+    pub fn has_window(query: &str) -> bool {
+        WINDOW.iter().any(|window| query.contains(window))
+    }
+
+    /// Returns a query for slices of this length.
+    pub fn with_window(query: &str, slice: Duration) -> String {
+        let length = format!("{}s", slice.as_secs());
+        query.replace(WINDOW[0], &length).replace(WINDOW[1], &length)
+    }
+
+    /// Returns the secrets with their fields.
+    pub(super) fn secrets(&mut self) -> impl Iterator<Item = (&'static str, &mut String)> {
+        let token = self.token.iter_mut().map(|token| ("prometheus.token", token));
+        token.chain(self.password.iter_mut().map(|password| ("prometheus.password", password)))
+    }
+
+    /// Checks how the agent and the server know each other. Errors: the first invalid field.
+    fn validate_login(&self) -> Result<(), SpecError> {
+        check_sealed(self.token.iter().map(|token| ("prometheus.token", token)))?;
+        check_sealed(self.password.iter().map(|password| ("prometheus.password", password)))?;
+        if self.user.is_some() != self.password.is_some() {
+            return Err(spec_error("prometheus.user", "write both user and password, or neither"));
+        }
+        if self.user.is_some() && self.token.is_some() {
+            return Err(spec_error("prometheus.token", "write a token or a user, not both"));
+        }
+        if self.user.as_ref().is_some_and(|user| user.contains(':')) {
+            let problem = "it cannot have a colon; write the password under password";
+            return Err(spec_error("prometheus.user", problem));
+        }
+        self.ca_pem.iter().try_for_each(|pem| check_authorities("prometheus.ca_pem", pem))
+    }
+
     /// Returns the time between two scrapes of the series.
     pub fn scrape(&self) -> Duration {
         self.scrape.map_or(USUAL_SCRAPE, |scrape| scrape.0)
@@ -65,7 +117,7 @@ impl PrometheusSource {
     /// Checks all fields for slices of this length. Errors: the first invalid field.
     pub(super) fn validate(&self, slice: Period) -> Result<(), SpecError> {
         check_url(&self.url).map_err(|problem| spec_error("prometheus.url", problem))?;
-        check_sealed(self.token.iter().map(|token| ("prometheus.token", token)))?;
+        self.validate_login()?;
         if self.good.is_some() == self.bad.is_some() {
             return Err(spec_error("prometheus", "write one of the queries good and bad"));
         }
@@ -76,6 +128,8 @@ impl PrometheusSource {
             ("bad", self.bad.as_ref(), false),
             ("tenant", self.tenant.as_ref(), true),
             ("token", self.token.as_ref(), true),
+            ("user", self.user.as_ref(), true),
+            ("password", self.password.as_ref(), true),
         ] {
             let Some(text) = text else { continue };
             let is_broken = is_line && text.contains(char::is_control);

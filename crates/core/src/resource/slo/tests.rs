@@ -40,6 +40,14 @@ fn a_wrong_objective_is_refused_with_its_field() {
         (asking(json!({ "good": "a", "bad": "b" })), "prometheus"),
         (asking(json!({ "bad": "b", "tenant": "a\nb" })), "prometheus.tenant"),
         (asking(json!({ "bad": "b", "token": "sealed:cut" })), "prometheus.token"),
+        (asking(json!({ "bad": "b", "password": "p" })), "prometheus.user"),
+        (asking(json!({ "bad": "b", "user": "u:p", "password": "p" })), "prometheus.user"),
+        (asking(json!({ "bad": "b", "user": "u", "password": "p\n" })), "prometheus.password"),
+        (
+            asking(json!({ "bad": "b", "user": "u", "password": "p", "token": "t" })),
+            "prometheus.token",
+        ),
+        (asking(json!({ "bad": "b", "ca_pem": "/etc/ca.pem" })), "prometheus.ca_pem"),
         (asking(json!({ "bad": "b", "scrape": "30s" })), "slice"),
     ] {
         let refused = slo(written.clone()).validate().expect_err(field);
@@ -97,4 +105,11 @@ fn the_factors_of_the_rules_follow_from_the_period() {
             assert!((rule.factor(terms.period) - factor).abs() < 1e-9, "{window} {rule:?}");
         }
     }
+}
+
+#[test]
+fn the_password_of_prometheus_is_a_secret() {
+    let mut slo = slo(asking(json!({ "bad": "b", "user": "u", "password": "p" })));
+    assert_eq!(slo.validate(), Ok(()));
+    assert_eq!(slo.secrets(), [("prometheus.password", &mut "p".to_string())]);
 }
