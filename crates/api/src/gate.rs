@@ -66,7 +66,7 @@ impl GateQuestion {
 
     /// Returns what the budgets say of a change that is no security fix.
     fn by_budgets(&self, view: &View, now: Timestamp) -> pb::CheckGateResponse {
-        let request = GateRequest { risk: self.risk, security: false, by: &self.by.name };
+        let request = GateRequest { risk: self.risk, by: &self.by.name };
         let decision = gate(view.objectives_of(&self.service), &request, now);
         let objectives = decision.findings.into_iter().map(|finding| pb::GateObjective {
             name: finding.slo.to_string(),

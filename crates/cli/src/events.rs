@@ -455,6 +455,7 @@ mod tests {
             before: pb::Verdict::Up as i32,
             after: pb::Verdict::Down as i32,
             evidence: vec![down.clone(), down, up],
+            probed_at_ms: None,
         };
         let expected = "02:24:46.123Z shop verdict.changed e1 up → down by check http, \
                         2 of 3 observers agree (connect refused)";

@@ -224,7 +224,7 @@ fn the_latency_that_is_told_follows_slowly_and_seldom() {
         for _ in 0..times {
             let before = told(&sampler);
             sampler.record(&pass(latency), Timestamp(0));
-            sampler.follow_latency();
+            sampler.follow_latency(&[]);
             changes += u32::from(told(&sampler) != before);
         }
         (changes, told(&sampler))
@@ -237,6 +237,38 @@ fn the_latency_that_is_told_follows_slowly_and_seldom() {
     let (changes, _) = probe(10, Sampler::LATENCY_HOLD - 1);
     assert!(changes <= 1, "what was told stands for a while");
     assert!(probe(10, 200).1 < ms(15));
+}
+
+/// Returns the numbers of the passes that moved the reported latency across 300 ms.
+fn crossings(latencies: impl Iterator<Item = u64>) -> Vec<usize> {
+    let mut sampler = Sampler::new(&check(1, 3));
+    let is_slow = |sampler: &Sampler| sampler.observation(target(), 1).latency > ms(300);
+    let crosses = |(number, latency)| {
+        let before = is_slow(&sampler);
+        sampler.record(&pass(latency), Timestamp(0));
+        sampler.follow_latency(&[ms(300)]);
+        (is_slow(&sampler) != before).then_some(number)
+    };
+    latencies.enumerate().filter_map(crosses).collect()
+}
+
+#[test]
+fn three_passes_beyond_a_threshold_are_told_however_near_they_are() {
+    for (runs, expected) in [
+        ([(300, 100), (301, 100), (300, 100)], vec![102, 202]),
+        ([(20, 5), (900, 5), (20, 200)], vec![7, 12]),
+        ([(20, 100), (9000, 2), (20, 200)], vec![]),
+    ] {
+        let latencies = runs.iter().flat_map(|&(latency, times)| vec![latency; times]);
+        assert_eq!(crossings(latencies), expected, "{runs:?}");
+    }
+}
+
+#[test]
+fn a_jitter_around_a_threshold_is_told_seldom() {
+    let told = crossings((0..3200_u64).map(|number| 280 + 40 * (number / 3 % 2)));
+    let hold = usize::from(Sampler::LATENCY_HOLD);
+    assert!(told.len() > 50 && told.windows(2).all(|two| two[1] - two[0] >= hold), "{told:?}");
 }
 
 fn any_sample() -> impl Strategy<Value = Sample> {

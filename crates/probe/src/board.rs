@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use holdfast_core::objective::{Objective, Objectives};
 use holdfast_core::observation::Target;
-use holdfast_core::resource::Indicator;
+use holdfast_core::resource::{ResourceSpec, ResourceState, Resources};
 use holdfast_core::spec::{Check, CheckKind};
 use holdfast_core::view::ServiceStatus;
 use holdfast_core::{AgentName, ServiceId, SharedMap};
@@ -34,9 +34,10 @@ pub(crate) enum Change {
 /// The services of a view, by their ids.
 pub(crate) type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 
-/// Returns the service of an objective that is about latency.
-fn timed(objective: &Arc<Objective>) -> Option<&ServiceId> {
-    (objective.terms.indicator == Indicator::Latency).then_some(&objective.terms.service)
+/// Returns the service and the threshold of an objective that is about latency.
+fn timed(resource: &Arc<ResourceState>) -> Option<(&ServiceId, Duration)> {
+    let ResourceSpec::Slo(slo) = &resource.spec else { return None };
+    Some((&slo.service, slo.threshold?.0))
 }
 
 /// The targets of this agent, in the order in which they are due.
@@ -49,9 +50,9 @@ pub(crate) struct Board {
     ids: BTreeMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
-    objectives: Objectives,
-    /// The services that have an objective about their latency.
-    timed: BTreeSet<ServiceId>,
+    resources: Resources,
+    /// The thresholds of the services that have objectives about their latency.
+    thresholds: BTreeMap<ServiceId, Vec<Duration>>,
     refused: BTreeMap<ServiceId, usize>,
     next_id: u64,
     /// The targets whose sampler says down.
@@ -68,8 +69,8 @@ impl Board {
             ids: BTreeMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
-            objectives: Objectives::new(),
-            timed: BTreeSet::new(),
+            resources: Resources::new(),
+            thresholds: BTreeMap::new(),
             refused: BTreeMap::new(),
             next_id: 0,
             down: BTreeSet::new(),
@@ -101,19 +102,19 @@ impl Board {
     }
 
     /// Has the latency of those services followed that have an objective about it.
-    pub(crate) fn follow_objectives(&mut self, objectives: &Objectives) {
-        let known = std::mem::replace(&mut self.objectives, objectives.clone());
-        let mut differences = known.differences(objectives);
+    pub(crate) fn follow_objectives(&mut self, resources: &Resources) {
+        let known = std::mem::replace(&mut self.resources, resources.clone());
+        let mut differences = known.differences(resources);
         if differences.all(|(_, old, new)| old.and_then(timed) == new.and_then(timed)) {
             return;
         }
-        self.timed = objectives.values().filter_map(timed).cloned().collect();
-        for (target, id) in &self.ids {
-            let status = self.services.get(&target.service);
-            let steers = status.is_some_and(|status| status.spec.policy.asks_for_latency());
-            if let Some(slot) = self.slots.get_mut(id) {
-                slot.measured = steers || self.timed.contains(&target.service);
-            }
+        self.thresholds.clear();
+        for (service, threshold) in resources.values().filter_map(timed) {
+            self.thresholds.entry(service.clone()).or_default().push(threshold);
+        }
+        for slot in self.slots.values_mut() {
+            slot.thresholds =
+                self.thresholds.get(&slot.target.service).cloned().unwrap_or_default();
         }
     }
 
@@ -147,8 +148,8 @@ impl Board {
             if !self.place(target.clone(), asked, changes) {
                 refused += 1;
             } else if let Some(slot) = self.ids.get(&target).and_then(|id| self.slots.get_mut(id)) {
-                slot.measured =
-                    new.spec.policy.asks_for_latency() || self.timed.contains(&target.service);
+                slot.steers = new.spec.policy.asks_for_latency();
+                slot.thresholds = self.thresholds.get(id).cloned().unwrap_or_default();
             }
         }
         if refused == 0 {

@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::latency::band;
 use holdfast_core::observation::{Observation, ObserverState, Target};
 use holdfast_core::sample::AbstentionKind;
 use tokio::sync::Notify;
@@ -70,7 +69,7 @@ impl Digest {
     }
 
     /// Keeps an opinion. It is a change if the state differs, or why the endpoint fails, or why there is no opinion, or what was
-    /// probed, or the band of latency.
+    /// probed, or the latency, which the sampler changes seldom.
     pub(crate) fn put(&self, observation: Observation) {
         let mut latest = self.lock();
         let is_news = match latest.opinions.get(&observation.target) {
@@ -79,7 +78,7 @@ impl Digest {
                     || reason(old) != reason(&observation)
                     || old.failure != observation.failure
                     || old.fingerprint != observation.fingerprint
-                    || band(old.latency) != band(observation.latency)
+                    || old.latency != observation.latency
             }
             None => observation.state != ObserverState::Unknown || observation.abstention.is_some(),
         };

@@ -210,7 +210,7 @@ impl Scheduler {
         let nothing = Services::new();
         let me = view.agents.values().find(|agent| agent.name == self.agent);
         let services = if me.is_some_and(|me| !me.observer) { &nothing } else { &view.services };
-        self.board.follow_objectives(&view.objectives);
+        self.board.follow_objectives(&view.resources);
         let changes = self.board.reconcile(services);
         if changes.is_empty() {
             return;

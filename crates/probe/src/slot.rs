@@ -52,8 +52,10 @@ pub(crate) struct Slot {
     sampler: Sampler,
     rhythm: Rhythm,
     burst: Option<Burst>,
-    /// True if the service's answers or objectives depend on latency.
-    pub(crate) measured: bool,
+    /// True if the service's answers depend on latency.
+    pub(crate) steers: bool,
+    /// The thresholds of the service's objectives about latency.
+    pub(crate) thresholds: Vec<Duration>,
     /// The time at which the next probe is due, or at which the running one was.
     pub(crate) due: Instant,
     pub(crate) running: bool,
@@ -84,7 +86,8 @@ impl Slot {
             fingerprint,
             rhythm,
             burst: None,
-            measured: false,
+            steers: false,
+            thresholds: Vec::new(),
             due: rhythm.first(Instant::now()),
             running: false,
             down: false,
@@ -182,8 +185,8 @@ impl Slot {
         if let Some(state) = recorded.changed {
             self.down = state == ObserverState::Down;
         }
-        if self.measured {
-            self.sampler.follow_latency();
+        if self.steers || !self.thresholds.is_empty() {
+            self.sampler.follow_latency(&self.thresholds);
         }
         self.count(&done.sample.finding);
         self.running = false;

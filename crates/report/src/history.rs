@@ -8,16 +8,14 @@
 //! It keeps only what began in the two periods of a report, and the last failure before them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use holdfast_core::alert::{AlertFamily, AlertKey};
 use holdfast_core::audit::Content;
 use holdfast_core::decision::{Cause, Selection};
 use holdfast_core::event::Event;
-use holdfast_core::observation::ObserverState;
 use holdfast_core::propagation::Convergence;
-use holdfast_core::quorum::{Evidence, Verdict};
+use holdfast_core::quorum::Verdict;
 use holdfast_core::time::millis;
 use holdfast_core::{EndpointName, ServiceId, Timestamp};
 
@@ -29,10 +27,6 @@ use crate::sheet::Figure;
 
 /// Outages that are less far apart are one failure.
 pub(crate) const MERGED_WITHIN: Duration = Duration::from_secs(5 * 60);
-/// An observer that changed its opinion longer before the last one had a trouble of its own.
-///
-/// The ledger goes by the interval of the check, which no record has.
-const SAME_TROUBLE: Duration = Duration::from_secs(60);
 
 /// Milliseconds of a service in a period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -87,13 +81,13 @@ impl ServiceHistory {
         match &content.event {
             Event::ServiceApplied { .. } => self.declared_at = self.declared_at.or(Some(at)),
             Event::ServiceDeleted => self.delete(at, setting.periods),
-            Event::VerdictChanged { endpoint, to: Verdict::Down, evidence, .. } => {
-                let failed_at = first_probe(evidence, ObserverState::Down, Timestamp(0)..=at);
+            Event::VerdictChanged { endpoint, to: Verdict::Down, .. } => {
+                let failed_at = content.first_probe(Timestamp(0)).unwrap_or(at);
                 self.fail(endpoint, Judged { failed_at, judged_at: at }, setting);
             }
-            Event::VerdictChanged { endpoint, evidence, .. } => {
+            Event::VerdictChanged { endpoint, .. } => {
                 let failed_at = self.down.get(endpoint).map_or(at, |judged| judged.failed_at);
-                let passed_at = first_probe(evidence, ObserverState::Up, failed_at..=at);
+                let passed_at = content.first_probe(failed_at).unwrap_or(at);
                 self.recover(endpoint, passed_at, setting);
             }
             Event::SelectionChanged { to, .. } => {
@@ -266,18 +260,6 @@ impl ServiceHistory {
             failover.followed = Some(Followed { ending: *ending, servers, resolvers });
         }
     }
-}
-
-/// Returns the time of the first probe that led to a verdict, which came at the end of a time.
-fn first_probe(
-    evidence: &[Evidence],
-    state: ObserverState,
-    within: RangeInclusive<Timestamp>,
-) -> Timestamp {
-    let agreeing = || evidence.iter().filter(|one| one.state == state);
-    let times = || agreeing().map(|one| one.since).filter(|since| within.contains(since));
-    let last = times().max().unwrap_or(*within.end());
-    times().filter(|since| last.since(*since) <= SAME_TROUBLE).min().unwrap_or(last)
 }
 
 /// Returns the endpoint of an alert that one is down.

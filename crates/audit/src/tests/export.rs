@@ -84,6 +84,7 @@ fn rich_events() -> Vec<Event> {
             from: Verdict::Up,
             to: Verdict::Down,
             evidence: vec![evidence],
+            probed_at: None,
         },
         Event::SelectionChanged {
             epoch: Epoch(4),

@@ -17,6 +17,11 @@ pub fn band(latency: Duration) -> u8 {
     (2 * octave + 1) as u8 + u8::from(upper)
 }
 
+/// Returns a latency in whole microseconds, rounded up.
+pub(crate) fn micros(latency: Duration) -> u32 {
+    u32::try_from(latency.as_nanos().div_ceil(1000)).unwrap_or(u32::MAX)
+}
+
 /// Band of [`Duration::MAX`].
 const LAST: u8 = 2 * 54 + 1;
 

@@ -22,6 +22,7 @@ mod configured;
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -76,6 +77,21 @@ pub struct Evidence {
     pub recorded_at: Timestamp,
     /// Reason why the observer cannot judge; present if it tried without result.
     pub abstention: Option<Abstention>,
+}
+
+/// Longest time by which a verdict is dated back to its first probe.
+pub(crate) const LOOK_BACK: Duration = Duration::from_secs(1800);
+
+/// Returns the first probe that led to a verdict, from those of the observers that agree with it.
+///
+/// All observers see a real change within one round of probes. One that has been of this opinion
+/// for longer had a reason of its own, and does not count.
+pub(crate) fn first_probe(
+    times: impl Iterator<Item = Timestamp> + Clone,
+    round: Duration,
+) -> Option<Timestamp> {
+    let earliest = times.clone().max()?.before(round);
+    times.filter(|since| *since >= earliest).min()
 }
 
 /// Count of all opinions on one target, with the verdict that follows.

@@ -71,6 +71,8 @@ pub struct Sampler {
     latency: Duration,
     /// Number of passes since `latency` was set.
     noted_before: u16,
+    /// Latencies of the last passes, the newest first.
+    latest: [Duration; 3],
     failure: Option<Failure>,
     /// Another failure than `failure`, and how often it came in a row.
     other_failure: Option<(Failure, u8)>,
@@ -84,7 +86,7 @@ impl Sampler {
     pub const NEW_CAUSE: u8 = 3;
     /// Shortest interval and timeout, whatever a check declares.
     pub const MIN_GAP: Duration = Duration::from_millis(10);
-    /// Number of passes for which a reported latency stays at least.
+    /// Number of passes for which a reported latency stays, unless it is far from the truth.
     pub const LATENCY_HOLD: u16 = 32;
     /// Shortest adaptive timeout, which is also at least a quarter of the declared one.
     pub const MIN_TIMEOUT: Duration = Duration::from_millis(50);
@@ -103,6 +105,7 @@ impl Sampler {
             since: Timestamp::default(),
             latency: Duration::ZERO,
             noted_before: 0,
+            latest: [Duration::ZERO; 3],
             failure: None,
             other_failure: None,
             round_trip: RoundTrip::default(),
@@ -153,19 +156,36 @@ impl Sampler {
         }
     }
 
-    /// Updates the reported latency if the smoothed one has left its band by more than an eighth.
+    /// Updates the reported latency, for services whose answers or objectives depend on it.
     ///
-    /// The reported latency stays for at least [`LATENCY_HOLD`](Self::LATENCY_HOLD) passes. This is
-    /// for services whose answers depend on latency.
-    pub fn follow_latency(&mut self) {
-        if self.state != ObserverState::Up || self.noted_before < Self::LATENCY_HOLD {
+    /// It follows three passes in a row that are beyond one of these thresholds. It also follows the
+    /// smoothed latency if that has left its band by more than an eighth, and crosses no threshold.
+    ///
+    /// The reported latency stays for [`LATENCY_HOLD`](Self::LATENCY_HOLD) passes, unless the three
+    /// are more than an eighth beyond their threshold. So a jitter causes few reports.
+    pub fn follow_latency(&mut self, thresholds: &[Duration]) {
+        if self.state != ObserverState::Up || usize::from(self.noted_before) < self.latest.len() {
             return;
         }
-        let Some((smooth, _)) = self.round_trip.estimate else { return };
-        let (noted, at) = (band(self.latency), |micros| band(Duration::from_micros(micros)));
-        if at(smooth - smooth / 8) > noted || at(smooth + smooth / 8) < noted {
-            self.latency = Duration::from_micros(smooth);
-            self.noted_before = 0;
+        let (noted, is_held) = (self.latency, self.noted_before < Self::LATENCY_HOLD);
+        let mut latest = self.latest;
+        latest.sort_unstable();
+        let [least, middle, most] = latest;
+        let is_crossed = |&threshold: &Duration| {
+            let margin = if is_held { threshold / 8 } else { Duration::ZERO };
+            match noted > threshold {
+                true => most <= threshold - margin,
+                false => least > threshold.saturating_add(margin),
+            }
+        };
+        let keeps_sides =
+            |new: &Duration| thresholds.iter().all(|limit| (new > limit) == (noted > *limit));
+        let new = match thresholds.iter().any(is_crossed) {
+            true => Some(middle),
+            false => self.round_trip.beyond(band(noted)).filter(|new| !is_held && keeps_sides(new)),
+        };
+        if let Some(new) = new {
+            (self.latency, self.noted_before) = (new, 0);
         }
     }
 
@@ -193,6 +213,7 @@ impl Sampler {
     fn pass(&mut self, sample: &Sample, wall: Timestamp) {
         self.abstentions = 0;
         self.noted_before = self.noted_before.saturating_add(1);
+        self.latest = [sample.latency, self.latest[0], self.latest[1]];
         let length = match self.run {
             Run::Passes(n) if n > 0 => n.saturating_add(1),
             Run::Passes(_) | Run::Failures(_) => {
@@ -340,6 +361,14 @@ impl RoundTrip {
                 deviation - deviation / 4 + smooth.abs_diff(sample) / 4,
             ),
         });
+    }
+
+    /// Returns the smoothed latency if it has left a band by more than an eighth.
+    fn beyond(&self, noted: u8) -> Option<Duration> {
+        let (smooth, _) = self.estimate?;
+        let at = |micros| band(Duration::from_micros(micros));
+        let has_left = at(smooth - smooth / 8) > noted || at(smooth + smooth / 8) < noted;
+        has_left.then(|| Duration::from_micros(smooth))
     }
 
     fn timed_out(&mut self) {

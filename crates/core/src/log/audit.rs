@@ -7,16 +7,22 @@
 //! they agree.
 
 use alloc::sync::Arc;
+use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::command::Actor;
 use crate::event::Event;
 use crate::id::{RequestId, ServiceId};
+use crate::observation::ObserverState;
+use crate::quorum::{Verdict, first_probe};
 use crate::stored::{self, Encoded};
 use crate::time::Timestamp;
 
 pub use crate::hash::Hash;
+
+/// Round of probes that is assumed for verdicts from before logic version 12.
+const ASSUMED_ROUND: Duration = Duration::from_secs(60);
 
 /// The end of an audit chain: its length and its last hash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +53,22 @@ pub struct Content {
     pub service: Option<ServiceId>,
     /// The event.
     pub event: Event,
+}
+
+impl Content {
+    /// Returns the time of the first probe that led to a verdict; `None` if no probe did.
+    ///
+    /// Objectives count from the same time. An older record lacks it, so its evidence is read
+    /// instead, without probes before `earliest`.
+    pub fn first_probe(&self, earliest: Timestamp) -> Option<Timestamp> {
+        let Event::VerdictChanged { to, evidence, probed_at, .. } = &self.event else {
+            return None;
+        };
+        let state = if *to == Verdict::Down { ObserverState::Down } else { ObserverState::Up };
+        let times = evidence.iter().filter(|one| one.state == state).map(|one| one.since);
+        let times = times.filter(|since| (earliest..=self.at).contains(since));
+        probed_at.or_else(|| first_probe(times, ASSUMED_ROUND))
+    }
 }
 
 /// A record of the audit chain, kept as the bytes that were hashed.

@@ -162,6 +162,9 @@ pub enum Event {
         to: Verdict,
         /// Opinions that were counted for the verdict.
         evidence: Vec<Evidence>,
+        /// Time of the first probe that showed it; read it by
+        /// [`Content::first_probe`](crate::audit::Content::first_probe).
+        probed_at: Option<Timestamp>,
     },
     /// Too many observers abstain from a check for a verdict, so verdicts stay as they are.
     CheckUnjudged {

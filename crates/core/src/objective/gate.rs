@@ -18,8 +18,6 @@ use crate::time::Timestamp;
 pub struct GateRequest<'a> {
     /// Risk of the change.
     pub risk: Risk,
-    /// `true` if the change is a fix of security, or one that a regulator demands.
-    pub security: bool,
     /// Name of the caller; nobody uses a waiver that they approved.
     pub by: &'a str,
 }
@@ -120,9 +118,6 @@ fn judge(
             }
             _ => finding(GateVerdict::Allow, state),
         };
-    }
-    if request.security {
-        return finding(GateVerdict::Allow, format!("{state}, and fixes of security always pass"));
     }
     if left > policy.block_below.ratio() || request.risk < policy.risk {
         return finding(GateVerdict::Warn, state);

@@ -16,6 +16,7 @@ mod entry;
 mod figures;
 mod gate;
 mod ledger;
+mod partial;
 mod replay;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -27,6 +28,7 @@ pub use entry::{EventCount, LedgerEntry, LevelStep, SliceCount};
 pub use figures::{Attainment, BudgetFigures};
 pub use gate::{GateDecision, GateFinding, GateRequest, GateVerdict, gate};
 pub use ledger::Ledger;
+pub use partial::{PartialWindow, PartialWindows};
 pub use replay::{BurnEpisode, Replayed, replay};
 pub use text::{clock_text, percent_text};
 pub(crate) use trails::Sight;
@@ -75,6 +77,8 @@ pub struct Objective {
     pub burning: Burning,
     /// Endpoints that clients got lately.
     pub trails: Trails,
+    /// Maintenance windows over some of the service's endpoints.
+    pub partial_windows: PartialWindows,
 }
 
 /// Times that one exclusion or maintenance window takes out of an objective.
@@ -108,6 +112,7 @@ impl Objective {
             excluded: Vec::new(),
             burning: Burning::default(),
             trails: Trails::default(),
+            partial_windows: PartialWindows::default(),
         }
     }
 

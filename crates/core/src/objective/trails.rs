@@ -8,16 +8,14 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::{FULL_OUTAGE, LevelStep};
+use crate::quorum::LOOK_BACK;
 use crate::resource::{Slo, Weighting};
 use crate::time::Timestamp;
 
-/// Longest time by which a verdict is written back.
-const LOOK_BACK: Duration = Duration::from_secs(1800);
 /// Most turns of a trail.
 const MOST_TURNS: usize = 8;
 /// Level of a partial outage under the preset `statuspage`, in millionths.
@@ -147,9 +145,23 @@ impl Trails {
         steps
     }
 
-    fn steps_from(&self, slo: &Slo, first: Timestamp) -> Vec<LevelStep> {
+    /// Returns a time, and those of all later turns.
+    pub(super) fn times_from(&self, first: Timestamp) -> BTreeSet<Timestamp> {
         let turns = self.endpoints.values().flat_map(|trail| &trail.turns).map(|turn| turn.at);
-        let times: BTreeSet<Timestamp> = turns.filter(|at| *at > first).chain([first]).collect();
+        turns.filter(|at| *at > first).chain([first]).collect()
+    }
+
+    /// Returns the served endpoints that fail at a time; none if that does not count.
+    pub(super) fn failing(&self, slo: &Slo, at: Timestamp) -> Vec<&str> {
+        let counts = self.level(slo, at).is_some_and(|level| level > 0);
+        let fails = |turn: &TrailTurn| turn.weight.is_some() && turn.fitness == Fitness::Bad;
+        let failing =
+            self.endpoints.iter().filter(|(_, one)| counts && one.at(at).is_some_and(fails));
+        failing.map(|(name, _)| name.as_str()).collect()
+    }
+
+    fn steps_from(&self, slo: &Slo, first: Timestamp) -> Vec<LevelStep> {
+        let times = self.times_from(first);
         let step = |from| LevelStep { from, level: self.level(slo, from) };
         let mut steps: Vec<LevelStep> = times.into_iter().map(step).collect();
         steps.dedup_by_key(|step| step.level);

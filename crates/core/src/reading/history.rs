@@ -86,7 +86,8 @@ fn in_brackets(reason: &str) -> String {
 
 fn verdicts(view: &View, records: &[Record]) -> Vec<Reason> {
     let told = records.iter().filter_map(|record| {
-        let Event::VerdictChanged { endpoint, check, from, to, evidence } = &record.content.event
+        let Event::VerdictChanged { endpoint, check, from, to, evidence, .. } =
+            &record.content.event
         else {
             return None;
         };

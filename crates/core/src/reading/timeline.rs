@@ -8,7 +8,6 @@ use crate::audit::{Content, Record};
 use crate::event::Event;
 use crate::id::IncidentId;
 use crate::incident::Incident;
-use crate::observation::ObserverState;
 use crate::quorum::Verdict;
 use crate::time::Timestamp;
 
@@ -74,13 +73,11 @@ impl Incident {
         let mut times = IncidentTimes { told_at, ..IncidentTimes::default() };
         let mut firing: BTreeSet<&AlertKey> = BTreeSet::new();
         let contents = records.into_iter().map(|record| &record.content);
-        for Content { at, event, .. } in contents.filter(|content| content.at >= self.began_at) {
+        for content in contents.filter(|content| content.at >= self.began_at) {
+            let Content { at, event, .. } = content;
             match event {
-                Event::VerdictChanged { to: Verdict::Down, evidence, .. }
-                    if times.judged_at.is_none() =>
-                {
-                    let failed = evidence.iter().filter(|one| one.state == ObserverState::Down);
-                    times.failed_at = failed.map(|one| one.since).min();
+                Event::VerdictChanged { to: Verdict::Down, .. } if times.judged_at.is_none() => {
+                    times.failed_at = content.first_probe(Timestamp(0));
                     times.judged_at = Some(*at);
                 }
                 Event::SelectionChanged { .. } if times.judged_at.is_some() => {
@@ -139,7 +136,14 @@ mod tests {
 
     fn verdict(to: Verdict) -> Event {
         let (endpoint, check) = ("e1".parse().expect("valid"), "http".parse().expect("valid"));
-        Event::VerdictChanged { endpoint, check, from: Verdict::Up, to, evidence: Vec::new() }
+        Event::VerdictChanged {
+            endpoint,
+            check,
+            from: Verdict::Up,
+            to,
+            evidence: Vec::new(),
+            probed_at: None,
+        }
     }
 
     fn began(subject: &str) -> Event {

@@ -274,12 +274,16 @@ fn trouble_since(service: &ServiceState, from: &Selection, cause: Cause) -> Opti
         return None;
     }
     let down = |opinion: &&OpinionState| opinion.state == ObserverState::Down;
+    // A verdict from before logic version 12 is not dated.
+    let earliest = |endpoint: &EndpointState| {
+        let opinions = endpoint.checks.values().flat_map(|check| check.opinions.values());
+        opinions.filter(down).map(|opinion| opinion.since).min()
+    };
     from.served
         .iter()
         .filter_map(|one| service.endpoints.get(&one.endpoint))
         .filter(|endpoint| endpoint.verdict == Verdict::Down)
-        .flat_map(|endpoint| endpoint.checks.values())
-        .flat_map(|check| check.opinions.values().filter(down).map(|opinion| opinion.since))
+        .filter_map(|endpoint| endpoint.probed_at.or_else(|| earliest(endpoint)))
         .min()
 }
 

@@ -11,11 +11,14 @@ use super::{AgentState, CheckState, EndpointState, OpinionState, Snapshot, State
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
 use crate::observation::ObserverState;
-use crate::quorum::{self, Evidence, Tally, Verdict, Voice};
+use crate::quorum::{self, Evidence, LOOK_BACK, Tally, Verdict, Voice};
 use crate::spec::{CheckKind, Service};
+use crate::time::Timestamp;
 
 /// Logic version from which only observers with an opinion are counted.
 pub(crate) const HEARD_DECIDE: u32 = 2;
+/// Logic version from which a verdict has the time of its first probe.
+const DATES_VERDICTS: u32 = 12;
 
 /// Observers that have a vote in verdicts, with the rule for counting them.
 #[derive(Clone, Copy)]
@@ -46,11 +49,14 @@ impl State {
                 }
                 endpoint.verdict = after;
                 endpoint.since = *data.at;
+                let probed_at =
+                    probed_at(&service.spec, endpoint).filter(|_| logic_version >= DATES_VERDICTS);
+                endpoint.probed_at = probed_at;
                 let Some(check) = bench.decisive(after) else { continue };
                 let evidence = evidence_of(&endpoint.checks[&check], observers.agents);
-                let endpoint = name.clone();
+                let (endpoint, from, to) = (name.clone(), before, after);
                 let event =
-                    Event::VerdictChanged { endpoint, check, from: before, to: after, evidence };
+                    Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at };
                 work.say_of_itself(Some(id), event);
             }
         });
@@ -144,6 +150,26 @@ impl<'a> Observers<'a> {
         let voters = if self.voters.is_empty() { observers().count() } else { self.voters.len() };
         quorum::tally(&spec.quorum, u32::try_from(voters).unwrap_or(u32::MAX), voices)
     }
+}
+
+/// Returns the time of the first probe that showed the verdict that an endpoint has just got.
+///
+/// An endpoint is down from its first failing check on, and up from its last passing one.
+pub(super) fn probed_at(spec: &Service, endpoint: &EndpointState) -> Option<Timestamp> {
+    let (verdict, now) = (endpoint.verdict, endpoint.since);
+    let state = if verdict == Verdict::Up { ObserverState::Up } else { ObserverState::Down };
+    let agreeing = endpoint.checks.iter().filter(|(_, check)| check.verdict == verdict);
+    let probes = agreeing.map(|(name, check)| {
+        let declared = spec.checks.iter().find(|declared| declared.name == *name)?;
+        let times = check.opinions.values().filter(|one| one.state == state).map(|one| one.since);
+        quorum::first_probe(times, declared.interval.saturating_add(declared.timeout))
+    });
+    let probed_at = match verdict {
+        Verdict::Down => probes.flatten().min(),
+        Verdict::Up => probes.map(|probe| probe.unwrap_or(now)).max(),
+        Verdict::Unknown => None,
+    };
+    probed_at.map(|at| at.clamp(now.before(LOOK_BACK), now))
 }
 
 /// Combines the checks of an endpoint: down if any check is down, up if all are up.

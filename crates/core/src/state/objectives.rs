@@ -12,6 +12,8 @@ mod sights;
 #[cfg(test)]
 mod tests;
 
+pub(super) use exclusions::EXCLUDES_BY_ENDPOINT;
+
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
@@ -21,6 +23,7 @@ use super::conditions::{Condition, Conditions};
 use super::{ServiceState, Snapshot, State, Work};
 use crate::alert::{AlertFamily, AlertKey, Labels, labels_of_service};
 use crate::command::Command;
+use crate::decision::Basis;
 use crate::event::Event;
 use crate::id::{ResourceName, ServiceId};
 use crate::objective::{LedgerEntry, LevelStep, Objective, SloTerms, Trails};
@@ -57,9 +60,7 @@ impl State {
         for name in &names {
             let mut changed = declared.contains(name) && self.settle_terms(work, name);
             if excludes_anew || declared.contains(name) {
-                for entry in self.exclusion_entries(name, &sources) {
-                    changed |= self.enter(work, name, entry);
-                }
+                changed |= self.follow_exclusions(work, name, &sources);
             }
             changed |= self.follow_levels(work, name, was_unwatched);
             let due = self.data.objectives.get(name).and_then(|one| one.burning.due);
@@ -93,7 +94,8 @@ impl State {
         self.enter(work, name, entry)
     }
 
-    /// Records the levels that follow from verdicts and answers. Returns `true` if any is new.
+    /// Records the levels that follow from verdicts and answers, and those of them that windows
+    /// over some endpoints exclude. Returns `true` if anything is new.
     fn follow_levels(
         &mut self,
         work: &mut Work<'_>,
@@ -112,12 +114,33 @@ impl State {
             steps.insert(0, LevelStep { from: self.data.warned_at, level: None });
             steps.dedup_by_key(|step| step.level);
         }
-        let is_new =
-            steps.first().is_some_and(|first| stored.ledger.steps_from(first.from) != steps);
-        if trails != stored.trails {
-            self.change_objective(name, |objective| objective.trails = trails);
+        let first = steps.first().map_or(at, |first| first.from);
+        let mut windows = stored.partial_windows.clone();
+        windows.follow(service.selection.basis == Basis::AllDown, at);
+        let mut entries = windows.entries((slo, &trails), &stored.excluded, first);
+        if stored.ledger.steps_from(first) != steps {
+            entries.insert(0, LedgerEntry::Levels(steps));
         }
-        is_new && self.enter(work, name, LedgerEntry::Levels(steps))
+        if trails != stored.trails || windows != stored.partial_windows {
+            self.change_objective(name, |objective| {
+                (objective.trails, objective.partial_windows) = (trails, windows);
+            });
+        }
+        self.enter_all(work, name, entries)
+    }
+
+    /// Makes these entries. Returns `true` if there are any.
+    fn enter_all(
+        &mut self,
+        work: &mut Work<'_>,
+        name: &ResourceName,
+        entries: Vec<LedgerEntry>,
+    ) -> bool {
+        let mut changed = false;
+        for entry in entries {
+            changed |= self.enter(work, name, entry);
+        }
+        changed
     }
 
     /// Makes an entry in a ledger and in the audit log. Returns `false` if there is no such ledger.

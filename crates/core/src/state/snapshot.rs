@@ -285,6 +285,8 @@ pub struct EndpointState {
     pub since: Timestamp,
     /// Checks by name.
     pub checks: BTreeMap<CheckName, CheckState>,
+    /// Time of the first probe that showed the verdict, if one did.
+    pub probed_at: Option<Timestamp>,
 }
 
 /// Replicated data of one check of an endpoint.
@@ -311,6 +313,8 @@ pub struct OpinionState {
     pub since: Timestamp,
     /// Latency band of the endpoint ([`crate::latency::band`]).
     pub band: u8,
+    /// The same latency in microseconds; absent in opinions from before logic version 12.
+    pub latency_us: Option<u32>,
     /// Number of the report that brought the opinion.
     pub sequence: u64,
     /// Boot of the observer at that report.

@@ -121,6 +121,7 @@ fn at_best(state: &CheckState, agents: &BTreeMap<AgentId, AgentState>) -> CheckS
         failure: None,
         since: Timestamp(0),
         band: 0,
+        latency_us: None,
         sequence: 0,
         boot: BootId(0),
         recorded_at: Timestamp(0),

@@ -89,7 +89,7 @@ fn converged(service: &str, told: &Convergence) -> String {
 pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
     let service = record.content.service.as_ref().map_or(String::new(), ToString::to_string);
     Some(match &record.content.event {
-        Event::VerdictChanged { endpoint, check, from, to, evidence: opinions } => {
+        Event::VerdictChanged { endpoint, check, from, to, evidence: opinions, .. } => {
             let counted = evidence(view, opinions);
             let from = from.label();
             let head = format!("verdict {service}/{endpoint} {from} -> {} by {check}", to.label());

@@ -10,10 +10,11 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
 use holdfast_core::decision::Selection;
-use holdfast_core::objective::{Objective, SloTerms};
 use holdfast_core::observation::{Observation, ObserverState, Target, fingerprint};
 use holdfast_core::quorum::{Share, Tally, Verdict};
-use holdfast_core::resource::{Indicator, Slo};
+use holdfast_core::resource::{
+    Period, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Slo,
+};
 use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::spec::{
     Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, HttpCheck, Policy, Pool, Quorum,
@@ -591,14 +592,18 @@ async fn latency_is_followed_once_an_objective_is_about_it() {
     *stage.script.latency.lock().expect("nobody panics with it") = ms(20);
     sleep(100 * SECOND).await;
     assert!(latency().is_some_and(|latency| latency < ms(5)), "{:?}", latency());
-    let slo = Slo { indicator: Indicator::Latency, ..Slo::new(services[0].id.clone()) };
-    let terms = SloTerms::of(&slo, holdfast_core::spec::Tier::new(1)).expect("it has a target");
+    let slo = Slo { threshold: Some(Period(ms(21))), ..Slo::new(services[0].id.clone()) };
+    let key = ResourceKey { kind: ResourceKind::Slo, name: "fast".parse().expect("valid") };
     let mut timed = view(&services);
-    let objective = Arc::new(Objective::new(terms, Timestamp(0)));
-    timed.objectives.insert("fast".parse().expect("valid"), objective);
+    let declared = ResourceState { spec: ResourceSpec::Slo(slo), revision: 1 };
+    timed.resources.insert(key, Arc::new(declared));
     stage.view.send_replace(Arc::new(timed));
     sleep(5 * SECOND).await;
     assert!(latency().is_some_and(|latency| latency > ms(15)), "{:?}", latency());
+    // The same band, beyond the threshold.
+    *stage.script.latency.lock().expect("nobody panics with it") = ms(22);
+    sleep(40 * SECOND).await;
+    assert!(latency().is_some_and(|latency| latency > ms(21)), "{:?}", latency());
 }
 
 /// Twelve endpoints in four services.

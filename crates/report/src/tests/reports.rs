@@ -242,6 +242,17 @@ fn an_outage_across_the_end_of_a_month_is_divided_in_the_time_zone() {
 }
 
 #[test]
+fn a_failure_begins_when_the_downtime_of_the_objective_does() {
+    let mut group = Group::new();
+    group.declare(ResourceKind::Slo, "shop-up", json!({ "service": "shop", "target": 99.9 }));
+    // The observer's clock is an hour behind, and a verdict is dated back by 30 minutes at most.
+    group.at("03-05 12:00:00").sees("shop", "e1", false, 3600);
+    let report = data(march(), &group.records);
+    has(&report["failures"][0], json!({ "down_ms": 1_800_000, "detect_ms": 1_800_000 }));
+    has(&report["objectives"][0], json!({ "raw_down_ms": 1_800_000 }));
+}
+
+#[test]
 fn a_scope_leaves_the_others_out() {
     let records = two_months().0.records;
     let scope = ReportScope::of("service web".into(), [read("web")]);

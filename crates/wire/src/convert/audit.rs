@@ -112,13 +112,14 @@ fn to_kind(event: &Event) -> Kind {
             let endpoint = endpoint.to_string();
             Kind::EndpointDeregistered(pb::EndpointDeregistered { endpoint })
         }
-        Event::VerdictChanged { endpoint, check, from, to, evidence } => {
+        Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at } => {
             Kind::VerdictChanged(pb::VerdictChanged {
                 endpoint: endpoint.to_string(),
                 check: check.to_string(),
                 before: from.to_proto(),
                 after: to.to_proto(),
                 evidence: list(evidence),
+                probed_at_ms: probed_at.map(|at| at.0),
             })
         }
         Event::CheckUnjudged { check, endpoint, endpoints, why } => {
@@ -332,6 +333,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             from: enumerated("before", e.before)?,
             to: enumerated("after", e.after)?,
             evidence: from_list("evidence", e.evidence)?,
+            probed_at: e.probed_at_ms.map(Timestamp),
         }),
         Kind::CheckUnjudged(e) => Ok(Event::CheckUnjudged {
             check: parse("check", &e.check)?,

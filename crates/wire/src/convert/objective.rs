@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_core::alert::Span;
 use holdfast_core::objective::{
     BurnState, Burning, EventCount, Excluded, Fitness, Ledger, LedgerEntry, LevelStep, Objective,
-    SliceCount, SloTerms, Trail, TrailTurn, Trails,
+    PartialWindow, PartialWindows, SliceCount, SloTerms, Trail, TrailTurn, Trails,
 };
 use holdfast_core::resource::{Percent, Period};
 use holdfast_core::{ResourceName, Timestamp};
@@ -152,6 +152,26 @@ impl Convert for Excluded {
     }
 }
 
+impl Convert for PartialWindow {
+    type Proto = internal::PartialWindow;
+
+    fn to_proto(&self) -> internal::PartialWindow {
+        internal::PartialWindow {
+            source: Some(self.source.to_proto()),
+            span: Some(self.span.to_proto()),
+            endpoints: self.endpoints.iter().cloned().collect(),
+        }
+    }
+
+    fn from_proto(proto: internal::PartialWindow) -> Result<Self, DecodeError> {
+        Ok(Self {
+            source: required("source", proto.source)?,
+            span: required("span", proto.span)?,
+            endpoints: proto.endpoints.into_iter().collect(),
+        })
+    }
+}
+
 impl Convert for BurnState {
     type Proto = internal::BurnState;
 
@@ -216,6 +236,8 @@ pub(super) fn state(
         due_ms: objective.burning.due.map(|due| due.0),
         settled_ms: objective.trails.settled.0,
         trails: objective.trails.endpoints.iter().map(trail).collect(),
+        partial_windows: list(&objective.partial_windows.windows),
+        excludes_from_ms: objective.partial_windows.excludes_from.0,
     }
 }
 
@@ -242,6 +264,10 @@ pub(super) fn from_state(
         trails: Trails {
             settled: Timestamp(proto.settled_ms),
             endpoints: proto.trails.into_iter().map(from_trail).collect(),
+        },
+        partial_windows: PartialWindows {
+            windows: from_list("partial_windows", proto.partial_windows)?,
+            excludes_from: Timestamp(proto.excludes_from_ms),
         },
     };
     Ok((parse("name", &proto.name)?, Arc::new(objective)))

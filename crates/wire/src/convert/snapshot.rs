@@ -388,6 +388,7 @@ fn endpoint((name, state): (&holdfast_core::EndpointName, &EndpointState)) -> pb
         verdict: state.verdict.to_proto(),
         since_ms: state.since.0,
         checks: state.checks.iter().map(check).collect(),
+        probed_at_ms: state.probed_at.map(|at| at.0),
     }
 }
 
@@ -398,6 +399,7 @@ fn from_endpoint(
         verdict: enumerated("verdict", proto.verdict)?,
         since: Timestamp(proto.since_ms),
         checks: each("checks", proto.checks, from_check)?,
+        probed_at: proto.probed_at_ms.map(Timestamp),
     };
     Ok((parse("endpoint", &proto.endpoint)?, state))
 }
@@ -427,6 +429,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
         failure: state.failure.as_ref().map(Convert::to_proto),
         since_ms: state.since.0,
         band: state.band.into(),
+        latency_us: state.latency_us,
         sequence: state.sequence,
         boot: state.boot.0,
         recorded_at_ms: state.recorded_at.0,
@@ -440,6 +443,7 @@ fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), Deco
         failure: optional("failure", proto.failure)?,
         since: Timestamp(proto.since_ms),
         band: narrow("band", proto.band)?,
+        latency_us: proto.latency_us,
         sequence: proto.sequence,
         boot: BootId(proto.boot),
         recorded_at: Timestamp(proto.recorded_at_ms),

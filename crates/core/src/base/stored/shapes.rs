@@ -207,12 +207,12 @@ const SHAPES: &[Shape] = shapes! {
     Effect [ mute hold_failback exclude_from_objectives drain ]
     Ending [ Converged Superseded NotWithin ]
     Endpoint { name address port weight }
-    EndpointState { verdict since checks }
+    EndpointState { verdict since checks probed_at @12 }
     Event [ ZoneApplied { zone digest } ZoneDeleted { zone } ZoneUpdated { zone key changes unnamed }
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }
         ZoneCopied { zone from serial added removed digest } ZoneStale { zone problem } ZoneFresh { zone }
         ServiceApplied { digest } ServiceDeleted EndpointRegistered { endpoint address } EndpointDeregistered {
-        endpoint } VerdictChanged { endpoint check from to evidence } SelectionChanged { epoch from to cause
+        endpoint } VerdictChanged { endpoint check from to evidence probed_at @12 } SelectionChanged { epoch from to cause
         trouble_since all_down } MoveBlocked { reason wanted } MoveWithheld { wanted } OverrideSet OverrideEnded {
         order by reason } AutomationPaused AutomationResumed { by reason } AgentAdmitted { agent description }
         AgentRemoved { agent } ObserverSilenced { agent } ObserverHeard { agent } TermBegan { term leader }
@@ -288,10 +288,10 @@ const SHAPES: &[Shape] = shapes! {
     NewNote { text status severity title public cause @10 }
     Note { reason ticket owner provisional takes_over }
     NotifyTarget { address key }
-    Objective { terms since ledger heard_until open excluded burning trails }
+    Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
     Observation { target fingerprint state failure latency since abstention @2 }
     ObserverState [ Unknown Up Down ]
-    OpinionState { state failure since band sequence boot recorded_at abstention @2 }
+    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
     Outage [ None Partial Major ]
     Outages { since present changed_at days }
@@ -307,6 +307,8 @@ const SHAPES: &[Shape] = shapes! {
     PageGroup { name components }
     ParentDs { records ttl since seen_at }
     PartialDelivery { number missing }
+    PartialWindow { source span endpoints }
+    PartialWindows { windows excludes_from }
     Pause { actor reason set_at expires_at ticket @9 }
     PausedPart [ Region Service ]
     Pending { until actor changes }

@@ -4,7 +4,7 @@ use super::*;
 use crate::objective::GateVerdict::{Allow, Block, Warn};
 use crate::resource::Risk;
 
-const BY_BOB: GateRequest<'static> = GateRequest { risk: Risk::Medium, security: false, by: "bob" };
+const BY_BOB: GateRequest<'static> = GateRequest { risk: Risk::Medium, by: "bob" };
 
 fn decide(histories: &[History], request: GateRequest<'_>) -> GateDecision {
     let named = |(number, history): (usize, &History)| {
@@ -17,18 +17,17 @@ fn decide(histories: &[History], request: GateRequest<'_>) -> GateDecision {
 }
 
 #[test]
-fn the_gate_goes_by_budget_risk_and_class() {
+fn the_gate_goes_by_budget_and_risk() {
     // The budget is 2592 s.
-    for (down, risk, security, expected) in [
-        (1943, Risk::High, false, Allow),
-        (1944, Risk::High, false, Warn),
-        (2591, Risk::High, false, Warn),
-        (2592, Risk::Medium, false, Block),
-        (9000, Risk::Low, false, Warn),
-        (9000, Risk::High, true, Allow),
+    for (down, risk, expected) in [
+        (1943, Risk::High, Allow),
+        (1944, Risk::High, Warn),
+        (2591, Risk::High, Warn),
+        (2592, Risk::Medium, Block),
+        (9000, Risk::Low, Warn),
     ] {
         let history = History::up(json!({})).outage(DAY, down);
-        let decision = decide(&[history], GateRequest { risk, security, ..BY_BOB });
+        let decision = decide(&[history], GateRequest { risk, ..BY_BOB });
         assert_eq!(decision.verdict, expected, "{down} {risk:?}: {}", decision.reason);
     }
     let strict = json!({ "gate": { "warn_below": 60, "block_below": 50, "risk": "low" } });

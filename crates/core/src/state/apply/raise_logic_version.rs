@@ -12,6 +12,7 @@ use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::name::DnsName;
 use crate::state::alerts::{ALERTS, WARNS_EARLY};
+use crate::state::objectives::EXCLUDES_BY_ENDPOINT;
 use crate::state::publish::{HINTS_ONCE, zone_of};
 use crate::state::{State, Work};
 use crate::stored;
@@ -51,6 +52,7 @@ impl State {
             // By older rules, causes hid alerts from people whom they do not reach.
             self.touch_groups();
         }
+        self.unchecked.exclusions |= comes(EXCLUDES_BY_ENDPOINT);
         work.say(None, Event::LogicVersionRaised { version });
         self.touch_all(work);
         Ok(Reply::Done)

@@ -14,12 +14,14 @@ use super::not_found;
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
-use crate::latency::band;
+use crate::latency::{band, micros};
 use crate::observation::{Extent, Observation, Report, Target};
 use crate::state::{AgentState, CheckState, OpinionState, State, Touch, Work};
 
 /// Logic version from which a new cause of failure replaces the recorded one, with its detail.
 const FOLLOWS_CAUSES: u32 = 5;
+/// Logic version from which an opinion has its latency, and not only the band.
+const KEEPS_LATENCY: u32 = 12;
 
 impl State {
     pub(in crate::state) fn record_observations(
@@ -76,9 +78,13 @@ impl State {
         let Some(check) = check else { return false };
         let known = check.opinions.get(&report.agent);
         let follows_causes = self.data.logic_version >= FOLLOWS_CAUSES;
-        let same_cause =
-            |known: &OpinionState| !follows_causes || known.failure == observation.failure;
-        if known.is_some_and(|known| says_again(known, report, observation) && same_cause(known)) {
+        let keeps_latency = self.data.logic_version >= KEEPS_LATENCY;
+        let latency_us = keeps_latency.then(|| micros(observation.latency));
+        let same_detail = |known: &OpinionState| {
+            known.latency_us == latency_us
+                && (!follows_causes || known.failure == observation.failure)
+        };
+        if known.is_some_and(|known| says_again(known, report, observation) && same_detail(known)) {
             return true;
         }
         let opinion = OpinionState {
@@ -86,6 +92,7 @@ impl State {
             failure: observation.failure.clone(),
             since: observation.since,
             band: band(observation.latency),
+            latency_us,
             sequence: report.sequence,
             boot: report.boot,
             recorded_at: self.data.at,

@@ -192,7 +192,7 @@ fn fit_endpoint(
         let fresh = CheckState { fingerprint, ..CheckState::default() };
         checks.insert(check.name.clone(), state.unwrap_or(fresh));
     }
-    EndpointState { verdict: learnt.verdict, since: learnt.since, checks }
+    EndpointState { checks, ..learnt }
 }
 
 /// Returns `true` if the check asks the same question of the same address, with the same timing.

@@ -1,18 +1,24 @@
 //! Writes approved exclusions, and maintenance windows that are under way, into the objectives.
 //!
 //! An objective keeps the past times of a window, also when the window is deleted. A window never
-//! excludes time before its declaration: that takes an approved exclusion.
+//! excludes time before its declaration: that takes an approved exclusion. Windows exclude all their
+//! time only if they cover every endpoint; [`PartialWindows`] has the rule for the others.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{declared, labels_of};
 use crate::alert::{Matchers, Span};
 use crate::id::ResourceName;
-use crate::objective::{Excluded, LedgerEntry};
+use crate::objective::{Excluded, LedgerEntry, Objective, PartialWindow, PartialWindows};
 use crate::plan::under_way;
 use crate::resource::{Effect, ExclusionType, ResourceKey, ResourceKind, ResourceSpec};
-use crate::state::State;
+use crate::spec::Service;
+use crate::state::{State, Work};
 use crate::time::Timestamp;
+
+/// Logic version from which a window excludes only the failures of the endpoints that it covers.
+pub(in crate::state) const EXCLUDES_BY_ENDPOINT: u32 = 12;
 
 /// An approved exclusion, or a window that excludes the present time.
 pub(super) struct Source {
@@ -51,41 +57,81 @@ impl State {
         sources.collect()
     }
 
-    /// Returns the entries after which an objective excludes what these sources say.
-    pub(super) fn exclusion_entries(
-        &self,
+    /// Has an objective exclude what these sources say. Returns `true` if it gets an entry.
+    pub(super) fn follow_exclusions(
+        &mut self,
+        work: &mut Work<'_>,
         name: &ResourceName,
         sources: &[Source],
-    ) -> Vec<LedgerEntry> {
+    ) -> bool {
         let (at, data) = (self.data.at, &*self.data);
         let (Some(objective), Some((_, service)), Some(labels)) =
             (data.objectives.get(name), declared(data, name), labels_of(data, name))
         else {
-            return Vec::new();
+            return false;
         };
+        let (mut partial, is_whole) = self.windows_over(&service.spec, sources);
         let covers = |source: &&Source| match is_window(&source.key) {
-            true => self.endpoints_of(&service.spec).any(|(.., one)| source.covers.matches(&one)),
+            true => is_whole && partial.iter().any(|window| window.source == source.key),
             false => source.span.until > objective.since && source.covers.matches(&labels),
         };
-        let mut wanted: Vec<&Source> = sources.iter().filter(covers).collect();
-        let mut entries = Vec::new();
-        for known in &objective.excluded {
-            let is_over = is_window(&known.source) && known.spans.iter().all(|one| one.until <= at);
-            if let Some(place) = wanted.iter().position(|source| source.is_recorded_in(known)) {
-                wanted.remove(place);
-            } else if !is_over {
-                let from = if is_window(&known.source) { at } else { Timestamp(0) };
-                entries.push(LedgerEntry::Included { source: known.source.clone(), from });
-            }
+        let wanted: Vec<&Source> = sources.iter().filter(covers).collect();
+        // Events do not say which endpoint had them.
+        if is_whole || objective.terms.indicator.has_events() {
+            partial.clear();
         }
-        entries.extend(wanted.into_iter().map(|source| LedgerEntry::Excluded {
-            source: source.key.clone(),
-            kind: source.kind,
-            span: source.span,
-            retroactive: !is_window(&source.key) && source.span.from.max(objective.since) < at,
-        }));
-        entries
+        let entries = entries_for(objective, wanted, &partial, at);
+        let mut windows =
+            if is_whole { PartialWindows::default() } else { objective.partial_windows.clone() };
+        windows.renew(partial, at);
+        if windows != objective.partial_windows {
+            self.change_objective(name, |objective| objective.partial_windows = windows);
+        }
+        self.enter_all(work, name, entries)
     }
+
+    /// Returns the windows over any endpoint of a service, and `true` if they exclude all its time.
+    fn windows_over(&self, service: &Service, sources: &[Source]) -> (Vec<PartialWindow>, bool) {
+        let over = |source: &Source| {
+            let covered = self.endpoints_of(service).filter(|(.., one)| source.covers.matches(one));
+            let endpoints = covered.map(|(_, name, _)| String::from(name.as_str())).collect();
+            PartialWindow { source: source.key.clone(), span: source.span, endpoints }
+        };
+        let windows = sources.iter().filter(|source| is_window(&source.key)).map(over);
+        let windows: Vec<_> = windows.filter(|window| !window.endpoints.is_empty()).collect();
+        let is_covered = |name: &str| windows.iter().any(|window| window.endpoints.contains(name));
+        let is_whole = self.data.logic_version < EXCLUDES_BY_ENDPOINT
+            || service.endpoints().all(|(_, endpoint)| is_covered(endpoint.name.as_str()));
+        (windows, is_whole)
+    }
+}
+
+/// Returns the entries after which an objective excludes the times of these sources.
+///
+/// It leaves those of the partial windows as they are, because they follow the levels.
+fn entries_for(
+    objective: &Objective,
+    mut wanted: Vec<&Source>,
+    partial: &[PartialWindow],
+    at: Timestamp,
+) -> Vec<LedgerEntry> {
+    let mut entries = Vec::new();
+    for known in &objective.excluded {
+        let is_over = is_window(&known.source) && known.spans.iter().all(|one| one.until <= at);
+        if let Some(place) = wanted.iter().position(|source| source.is_recorded_in(known)) {
+            wanted.remove(place);
+        } else if !is_over && partial.iter().all(|window| window.source != known.source) {
+            let from = if is_window(&known.source) { at } else { Timestamp(0) };
+            entries.push(LedgerEntry::Included { source: known.source.clone(), from });
+        }
+    }
+    entries.extend(wanted.into_iter().map(|source| LedgerEntry::Excluded {
+        source: source.key.clone(),
+        kind: source.kind,
+        span: source.span,
+        retroactive: !is_window(&source.key) && source.span.from.max(objective.since) < at,
+    }));
+    entries
 }
 
 impl Source {

@@ -1,18 +1,18 @@
 //! What an objective sees of a service: the served endpoints, whether they work, and since when.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::decision::Basis;
 use crate::id::{CheckName, RegionName};
-use crate::latency::{UNMEASURED, band};
+use crate::latency::{UNMEASURED, band, micros};
 use crate::objective::{Fitness, Sight, TrailTurn, Trails};
 use crate::observation::ObserverState;
 use crate::quorum::Verdict;
 use crate::resource::Slo;
 use crate::spec::{Pool, Service};
-use crate::state::judge::{Observers, is_heartbeat};
-use crate::state::{CheckState, EndpointState, ServiceState, Snapshot};
+use crate::state::judge::{Observers, is_heartbeat, probed_at};
+use crate::state::{CheckState, EndpointState, OpinionState, ServiceState, Snapshot};
 use crate::time::Timestamp;
 
 /// Returns the state of each endpoint that is served or has a trail, by its name.
@@ -65,36 +65,32 @@ fn fitness_of(
         is_heartbeat(spec, name) || !observers.tally(spec, check).stale
     };
     let agreeing = || endpoint.checks.iter().filter(|(_, check)| check.verdict == endpoint.verdict);
-    let began = agreeing().map(|check| first_probe(spec, check).unwrap_or(data.at));
-    let (fitness, began) = match endpoint.verdict {
-        Verdict::Down if agreeing().any(|check| is_fresh(&check)) => (Fitness::Bad, began.min()),
+    let is_slow = || {
+        let is_over = |limit| endpoint.checks.values().any(|check| is_slower(check, limit));
+        slo.threshold.is_some_and(|threshold| is_over(threshold.0))
+    };
+    let fitness = match endpoint.verdict {
+        Verdict::Down if agreeing().any(|check| is_fresh(&check)) => Fitness::Bad,
         Verdict::Up if agreeing().all(|check| is_fresh(&check)) => {
-            let is_slow = slo.threshold.is_some_and(|threshold| {
-                endpoint.checks.values().any(|check| is_slower(check, band(threshold.0)))
-            });
-            if is_slow { (Fitness::Bad, None) } else { (Fitness::Good, began.max()) }
+            if is_slow() {
+                return (Fitness::Bad, data.at);
+            }
+            Fitness::Good
         }
-        _ => (Fitness::Unknown, None),
+        _ => return (Fitness::Unknown, data.at),
     };
     // Only a new verdict says something about the past.
-    (fitness, began.filter(|_| endpoint.since == data.at).unwrap_or(data.at))
+    let began = if endpoint.since == data.at { probed_at(spec, endpoint) } else { None };
+    (fitness, began.unwrap_or(data.at))
 }
 
-/// Returns the time of the first probe in the series that led to the verdict of a check.
-///
-/// All observers see a real change within one round of probes. One that has been of this opinion
-/// for longer had a reason of its own, and does not count.
-fn first_probe(spec: &Service, (name, check): (&CheckName, &CheckState)) -> Option<Timestamp> {
-    let declared = spec.checks.iter().find(|declared| declared.name == *name)?;
-    let state = if check.verdict == Verdict::Up { ObserverState::Up } else { ObserverState::Down };
-    let times = || check.opinions.values().filter(|one| one.state == state).map(|one| one.since);
-    let round = times().max()?.before(declared.interval.saturating_add(declared.timeout));
-    times().filter(|since| *since >= round).min()
-}
-
-/// Returns `true` if most observers that measure a check's latency have it above a band.
-fn is_slower(check: &CheckState, allowed: u8) -> bool {
+/// Returns `true` if most observers that measure a check's latency have it above a threshold.
+fn is_slower(check: &CheckState, threshold: Duration) -> bool {
     let up = check.opinions.values().filter(|opinion| opinion.state == ObserverState::Up);
-    let bands: Vec<u8> = up.map(|one| one.band).filter(|band| *band != UNMEASURED).collect();
-    2 * bands.iter().filter(|band| **band > allowed).count() > bands.len()
+    let measured = up.filter(|opinion| opinion.band != UNMEASURED);
+    let is_over = |opinion: &&OpinionState| match opinion.latency_us {
+        Some(latency) => latency > micros(threshold),
+        None => opinion.band > band(threshold),
+    };
+    2 * measured.clone().filter(is_over).count() > measured.count()
 }

@@ -1,6 +1,7 @@
 //! Objectives in the state: from probes, reports and declarations to figures.
 
 mod recount;
+mod windows;
 
 use alloc::string::{String, ToString};
 use alloc::vec;
@@ -35,8 +36,12 @@ struct Group {
 
 impl Group {
     fn new() -> Self {
+        Self::under(State::LOGIC_VERSION)
+    }
+
+    fn under(version: u32) -> Self {
         let mut group = Self { state: State::new(GroupId(1)), now: START, records: Vec::new() };
-        group.must(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        group.must(Command::RaiseLogicVersion { version });
         group.must(Command::ApplyZone { zone: zone(), if_revision: None });
         for id in 1..=3 {
             let name = format!("a{id}").parse().expect("a name");
@@ -230,6 +235,38 @@ fn an_endpoint_is_bad_while_most_observers_find_it_slow() {
         group.pass(7000);
     }
     assert_eq!(group.bad(), 7000);
+}
+
+#[test]
+fn a_threshold_acts_exactly_and_under_older_rules_at_the_end_of_its_band() {
+    for (version, expected) in [(11, 7000), (State::LOGIC_VERSION, 14_000)] {
+        let mut group = Group::under(version);
+        group.serve(service());
+        group.slo("up", "shop", json!({ "indicator": "latency", "threshold": "300ms" }));
+        for micros in [300_000, 300_001, 300_000, 363_000, 299_000] {
+            let opinion = (ObserverState::Up, Duration::from_micros(micros));
+            let ago = group.now.0 - START.0;
+            (1..=2).for_each(|agent| group.say(agent, "shop/e1", opinion, ago));
+            group.pass(7000);
+        }
+        assert_eq!(group.bad(), expected, "{version}");
+    }
+}
+
+#[test]
+fn the_verdict_and_the_failover_have_the_first_probe_that_the_ledger_counts_from() {
+    // The first observer failed alone for less than a minute, and for more than a round of probes.
+    let mut group = Group::with(service(), json!({}));
+    group.say(1, "shop/e1", (ObserverState::Down, FAST), 0);
+    group.pass(50_000);
+    group.records.clear();
+    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
+    let times = group.records.iter().filter_map(|record| match record.content.event {
+        Event::SelectionChanged { trouble_since, .. } => trouble_since,
+        _ => record.content.first_probe(Timestamp(0)),
+    });
+    assert_eq!(times.map(|at| group.now.0 - at.0).collect::<Vec<_>>(), [2000, 2000]);
+    assert_eq!(group.bad(), 2000);
 }
 
 #[test]

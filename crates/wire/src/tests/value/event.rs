@@ -56,13 +56,16 @@ pub(in crate::tests) fn event() -> impl Strategy<Value = Event> {
     let causes =
         vec![Cause::Declared, Cause::Ordered, Cause::Failed, Cause::Recovered, Cause::Judged];
     prop_oneof![
-        (endpoint_name(), check_name(), verdict(), verdict(), vec(evidence().boxed(), 0..3))
-            .prop_map(|(endpoint, check, from, to, evidence)| Event::VerdictChanged {
-                endpoint,
-                check,
-                from,
-                to,
-                evidence
+        (
+            endpoint_name(),
+            check_name(),
+            verdict(),
+            verdict(),
+            vec(evidence().boxed(), 0..3),
+            of(stamp())
+        )
+            .prop_map(|(endpoint, check, from, to, evidence, probed_at)| {
+                Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at }
             }),
         (
             (any::<u64>(), selection().boxed(), selection().boxed(), select(causes)),

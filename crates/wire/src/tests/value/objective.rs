@@ -2,7 +2,7 @@
 
 use holdfast_core::objective::{
     BurnState, Burning, EventCount, Excluded, Fitness, Ledger, LedgerEntry, LevelStep, Objective,
-    SliceCount, SloTerms, Trail, TrailTurn, Trails,
+    PartialWindow, PartialWindows, SliceCount, SloTerms, Trail, TrailTurn, Trails,
 };
 use holdfast_core::resource::{
     BudgetMethod, ExclusionMode, ExclusionType, Indicator, Percent, Period, UnknownTime,
@@ -95,6 +95,16 @@ fn trails() -> impl Strategy<Value = Trails> {
         .prop_map(|(settled, endpoints)| Trails { settled, endpoints })
 }
 
+fn partial_windows() -> impl Strategy<Value = PartialWindows> {
+    let window = (excluded(), vec(text(), 0..3)).prop_map(|(one, endpoints)| PartialWindow {
+        source: one.source,
+        span: one.spans[0],
+        endpoints: endpoints.into_iter().collect(),
+    });
+    (vec(window, 0..3), stamp())
+        .prop_map(|(windows, excludes_from)| PartialWindows { windows, excludes_from })
+}
+
 pub(crate) fn objective() -> impl Strategy<Value = Objective> {
     let ledger = (vec(any::<[u64; 5]>(), 0..4), any::<Option<u32>>()).prop_map(Ledger::from);
     let measured = (ledger, stamp(), btree_map(stamp(), count(), 0..3));
@@ -105,8 +115,29 @@ pub(crate) fn objective() -> impl Strategy<Value = Objective> {
         vec(excluded().boxed(), 0..3),
         burning(),
         trails().boxed(),
+        partial_windows().boxed(),
     )
-        .prop_map(|(terms, since, (ledger, heard_until, open), excluded, burning, trails)| {
-            Objective { terms, since, ledger, heard_until, open, excluded, burning, trails }
-        })
+        .prop_map(
+            |(
+                terms,
+                since,
+                (ledger, heard_until, open),
+                excluded,
+                burning,
+                trails,
+                partial_windows,
+            )| {
+                Objective {
+                    terms,
+                    since,
+                    ledger,
+                    heard_until,
+                    open,
+                    excluded,
+                    burning,
+                    trails,
+                    partial_windows,
+                }
+            },
+        )
 }
