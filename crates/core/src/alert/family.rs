@@ -71,7 +71,7 @@ pub enum AlertFamily {
     QuorumAtRisk,
     /// A receiver accepts no notification.
     ReceiverFails,
-    /// A single endpoint of a service is up, or fewer than its redundancy policy asks for.
+    /// A single endpoint of a service is up, fewer than its policy asks for, or all in one place.
     RedundancyLost,
     /// Almost every service has lost its endpoints in a region.
     RegionDown,

@@ -4,10 +4,12 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use crate::alert::{AlertFamily, AlertKey, OutsideReport};
 use crate::decision::BlockReason;
-use crate::id::ServiceId;
+use crate::id::{EndpointName, ServiceId};
+use crate::quorum::Verdict;
 use crate::view::View;
 
 /// Meaning of an alert, with the next step.
@@ -89,6 +91,12 @@ fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport) -> Advice {
 fn what_is_left(view: &View, key: &AlertKey, service: &str) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
     let redundancy = status.map(|status| &status.spec.context.redundancy);
+    let endpoints = status.into_iter().flat_map(|status| &status.endpoints);
+    let up: Vec<&EndpointName> =
+        endpoints.filter(|one| one.verdict == Verdict::Up).map(|one| &one.endpoint).collect();
+    if let Some((label, place)) = redundancy.and_then(|declared| declared.common_place(&up)) {
+        return format!("{service} is at risk: all endpoints that are up share {label} {place}");
+    }
     match redundancy.and_then(|declared| Some((declared.policy?.label(), declared.wanted()))) {
         Some((policy, wanted)) => {
             format!("{service} is at risk: its policy {policy} asks for {wanted} endpoints up")

@@ -1,7 +1,7 @@
 //! What a service has to withstand: how soon it recovers, and how many endpoints it can spare.
 //!
 //! No failover looks at these. [`crate::recovery`] compares the recovery time with the declaration,
-//! and the redundancy policy decides when a service has the alert of lost redundancy.
+//! and the redundancy decides when a service has the alert of lost redundancy.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -99,6 +99,16 @@ impl Redundancy {
             Some(RedundancyPolicy::OneSpare) => needs + 1,
             Some(RedundancyPolicy::Double) => needs * 2,
         }
+    }
+
+    /// Returns a label and its value, if there are several endpoints and all of them have it.
+    pub fn common_place(&self, endpoints: &[&EndpointName]) -> Option<(&str, &str)> {
+        let (first, others) = endpoints.split_first().filter(|(_, others)| !others.is_empty())?;
+        self.anti_affinity.iter().find_map(|(label, values)| {
+            let place = values.get(*first)?;
+            let is_common = others.iter().all(|other| values.get(*other) == Some(place));
+            is_common.then_some((label.as_str(), place.as_str()))
+        })
     }
 
     pub(super) fn validate(&self) -> Result<(), SpecError> {

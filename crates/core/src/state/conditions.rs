@@ -34,6 +34,8 @@ use crate::resource::alert_rules;
 use crate::spec::{Pool, Service};
 use crate::time::Timestamp;
 
+/// Logic version from which a service has lost its redundancy if all that is up is in one place.
+const PLACES_COUNT: u32 = 12;
 /// Time before the end of an order at which people are warned.
 const WARNED_BEFORE: Duration = Duration::from_secs(3600);
 /// Time after the begin of a pause at which people are reminded of it.
@@ -201,10 +203,10 @@ impl OfService<'_> {
     /// Judges each endpoint, and how many are left.
     fn judge_endpoints(&mut self) {
         let service = self.service;
-        let (mut up, mut down) = (0_usize, 0_usize);
+        let (mut up, mut down) = (Vec::new(), 0_usize);
         for (pool, endpoint) in service.spec.endpoints() {
             match self.verdict(&endpoint.name) {
-                Verdict::Up => up += 1,
+                Verdict::Up => up.push(&endpoint.name),
                 Verdict::Unknown => {}
                 Verdict::Down => {
                     down += 1;
@@ -216,8 +218,13 @@ impl OfService<'_> {
                 }
             }
         }
-        let wanted = service.spec.context.redundancy.wanted();
-        if (1..wanted).contains(&up) && down > 0 && up + down == service.endpoints.len() {
+        if down == 0 || up.len() + down != service.endpoints.len() {
+            return;
+        }
+        let redundancy = &service.spec.context.redundancy;
+        let is_in_one_place =
+            self.data.logic_version >= PLACES_COUNT && redundancy.common_place(&up).is_some();
+        if (1..redundancy.wanted()).contains(&up.len()) || is_in_one_place {
             self.holds(AlertFamily::RedundancyLost, "", &[]);
         }
     }

@@ -150,7 +150,13 @@ fn context(words: &Words) -> ServiceContext {
     };
     let needed = words.key("needs").unwrap_or_default().split_whitespace();
     let depends_on = needed.map(need).collect();
-    let redundancy = words.key("redundancy").map(redundancy).unwrap_or_default();
+    let mut redundancy = words.key("redundancy").map(redundancy).unwrap_or_default();
+    // `zones="e1:a e2:b"`
+    for word in words.key("zones").unwrap_or_default().split_whitespace() {
+        let (endpoint, zone) = word.split_once(':').expect("an endpoint and its zone");
+        let zones = redundancy.anti_affinity.entry("zone".into()).or_default();
+        zones.insert(parse(endpoint), zone.into());
+    }
     ServiceContext { depends_on, redundancy, ..ServiceContext::default() }
 }
 
