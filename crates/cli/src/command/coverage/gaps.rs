@@ -108,8 +108,8 @@ fn rank(service: &Service) -> u8 {
 }
 
 /// Tier 4 promises nothing, so it needs no second region and no objective.
-fn is_best_effort(service: &Service) -> bool {
-    rank(service) == 4
+pub(crate) fn is_best_effort(tier: Option<Tier>) -> bool {
+    tier.map(Tier::number) == Some(4)
 }
 
 /// A gap that a change of the manifest closes.
@@ -168,7 +168,7 @@ fn anti_affinity(service: &Service) -> Judged {
 }
 
 fn second_region(service: &Service) -> Judged {
-    match (is_best_effort(service), is_in_one_place(service)) {
+    match (is_best_effort(service.dns.tier), is_in_one_place(service)) {
         (true, _) => Judged::Aside,
         (false, false) => Judged::Met,
         (false, true) => {
@@ -197,7 +197,7 @@ fn runbook(service: &Service, inventory: &Inventory) -> Judged {
 }
 
 fn objective(service: &Service, inventory: &Inventory) -> Judged {
-    match inventory.measured.as_ref().filter(|_| !is_best_effort(service)) {
+    match inventory.measured.as_ref().filter(|_| !is_best_effort(service.dns.tier)) {
         None => Judged::Aside,
         Some(measured) if measured.contains(&service.id) => Judged::Met,
         Some(_) => to_edit(service, "no objective measures it", "add slos"),

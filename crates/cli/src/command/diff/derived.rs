@@ -2,11 +2,12 @@
 
 use holdfast_core::ServiceId;
 use holdfast_core::alert::Severity;
-use holdfast_core::resource::{Slo, SloTerms};
+use holdfast_core::resource::{Percent, Slo, SloTerms};
 use holdfast_core::spec::{Tier, default_ttl, drill_cadence};
 use serde_json::{Value, json};
 
 use super::{Change, changes};
+use crate::command::coverage::gaps::is_best_effort;
 use crate::manifest::{Manifest, duration};
 
 /// The derived values that these changes of a document bring.
@@ -21,10 +22,14 @@ fn derived(service: &ServiceId, tier: Option<&Value>) -> Value {
     let tier = tier.and_then(|number| Tier::new(u8::try_from(number.as_u64()?).ok()?));
     let is_bound = tier.is_some_and(|tier| tier.number() <= 1);
     let terms = SloTerms::of(&Slo::new(service.clone()), tier);
+    let with_target = Slo { target: Some(Percent::WHOLE), ..Slo::new(service.clone()) };
+    let slice = SloTerms::of(&with_target, tier).map(|terms| duration::format(terms.slice.0));
     json!({
         "default dns.ttl": duration::format(default_ttl(tier)),
+        "default slice of objectives": slice,
         "default target of objectives": terms.map_or_else(|| "none".to_owned(), |terms| terms.target.to_string()),
         "drill cadence": drill_cadence(tier).map_or_else(|| "none".to_owned(), duration::format),
+        "second region and objective": if is_best_effort(tier) { "not asked for" } else { "asked for" },
         "severity of an outage": Severity::of_outage(tier).label(),
         "unreachable rto": if is_bound { "refused" } else { "warned of" },
     })
@@ -46,12 +51,15 @@ mod tests {
         };
         let expected = [
             r#"default dns.ttl: "30s" → "1m""#,
+            r#"default slice of objectives: "10s" → "30s""#,
             r#"default target of objectives: "99.9" → "99.5""#,
             r#"drill cadence: "90d" → "180d""#,
             r#"severity of an outage: "critical" → "error""#,
             r#"unreachable rto: "refused" → "warned of""#,
         ];
         assert_eq!(told(json!({ "tier": 1 }), json!({ "tier": 2 })), expected);
+        let spared = r#"second region and objective: "asked for" → "not asked for""#;
+        assert!(told(json!({ "tier": 3 }), json!({ "tier": 4 })).iter().any(|line| line == spared));
         assert_eq!(told(json!({ "tier": 1, "a": 1 }), json!({ "tier": 1, "a": 2 })), [""; 0]);
     }
 }
