@@ -34,6 +34,20 @@ const ROWS: &[(&str, &[Value])] = &[
         "slices and levels of all objectives in both periods",
         &[("report/src/objectives.rs", "MOST_MARKS", "")],
     ),
+    ("services of one `policy replay`", &[("cli/src/command/policy.rs", "MOST_SERVICES", "")]),
+    (
+        "moves of a service that a replay keeps",
+        &[("core/src/reading/policy_replay/moves.rs", "MOST", "")],
+    ),
+    ("changes of opinions that an agent keeps", &[("core/src/state/opinions.rs", "MOST_KEPT", "")]),
+    (
+        "changes of opinions on one service in a replay",
+        &[("core/src/state/opinions.rs", "MOST_TOLD", "")],
+    ),
+    (
+        "changes of answers that `coverage` reads for drills",
+        &[("cli/src/command/coverage/inventory.rs", "MOST_CHANGES", "")],
+    ),
     ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
     (
         "alerts about uses of the role `breakglass`",

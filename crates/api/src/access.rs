@@ -45,6 +45,7 @@ const NEEDS: [(&str, Need); 73] = {
         ("AuditService/TailRecords", May(Read)),
         ("AuditService/VerifyLog", May(Audit)),
         ("AuditService/ExportLog", May(Audit)),
+        ("AuditService/GetOpinionHistory", May(Audit)),
         // Clients find the leader by it.
         ("ClusterService/GetCluster", Judged),
         ("ClusterService/AddMember", On(Administer, "cluster/members")),

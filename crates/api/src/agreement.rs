@@ -13,7 +13,7 @@ use holdfast_core::membership::MembershipChange;
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Declared};
+use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
 use holdfast_core::{Actor, AgentId, Command, GroupId, Outcome, Rejection, ServiceId, View};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
@@ -74,6 +74,9 @@ pub trait Consensus: Send + Sync + 'static {
         order: &Order,
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection>;
+
+    /// The latest opinions on a service, as far as this node has them; `None` if it knows no such service.
+    fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory>;
 
     /// The applied index and the hash of the state at it. Hashes everything, so it is asked for on purpose.
     fn state_hash(&self) -> (u64, Hash);

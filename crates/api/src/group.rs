@@ -14,7 +14,7 @@ use holdfast_core::audit::Hash;
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Declared};
+use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
 use holdfast_core::{Actor, Command, Outcome, Rejection, ServiceId, View};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
@@ -117,6 +117,10 @@ impl Consensus for Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         Self::preview_order(self, service, order, lasting)
+    }
+
+    fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
+        Self::opinion_history(self, service)
     }
 
     fn state_hash(&self) -> (u64, Hash) {

@@ -72,15 +72,7 @@ fn start() -> (Sandbox, Agent) {
 }
 
 fn start_empty() -> (Sandbox, Agent) {
-    let sandbox = Sandbox::new();
-    for line in [
-        "ca init --cluster c",
-        "ca issue agent a1 --address 127.0.0.1",
-        "ca issue user ada",
-        "secret new-key seal.key",
-    ] {
-        sandbox.printed(line, "table");
-    }
+    let sandbox = Sandbox::prepared();
     let agent = sandbox.start();
     (sandbox, agent)
 }

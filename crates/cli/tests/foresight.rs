@@ -61,15 +61,7 @@ fn fail_over(sandbox: &Sandbox) {
 
 #[test]
 fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
-    let sandbox = Sandbox::new();
-    for line in [
-        "ca init --cluster c",
-        "ca issue agent a1 --address 127.0.0.1",
-        "ca issue user ada",
-        "secret new-key seal.key",
-    ] {
-        sandbox.printed(line, "table");
-    }
+    let sandbox = Sandbox::prepared();
     let _agent = sandbox.start();
     write(&sandbox, "cart.yaml", CART);
     sandbox.printed("apply -f all.yaml cart.yaml", "table");
@@ -100,6 +92,28 @@ fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
     let line = "policy replay -f shy.yaml --audit log.jsonl --before cart.yaml --exit-code";
     let (code, text) = said(&sandbox, line);
     assert!(code == Some(2) && text.contains("- (held by observe_mode)"), "{text}");
-    assert!(text.contains("NOT JUDGED: the log has no probes"), "{text}");
+    assert!(text.contains("NOT JUDGED: nothing records single probes"), "{text}");
     assert_eq!(said(&sandbox, line).1, text, "a replay is deterministic");
+    opinions_come_from_the_agent(&sandbox);
+    mistyped_names_are_refused(&sandbox);
+}
+
+fn opinions_come_from_the_agent(sandbox: &Sandbox) {
+    write(sandbox, "any.yaml", &format!("{CART}  quorum: {{ regions: any }}\n"));
+    let (_, text) = said(sandbox, "policy replay -f any.yaml");
+    assert!(text.contains("no difference") && !text.contains("NOT JUDGED"), "{text}");
+    let (_, text) = said(sandbox, "policy replay -f any.yaml --audit log.jsonl --before cart.yaml");
+    assert!(text.contains("despite the change of quorum"), "{text}");
+}
+
+fn mistyped_names_are_refused(sandbox: &Sandbox) {
+    for (line, refusal) in [
+        ("policy replay -f cart.yaml --lose ue", "choose one of these: eu, us"),
+        ("policy replay -f cart.yaml --since 2999-01-01T00:00:00Z", "after the end of the records"),
+        ("policy replay -f cart.yaml --audit log.jsonl --before all.yaml", "lack service cart"),
+        ("coverage --namespace pya", "no service is in namespace pya"),
+    ] {
+        let (code, text) = said(sandbox, line);
+        assert!(code != Some(0) && text.contains(refusal), "{line}: {text}");
+    }
 }

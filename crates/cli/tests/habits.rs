@@ -78,23 +78,9 @@ const WITH_A_LEADER: &[Row] = &[
     ("status | true", "", 0, &[]),
 ];
 
-/// A directory with certificates for an agent and a user.
-fn prepared() -> Sandbox {
-    let sandbox = Sandbox::new();
-    for line in [
-        "ca init --cluster c",
-        "ca issue agent a1 --address 127.0.0.1",
-        "ca issue user ada",
-        "secret new-key seal.key",
-    ] {
-        sandbox.printed(line, "table");
-    }
-    sandbox
-}
-
-/// The same, for the first agent of a cluster whose second one never starts.
+/// A directory with certificates, for the first agent of a cluster whose second one never starts.
 fn half() -> Sandbox {
-    let sandbox = prepared();
+    let sandbox = Sandbox::prepared();
     let file = sandbox.dir.path().join("a1.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
     let [peer, api] = [free(), free()].map(|port| port.local_addr().expect("bound"));
@@ -151,12 +137,12 @@ async fn check(sandbox: &Sandbox, rows: &[Row]) {
 
 #[tokio::test]
 async fn habits_end_as_users_expect() {
-    check(&prepared(), WITHOUT_AN_AGENT).await;
+    check(&Sandbox::prepared(), WITHOUT_AN_AGENT).await;
     let half = half();
     let agent = half.start_as("a1", "cluster members --timeout 1s");
     check(&half, BEFORE_THE_CLUSTER_IS_FORMED).await;
     drop(agent);
-    let whole = prepared();
+    let whole = Sandbox::prepared();
     let _agent = whole.start();
     check(&whole, WITH_A_LEADER).await;
 }

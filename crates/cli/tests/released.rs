@@ -12,6 +12,7 @@ use serde_json::Value;
 
 #[path = "../../../tests/released/list.rs"]
 mod list;
+#[expect(dead_code, reason = "the commands that prepare a sandbox are under test here")]
 mod sandbox;
 
 use list::List;

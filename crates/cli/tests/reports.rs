@@ -40,12 +40,8 @@ fn fails(sandbox: &Sandbox, line: &str, words: &str) {
 
 #[test]
 fn an_imported_objective_is_simulated_reported_and_verified() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::prepared();
     let run = |line: &str| sandbox.printed(line, "table");
-    run("ca init --cluster c");
-    run("ca issue agent a1 --address 127.0.0.1");
-    run("ca issue user ada");
-    run("secret new-key seal.key");
     let agent = sandbox.start();
     save(&sandbox, "open.yaml", OPENSLO);
     save(&sandbox, "slo.yaml", run("slo import open.yaml"));

@@ -3,6 +3,7 @@
 //! Streams read a page when the client has taken the one before, so one that nobody reads holds a page and no thread.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
@@ -132,9 +133,34 @@ impl AuditService for Audit {
         let whole = |page: &pb::ExportLogResponse| std::future::ready(!page.lines.is_empty());
         Ok(Response::new(pages.try_filter(whole).boxed()))
     }
+
+    async fn get_opinion_history(
+        &self,
+        request: Request<pb::GetOpinionHistoryRequest>,
+    ) -> Result<Response<pb::GetOpinionHistoryResponse>, Status> {
+        let call = Call::of(request)?;
+        let id = service_id(&call.body.service)?;
+        let agreement = self.0.deps.agreement.clone();
+        let read = move |_: &AuditLog| Ok::<_, Infallible>(agreement.opinion_history(&id));
+        let history = self.0.readers.read(&call.caller.client, read).await?;
+        let history = history.ok_or_else(|| Refusal::not_found("service", &call.body.service))?;
+        // The client reads the records of the same entries next.
+        self.await_records(self.0.deps.agreement.overview().audit_head).await;
+        let response = pb::GetOpinionHistoryResponse { history: Some(history.to_proto()) };
+        Ok(at(history.through, response))
+    }
 }
 
 impl Audit {
+    /// Waits a while for the store to have the records up to this head.
+    async fn await_records(&self, head: Head) {
+        if self.0.deps.audit.halted().is_none() {
+            let mut durable = self.0.deps.audit.durable();
+            let arrived = durable.wait_for(|durable| durable.sequence >= head.length);
+            let _ = tokio::time::timeout(ON_THE_WAY, arrived).await;
+        }
+    }
+
     async fn verify(
         &self,
         call: &Call<pb::VerifyLogRequest>,
@@ -147,11 +173,7 @@ impl Audit {
             return Err(no_head());
         }
         let head = known.unwrap_or(Head::EMPTY);
-        if audit.halted().is_none() {
-            let mut durable = audit.durable();
-            let arrived = durable.wait_for(|durable| durable.sequence >= head.length);
-            let _ = tokio::time::timeout(ON_THE_WAY, arrived).await;
-        }
+        self.await_records(head).await;
         let halted = audit.settle().await.err();
         if let Some(halted) = halted {
             tracing::warn!(reason = %halted.reason, "verifying an audit log that is halted");

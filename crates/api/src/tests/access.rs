@@ -119,6 +119,7 @@ AuditService/ListRecords            x      x         x        x        x        
 AuditService/TailRecords            x      x         x        x        x          x       x       x     x        x
 AuditService/VerifyLog              .      .         .        .        .          x       x       x     .        .
 AuditService/ExportLog              .      .         .        .        .          x       x       x     .        .
+AuditService/GetOpinionHistory      .      .         .        .        .          x       x       x     .        .
 ClusterService/GetCluster           x      x         x        x        x          x       x       x     x        x
 ClusterService/AddMember            .      .         .        .        .          .       .       x     .        .
 ClusterService/PromoteMember        .      .         .        .        .          .       .       x     .        .

@@ -130,3 +130,22 @@ async fn an_export_verifies_by_itself() {
     );
     assert!(verified.expect("it can be read").is_ok());
 }
+
+#[tokio::test]
+async fn opinions_are_told_once_the_records_of_their_entries_are_stored() {
+    let node = Node::start().await;
+    let mut client = AuditServiceClient::new(node.channel().await);
+    let of_a = || pb::GetOpinionHistoryRequest { service: "a".to_owned() };
+    let status = client.get_opinion_history(of_a()).await.expect_err("it is not declared");
+    assert_eq!(status.code(), Code::NotFound);
+    let mut registry = registry(&node).await;
+    node.replica.hold_records_up();
+    registry.apply_service(apply(service("a"))).await.expect("it is possible");
+    let mut asked = std::pin::pin!(client.get_opinion_history(of_a()));
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut asked).await;
+    assert!(early.is_err(), "it did not wait for the records");
+    node.replica.let_records_arrive();
+    let history = asked.await.expect("a history").into_inner().history.expect("it is there");
+    assert_eq!(history.probed_checks, ["tcp"]);
+    assert_eq!(history.heartbeat_checks, ["beat"]);
+}

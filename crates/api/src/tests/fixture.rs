@@ -20,7 +20,7 @@ use holdfast_core::resource::Resource;
 use holdfast_core::seam::Clock;
 use holdfast_core::signing::Ds;
 use holdfast_core::spec::{Service, SpecError, Zone};
-use holdfast_core::state::{AnswerChange, Declared};
+use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, OpinionLog};
 use holdfast_core::time::millis;
 use holdfast_core::view::Answers;
 use holdfast_core::{
@@ -267,6 +267,12 @@ impl Consensus for Replica {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.state.lock().expect("not poisoned").preview_order(service, order, lasting)
+    }
+
+    /// It keeps no changes, so a history has the present opinions alone.
+    fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
+        let state = self.state.lock().expect("not poisoned");
+        OpinionLog::new(state.snapshot()).history(state.snapshot(), service, OpinionLog::MOST_TOLD)
     }
 
     fn state_hash(&self) -> (u64, Hash) {

@@ -61,6 +61,10 @@ impl Score {
 /// Shows the gaps of all services.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let inventory = inventory::take(&mut session.client()?, &args.namespace, args.stale).await?;
+    if inventory.services.is_empty() && !args.namespace.is_empty() {
+        let message = format!("no service is in namespace {}", args.namespace);
+        return Err(Failure::error(message).next("see which there are: holdfast service list"));
+    }
     let mut all = gaps::assess(&inventory);
     let is_wanted = |tier: u8| args.tier.contains(&tier);
     all.retain(|one| args.tier.is_empty() || tier_of(one).is_some_and(is_wanted));

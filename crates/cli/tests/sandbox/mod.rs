@@ -81,6 +81,20 @@ impl Sandbox {
         sandbox
     }
 
+    /// The same, with a key for secrets and certificates for the agent and a user.
+    pub(crate) fn prepared() -> Self {
+        let sandbox = Self::new();
+        for line in [
+            "ca init --cluster c",
+            "ca issue agent a1 --address 127.0.0.1",
+            "ca issue user ada",
+            "secret new-key seal.key",
+        ] {
+            sandbox.printed(line, "table");
+        }
+        sandbox
+    }
+
     pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast"));
         command

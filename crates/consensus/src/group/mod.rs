@@ -39,7 +39,7 @@ use holdfast_core::audit::{Hash, Head};
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Declared, Snapshot};
+use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
 use holdfast_core::stored::needed_for;
 use holdfast_core::{
     Actor, AgentId, BootId, Command, DnsName, GroupId, Outcome, Rejection, RequestId, ServiceId,
@@ -272,6 +272,11 @@ impl Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.0.machine.preview_order(service, order, lasting)
+    }
+
+    /// Returns the latest opinions on a service; `None` if there is no such service.
+    pub fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
+        self.0.machine.opinion_history(service)
     }
 
     /// As [`Group::check_zone`], for a resource of a plain kind.

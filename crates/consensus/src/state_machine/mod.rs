@@ -28,7 +28,9 @@ use holdfast_core::membership::{Former, Member, MembershipChange};
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Deadline, Declared, Snapshot};
+use holdfast_core::state::{
+    AnswerChange, Deadline, Declared, OpinionChange, OpinionHistory, OpinionLog, Snapshot,
+};
 use holdfast_core::{
     Actor, AgentId, Command, GroupId, Outcome, Rejection, RequestId, ServiceId, State, Timestamp,
     View,
@@ -82,6 +84,8 @@ pub(crate) struct Progress {
 
 struct Machine {
     state: State,
+    /// The latest changes of opinions, for replays.
+    opinions: OpinionLog,
     applied: Option<LogId>,
     membership: StoredMembership,
     /// Index of the last entry that the log held when this process began.
@@ -124,6 +128,7 @@ impl StateMachine {
         let mut state = State::new(group);
         let view = watch::Sender::new(state.view());
         let machine = Machine {
+            opinions: OpinionLog::new(state.snapshot()),
             state,
             applied: None,
             membership: StoredMembership::default(),
@@ -220,6 +225,15 @@ impl StateMachine {
         lasting: Duration,
     ) -> std::result::Result<Vec<AnswerChange>, Rejection> {
         self.lock().state.preview_order(service, order, lasting)
+    }
+
+    /// The latest opinions on a service, as far as the log is applied.
+    pub(crate) fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
+        // Both copies share their data, so entries do not wait for the search.
+        let machine = self.lock();
+        let (opinions, data) = (machine.opinions.clone(), machine.state.snapshot().clone());
+        drop(machine);
+        opinions.history(&data, service, OpinionLog::MOST_TOLD)
     }
 
     /// What declaring a resource would come to, as far as the log is applied.
@@ -386,6 +400,7 @@ impl StateMachine {
                     machine.recorded = id.index;
                     batch.records.extend(applied.records);
                 }
+                machine.follow_opinions(applied.opinions);
                 Some(applied.outcome)
             }
         };
@@ -497,6 +512,11 @@ impl Machine {
     fn take_membership(&mut self, id: LogId, membership: &Membership) {
         self.membership = StoredMembership::new(Some(id), membership.clone());
         take_membership(&mut self.state, id.index, membership);
+        self.follow_opinions(Vec::new());
+    }
+
+    fn follow_opinions(&mut self, changes: Vec<OpinionChange>) {
+        self.opinions.follow(self.state.snapshot(), changes);
     }
 }
 
@@ -600,6 +620,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let head = {
             let mut machine = self.lock();
             machine.state = rt::at_length(|| State::restore(snapshot));
+            machine.opinions = OpinionLog::new(machine.state.snapshot());
             machine.applied = meta.last_log_id;
             machine.membership = meta.last_membership.clone();
             machine.recorded = 0;

@@ -1,21 +1,26 @@
-//! Replays the audit log against a declaration of a service: which moves would it have made?
+//! Replays what happened against a declaration of a service: which moves would it have made?
 //!
 //! ```text
 //! audit records ─▶ verdicts, silences, orders, pauses, terms, settings ─▶ a State of its own ─▶ moves
-//!               └▶ the moves that happened
+//!               └▶ the moves that happened                                  ▲
+//! opinions of all observers, as far back as an agent has them ──────────────┘
 //! ```
 //!
 //! The real [`State`] decides, by the newest rules, as if the declaration had been in force all
-//! along. The log has verdicts and no probes. So the replay takes the verdicts as they were, and
-//! cannot judge other checks or another quorum. It also lacks the times of maintenance windows.
+//! along. Before the first recorded opinions, the replay takes the verdicts as they were. From then
+//! on it counts the opinions by the declared quorum, without the checks that the declaration lacks.
+//!
+//! Nothing records single probes, and other thresholds would have sent other probes. So the replay
+//! cannot judge new or changed checks. It also lacks the times of maintenance windows.
 //!
 //! Records come one by one, so a long log needs no memory. Nothing outside the replay changes.
 
 mod group;
 mod moves;
+mod recount;
 mod verdicts;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -26,8 +31,10 @@ use crate::event::Event;
 use crate::id::{EndpointName, OverrideId, RegionName, ResourceName};
 use crate::overrides::Pause;
 use crate::pauses::PausedPart;
+use crate::quorum::Verdict;
 use crate::resource::{Effect, ResourceSpec};
 use crate::spec::{Service, Settings, SettingsChange};
+use crate::state::{OpinionHistory, OpinionStep};
 use crate::time::Timestamp;
 use group::Group;
 pub use moves::{AnswerMove, AnswerMoves, MovePair, paired};
@@ -46,6 +53,14 @@ pub struct PolicyReplay {
     service: Service,
     group: Group,
     verdicts: Verdicts,
+    /// The service with those checks that have recorded opinions.
+    recorded_part: Option<Service>,
+    /// Recorded opinions that are still to come.
+    steps: VecDeque<OpinionStep>,
+    /// Index of the last entry that is replayed.
+    through: u64,
+    /// Index of the service's first record.
+    first_index: Option<u64>,
     /// Records of the entry that is being read.
     entry: Vec<Content>,
     /// Id in the replay of each recorded order.
@@ -62,6 +77,12 @@ pub struct ReplayedPolicy {
     pub replayed: AnswerMoves,
     /// Number of recorded verdicts on declared endpoints.
     pub verdicts: u64,
+    /// Time from which recorded opinions were counted, if there are any.
+    pub recounted_from: Option<Timestamp>,
+    /// `true` if opinions were counted for the whole life of the service.
+    pub is_all_recounted: bool,
+    /// Regions of the pools and of the observers.
+    pub regions: BTreeSet<RegionName>,
     /// Time at which the declaration or the endpoints last changed, if they did after the creation.
     pub changed_at: Option<Timestamp>,
     /// Declared endpoints without a recorded verdict; the replay never finds them up.
@@ -99,14 +120,31 @@ impl PolicyReplay {
             service: service.clone(),
             group: Group::new(service, since),
             verdicts: Verdicts::new(service),
+            recorded_part: None,
+            steps: VecDeque::new(),
+            through: u64::MAX,
+            first_index: None,
             entry: Vec::new(),
             orders: BTreeMap::new(),
             found: ReplayedPolicy { recorded: AnswerMoves::new(since), ..Default::default() },
         })
     }
 
+    /// Takes the recorded opinions on the service, before any record. The replay ends with them.
+    #[must_use]
+    pub fn with_opinions(mut self, history: Option<&OpinionHistory>) -> Self {
+        let Some(history) = history else { return self };
+        self.recorded_part = recount::recorded_part(&self.service, history);
+        self.steps = history.steps.iter().cloned().collect();
+        self.through = history.through;
+        self
+    }
+
     /// Takes the next record of the audit log, of any service.
     pub fn record(&mut self, record: &Content) {
+        if record.index > self.through {
+            return;
+        }
         if self.entry.first().is_some_and(|first| first.index != record.index) {
             self.replay_entry();
         }
@@ -119,17 +157,48 @@ impl PolicyReplay {
     /// Lets time pass up to `until`, then loses a region if one is named.
     pub fn finish(mut self, until: Timestamp, lost: Option<&RegionName>) -> ReplayedPolicy {
         self.replay_entry();
+        self.recount_before(u64::MAX);
         self.group.pass_through(until);
         self.found.replayed = self.group.take_moves();
         self.found.unobserved = self.verdicts.unobserved(&self.service);
+        if let Some(stored) = self.group.stored().filter(|_| self.group.is_recounting()) {
+            let verdict = |name: &EndpointName| stored.endpoints.get(name).map(|one| one.verdict);
+            self.found
+                .unobserved
+                .retain(|name| verdict(name).is_none_or(|it| it == Verdict::Unknown));
+        }
+        let of_pools = self.service.pools.iter().filter_map(|pool| pool.region.as_ref());
+        self.found.regions = of_pools.chain(self.verdicts.regions()).cloned().collect();
         self.found.loss = lost.map(|region| self.lose(region));
         self.found
+    }
+
+    /// Has the recorded opinions of all entries before this one counted.
+    fn recount_before(&mut self, index: u64) {
+        while self.steps.front().is_some_and(|step| step.index < index) {
+            let Some(step) = self.steps.pop_front() else { return };
+            self.group.pass_through(step.at);
+            self.recount(&step);
+        }
+    }
+
+    fn recount(&mut self, step: &OpinionStep) {
+        let Some(declared) = &self.recorded_part else { return };
+        if !self.group.is_recounting() {
+            self.found.recounted_from = Some(self.group.now());
+            self.found.is_all_recounted = self.first_index == Some(step.index);
+        }
+        if let Some(panel) = &step.panel {
+            self.verdicts.seat(panel);
+        }
+        self.group.recount(declared, step);
     }
 
     /// Replays the records of one entry; the real group decided once for all of them.
     fn replay_entry(&mut self) {
         let records = core::mem::take(&mut self.entry);
-        let Some(at) = records.first().map(|record| record.at) else { return };
+        let Some((index, at)) = records.first().map(|it| (it.index, it.at)) else { return };
+        self.recount_before(index);
         let id = self.service.id.clone();
         let (foreign, own): (Vec<&Content>, Vec<&Content>) = records
             .iter()
@@ -142,6 +211,7 @@ impl PolicyReplay {
         for record in &own {
             self.follow(record);
         }
+        self.recount_before(index.saturating_add(1));
         self.group.observe(self.verdicts.opinions());
         self.group.count_foreign_moves(foreign.len() - earlier);
         for record in own {
@@ -152,6 +222,7 @@ impl PolicyReplay {
     fn follow(&mut self, record: &Content) {
         let event = &record.event;
         if record.service.is_some() {
+            self.first_index.get_or_insert(record.index);
             self.follow_declaration(record);
         }
         if let Event::VerdictChanged { endpoint, from, .. } = event {
@@ -234,6 +305,12 @@ impl PolicyReplay {
         let there: Vec<&EndpointName> = there.map(|(_, endpoint)| &endpoint.name).collect();
         let (observers, decidable) = self.verdicts.lose(region, &there);
         self.group.observe(self.verdicts.opinions());
+        let recounted = self.recorded_part.as_ref().filter(|_| self.group.is_recounting());
+        if let (Some(declared), Some(stored)) = (recounted, self.group.stored()) {
+            let [lost, others] = [false, true].map(|are_heard| self.verdicts.observers(are_heard));
+            let opinions = recount::after_loss(stored, (&lost[..], &others[..]), &there, decidable);
+            self.group.recount(declared, &OpinionStep { opinions, ..OpinionStep::default() });
+        }
         self.group.pass_through(self.group.now() + AFTER_LOSS);
         let mut still_served = self.group.served();
         still_served.retain(|name| there.contains(&name));

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use super::{AgentState, CheckState, EndpointState, OpinionState, Snapshot, State, Work};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
-use crate::observation::ObserverState;
+use crate::observation::{ObserverState, Target};
 use crate::quorum::{self, Evidence, LOOK_BACK, Tally, Verdict, Voice};
 use crate::spec::{CheckKind, Service};
 use crate::time::Timestamp;
@@ -34,6 +34,7 @@ impl State {
     /// Returns the endpoints whose last verdict is kept because too few opinions are fresh.
     pub(super) fn judge(&mut self, work: &mut Work<'_>, id: &ServiceId) -> BTreeSet<EndpointName> {
         let mut stale = BTreeSet::new();
+        let mut changed: Vec<(EndpointName, Ruling)> = Vec::new();
         self.change_service(id, |service, data| {
             let (voters, logic_version) = (&data.membership.voters, *data.logic_version);
             let observers = Observers { agents: data.agents, voters, logic_version };
@@ -41,6 +42,7 @@ impl State {
                 let before = endpoint.verdict;
                 let bench = Bench::of(&service.spec, endpoint, observers);
                 let after = verdict_over(endpoint.checks.values().map(|check| check.verdict));
+                changed.extend(bench.changed().map(|ruling| (name.clone(), ruling.clone())));
                 if bench.is_stale(after) {
                     stale.insert(name.clone());
                 }
@@ -60,6 +62,10 @@ impl State {
                 work.say_of_itself(Some(id), event);
             }
         });
+        for (endpoint, Ruling { check, was, verdict, .. }) in changed {
+            let target = Target { service: id.clone(), endpoint, check };
+            self.note_opinion(&target, None, (was.into(), verdict.into()));
+        }
         stale
     }
 }
@@ -70,10 +76,11 @@ struct Bench {
 }
 
 /// Result of one check.
+#[derive(Clone)]
 struct Ruling {
     check: CheckName,
     verdict: Verdict,
-    changed: bool,
+    was: Verdict,
     heartbeat: bool,
     fresh: bool,
 }
@@ -90,11 +97,15 @@ impl Bench {
             {
                 state.verdict = verdict;
             }
-            let changed = state.verdict != was;
             let fresh = heartbeat || !tally.stale;
-            Ruling { check: check.clone(), verdict: state.verdict, changed, heartbeat, fresh }
+            Ruling { check: check.clone(), verdict: state.verdict, was, heartbeat, fresh }
         };
         Self { rulings: endpoint.checks.iter_mut().map(rule).collect() }
+    }
+
+    /// Returns the results that opinions changed.
+    fn changed(&self) -> impl Iterator<Item = &Ruling> {
+        self.rulings.iter().filter(|ruling| ruling.verdict != ruling.was)
     }
 
     /// Returns `true` if the verdict over all checks rests on stale opinions.
@@ -115,7 +126,7 @@ impl Bench {
     /// It is one that opinions changed, else one with heartbeats, else the first that agrees.
     fn decisive(&self, verdict: Verdict) -> Option<CheckName> {
         let agreeing = || self.rulings.iter().filter(|ruling| ruling.verdict == verdict);
-        let changed = agreeing().find(|ruling| ruling.changed);
+        let changed = self.changed().find(|ruling| ruling.verdict == verdict);
         let found = changed.or(agreeing().find(|ruling| ruling.heartbeat)).or(agreeing().next());
         found.map(|ruling| ruling.check.clone())
     }

@@ -30,6 +30,7 @@ mod judge;
 mod keys;
 mod notices;
 mod objectives;
+mod opinions;
 mod outages;
 mod preview;
 mod provisional;
@@ -51,6 +52,9 @@ mod zone_changes;
 
 pub use apply::Declared;
 pub use conditions::{Condition, Conditions, conditions};
+pub use opinions::{
+    ObserverPanel, OpinionChange, OpinionHistory, OpinionKey, OpinionLog, OpinionStep,
+};
 pub use preview::AnswerChange;
 pub use publish::dead_aliases;
 pub use snapshot::{
@@ -85,6 +89,8 @@ pub struct Applied {
     pub outcome: Outcome,
     /// Audit records that the entry added, in order.
     pub records: Vec<Record>,
+    /// Opinions and verdicts of checks that the entry changed, in order.
+    pub opinions: Vec<OpinionChange>,
 }
 
 /// The next time at which the state has something due.
@@ -104,6 +110,8 @@ pub struct State {
     published: Published,
     /// Empty between two entries.
     unchecked: Unchecked,
+    /// Likewise.
+    opinions: Vec<OpinionChange>,
 }
 
 /// The entry in progress, with its results so far.
@@ -160,7 +168,7 @@ impl State {
         let (data, index) = indexed(snapshot);
         let mut published = Published::default();
         published.mark_all(&data);
-        Self { data, index, published, unchecked: Unchecked::default() }
+        Self { data, index, published, unchecked: Unchecked::default(), opinions: Vec::new() }
     }
 
     /// Returns all replicated data.
@@ -246,14 +254,14 @@ impl State {
             let text =
                 alloc::format!("entry {index} is past, entry {} is applied", self.data.index);
             let outcome = Outcome { index, result: Err(Rejection::Superseded(text)) };
-            return Applied { outcome, records: Vec::new() };
+            return Applied { outcome, records: Vec::new(), opinions: Vec::new() };
         }
         let data = self.data.unindexed();
         *data.index = index;
         *data.at = entry.at.max(*data.at);
         self.forget_replies();
         if let Some(known) = entry.request_id.and_then(|id| self.data.replies.get(&id)) {
-            return Applied { outcome: known.clone(), records: Vec::new() };
+            return Applied { outcome: known.clone(), records: Vec::new(), opinions: Vec::new() };
         }
         let mut work = Work { index, entry, happenings: Vec::new(), touched: BTreeMap::new() };
         self.expire(&mut work);
@@ -280,7 +288,11 @@ impl State {
         }
         let outcome = Outcome { index, result };
         self.remember(entry, &outcome);
-        Applied { outcome, records: self.chain(work) }
+        Applied {
+            outcome,
+            records: self.chain(work),
+            opinions: core::mem::take(&mut self.opinions),
+        }
     }
 
     fn execute(&mut self, work: &mut Work<'_>) -> Result<Reply, Rejection> {

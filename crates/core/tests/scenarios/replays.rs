@@ -1,4 +1,4 @@
-//! The audit log of a script, replayed against its declaration and against changed ones.
+//! The audit log and the opinions of a script, replayed against its declaration and against changed ones.
 
 use std::fs;
 use std::time::Duration;
@@ -7,12 +7,13 @@ use holdfast_core::Timestamp;
 use holdfast_core::decision::BlockReason;
 use holdfast_core::event::Event;
 use holdfast_core::policy_replay::{AnswerMoves, PolicyReplay, ReplayedPolicy, paired};
-use holdfast_core::spec::{Failback, Mode, RegionRule, Service};
+use holdfast_core::spec::{Failback, Mode, Quorum, RegionRule, Service};
+use holdfast_core::state::OpinionLog;
 
 use crate::trace;
 use crate::world::World;
 
-/// Scripts in which observers that are heard drop their opinions, which leaves no record.
+/// Scripts in which observers that are heard drop their opinions, which leaves no audit record.
 const UNRECORDED: &[&str] = &[
     "102_what_was_down_when_last_heard_of_leaves_with_the_next",
     "106_what_was_down_when_last_heard_of_is_better_than_what_is",
@@ -36,6 +37,21 @@ at 1m
 report all e1=up
 at 1h"#;
 
+/// Region eu loses e1 after a minute, us a minute later, and all have it back after five.
+const SPREADING: &str = r#"zone example.test
+agents eu: a1
+agents us: a2
+agents ap: a3
+service shop pools="eu(10): e1; us(20): e2" checks="tcp web" hold_down=5m
+report all *=up
+at 1m
+report a1 e1.web=down
+at 1m
+report a2 e1.web=down
+at 3m
+report all e1=up
+at 1h"#;
+
 fn played(script: &str) -> World {
     let mut world = World::new();
     for block in script.split("\n\n") {
@@ -51,6 +67,19 @@ fn replayed(world: &World, service: &Service, first: usize, lost: Option<&str>) 
     replay.finish(world.now, lost.map(crate::parse::parse).as_ref())
 }
 
+/// Replays with the latest `most` changes of opinions.
+fn recounted(world: &World, service: &Service, most: usize, lost: Option<&str>) -> ReplayedPolicy {
+    let history = world.opinions.history(world.state.snapshot(), &service.id, most);
+    let replay = PolicyReplay::new(service, Timestamp(0)).expect("it is valid");
+    let mut replay = replay.with_opinions(history.as_ref());
+    world.records.iter().for_each(|record| replay.record(&record.content));
+    replay.finish(world.now, lost.map(crate::parse::parse).as_ref())
+}
+
+fn stored(world: &World) -> Service {
+    Service::clone(&world.state.snapshot().services.values().next().expect("it is declared").spec)
+}
+
 fn lines(moves: &AnswerMoves) -> Vec<String> {
     let lines = moves.moves.iter().map(|one| {
         format!("{} {} {}", trace::moment(one.at), one.cause.label(), trace::selection(&one.to))
@@ -61,8 +90,7 @@ fn lines(moves: &AnswerMoves) -> Vec<String> {
 /// The service of [`OUTAGE`] with a change, replayed.
 fn with(change: impl Fn(&mut Service), lost: Option<&str>) -> ReplayedPolicy {
     let world = played(OUTAGE);
-    let stored = world.state.snapshot().services.values().next().expect("it is declared");
-    let mut service = Service::clone(&stored.spec);
+    let mut service = stored(&world);
     change(&mut service);
     replayed(&world, &service, 0, lost)
 }
@@ -87,6 +115,14 @@ fn an_unchanged_declaration_makes_the_recorded_moves() {
             moves += was.len();
             if (was != would) != UNRECORDED.contains(&&*name) {
                 differing.push(format!("{name}\n  recorded {was:?}\n  replayed {would:?}"));
+            }
+            // With all opinions no script is an exception. Fewer of them take over at any entry.
+            let fewer = [0, 3, 6, 12, 24].into_iter().filter(|_| was == would);
+            for most in fewer.chain([OpinionLog::MOST_TOLD]) {
+                let would = lines(&recounted(&world, &stored.spec, most, None).replayed);
+                if was != would {
+                    differing.push(format!("{name}, {most}\n  was {was:?}\n  would {would:?}"));
+                }
             }
         }
     }
@@ -124,7 +160,7 @@ fn an_endpoint_that_nobody_probed_is_named_and_never_up() {
 #[test]
 fn records_that_begin_late_take_the_endpoints_for_up() {
     let world = played(OUTAGE);
-    let service = &world.state.snapshot().services.values().next().expect("it is declared").spec;
+    let service = &stored(&world);
     let is_verdict = |event: &Event| matches!(event, Event::VerdictChanged { .. });
     let later = |at: Timestamp| at > trace::START;
     let first =
@@ -142,9 +178,80 @@ fn a_lost_region_is_left_if_the_other_observers_can_decide() {
             service.quorum.regions = regions;
         };
         let loss = with(change, Some("eu")).loss.expect("it was asked for");
+        let world = played(OUTAGE);
+        let mut service = stored(&world);
+        change(&mut service);
+        let counted = recounted(&world, &service, OpinionLog::MOST_TOLD, Some("eu"));
+        assert_eq!(counted.loss.as_ref(), Some(&loss));
         assert_eq!((loss.endpoints, loss.observers), (1, 1));
         (loss.decidable, loss.moves.moves.len(), loss.still_served.len())
     };
     assert_eq!(loss(RegionRule::Majority), (true, 1, 0));
     assert_eq!(loss(RegionRule::All), (false, 0, 1));
+}
+
+#[test]
+fn another_quorum_counts_the_same_opinions_otherwise() {
+    let world = played(SPREADING);
+    let moves = |regions, veto_percent| {
+        let service = Service { quorum: Quorum { regions, veto_percent }, ..stored(&world) };
+        let found = recounted(&world, &service, OpinionLog::MOST_TOLD, None);
+        assert!(found.is_all_recounted);
+        assert_eq!(lines(&found.recorded), ["[2m] failed us[e2]", "[10m] recovered eu[e1]"]);
+        lines(&found.replayed)
+    };
+    assert_eq!(moves(RegionRule::Majority, 33), ["[2m] failed us[e2]", "[10m] recovered eu[e1]"]);
+    // One region is enough, unless the two others veto it.
+    assert_eq!(moves(RegionRule::Any, 66), ["[1m] failed us[e2]", "[10m] recovered eu[e1]"]);
+    assert_eq!(moves(RegionRule::Any, 65), ["[2m] failed us[e2]", "[10m] recovered eu[e1]"]);
+    // Region ap never loses it.
+    assert_eq!(moves(RegionRule::All, 33), [""; 0]);
+    assert_eq!(moves(RegionRule::Majority, 32), [""; 0]);
+}
+
+#[test]
+fn a_removed_check_no_longer_counts() {
+    let world = played(SPREADING);
+    let moves = |gone: &str| {
+        let mut service = stored(&world);
+        service.checks.retain(|check| check.name.as_str() != gone);
+        recounted(&world, &service, OpinionLog::MOST_TOLD, None).replayed.moves.len()
+    };
+    assert_eq!((moves("tcp"), moves("web")), (2, 0));
+}
+
+#[test]
+fn verdicts_stay_as_they_were_before_the_first_opinions() {
+    let again = SPREADING.split_once("*=up\n").expect("it has a first report").1;
+    let world = played(&format!("{SPREADING}\n{again}"));
+    let mut service = stored(&world);
+    service.quorum.regions = RegionRule::All;
+    // The second failure has four entries, with four opinions and two verdicts.
+    let found = recounted(&world, &service, 10, None);
+    assert_eq!(found.recorded.moves.len(), 4);
+    assert_eq!(lines(&found.replayed), ["[2m] failed us[e2]", "[10m] recovered eu[e1]"]);
+    assert_eq!(found.recounted_from.map(trace::moment).as_deref(), Some("[5m]"));
+    assert!(!found.is_all_recounted);
+}
+
+#[test]
+fn opinions_begin_with_the_last_change_of_a_check_and_outlast_other_changes() {
+    let begin = |declared: &str| {
+        let world = played(&format!("{SPREADING}\nservice shop {declared}\nreport all *=up"));
+        let found = recounted(&world, &stored(&world), OpinionLog::MOST_TOLD, None);
+        assert_eq!(lines(&found.replayed), lines(&found.recorded), "{declared}");
+        found.recounted_from.map(trace::moment).expect("there are opinions")
+    };
+    assert_eq!(begin(r#"pools="eu(10): e1; us(20): e2 e3" checks="tcp web""#), "[0s]");
+    assert_eq!(begin(r#"pools="eu(10): e1; us(20): e2" checks="tcp dns""#), "[1h5m]");
+}
+
+#[test]
+fn opinions_on_a_removed_endpoint_count_while_it_was_there() {
+    let world = played(&format!("{SPREADING}\nderegister shop e2"));
+    let found = recounted(&world, &stored(&played(SPREADING)), OpinionLog::MOST_TOLD, None);
+    assert_eq!(lines(&found.replayed), ["[2m] failed us[e2]", "[10m] recovered eu[e1]"]);
+    // These opinions are the same from the first step on, so only their end tells of them.
+    let late = recounted(&world, &stored(&played(SPREADING)), 20, None);
+    assert_eq!(lines(&late.replayed), lines(&found.replayed));
 }

@@ -15,7 +15,7 @@ use holdfast_core::propagation::{Convergence, Ending, Figures};
 use holdfast_core::revision::Note;
 use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
 use holdfast_core::spec::SettingsChange;
-use holdfast_core::state::{AnswerChange, CheckState, Snapshot};
+use holdfast_core::state::{AnswerChange, CheckState, OpinionLog, Snapshot};
 use holdfast_core::steer::Client;
 use holdfast_core::{
     Actor, ActorKind, AgentId, BootId, Command, Entry, Epoch, GroupId, RequestId, ServiceId, State,
@@ -65,6 +65,7 @@ pub(crate) struct World {
     pub(crate) log: Option<Vec<(u64, Entry)>>,
     /// The audit log.
     pub(crate) records: Vec<Record>,
+    pub(crate) opinions: OpinionLog,
     pub(crate) now: Timestamp,
     index: u64,
     observers: BTreeMap<String, Observer>,
@@ -93,6 +94,7 @@ impl World {
             state: under(State::LOGIC_VERSION),
             log: Some(Vec::new()),
             records: Vec::new(),
+            opinions: OpinionLog::new(&Snapshot::empty(GroupId(1))),
             now: trace::START,
             index: 0,
             observers: BTreeMap::new(),
@@ -437,6 +439,7 @@ impl World {
         self.index += 1;
         self.log = None;
         self.state.take_membership(self.index, members, voters, joint);
+        self.opinions.follow(self.state.snapshot(), Vec::new());
         let membership = &self.state.snapshot().membership;
         let vote = |id: &AgentId| if membership.voters.contains(id) { "" } else { "?" };
         let named: Vec<String> =
@@ -650,6 +653,7 @@ impl World {
         let lines = happened.chain(trace::outcome(&applied.outcome));
         self.trace.extend(lines.map(|line| format!("{prefix}{line}")));
         self.records.extend(applied.records);
+        self.opinions.follow(self.state.snapshot(), applied.opinions);
     }
 }
 

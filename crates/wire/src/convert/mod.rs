@@ -14,6 +14,7 @@ mod incident;
 mod membership;
 mod objective;
 mod observation;
+mod opinions;
 mod orders;
 mod outages;
 mod outbox;

@@ -62,6 +62,7 @@ impl Comparison {
         json!({
             "service": self.id.to_string(),
             "verdicts": self.found.verdicts,
+            "opinions_from_ms": self.found.recounted_from.map(|at| at.0),
             "differences": self.differences(),
             "unchanged_replays_exactly": self.is_exact,
             "moves": self.pairs().into_iter().map(pair).collect::<Vec<Value>>(),
@@ -91,7 +92,7 @@ fn loss_in_words(region: &RegionName, loss: &RegionLoss) -> String {
     let (endpoints, observers) =
         (words::count(loss.endpoints, "endpoint"), words::count(loss.observers, "observer"));
     let outcome = match (loss.moves.moves.last(), loss.still_served.is_empty()) {
-        _ if loss.endpoints + loss.observers == 0 => "nothing is known to be there".to_owned(),
+        _ if loss.endpoints + loss.observers == 0 => "the service has nothing there".to_owned(),
         _ if !loss.decidable => "too few observers are left, so NOTHING FAILS OVER".to_owned(),
         (_, false) => "after an hour, clients are STILL SENT THERE".to_owned(),
         (Some(last), true) => format!("the answer moves to {}", answer(last)),

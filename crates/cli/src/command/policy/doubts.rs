@@ -17,7 +17,7 @@ pub(super) fn all(
     has_holes: bool,
 ) -> Vec<String> {
     let mut doubts = match stored {
-        Some((stored, _)) => unjudged(stored, changed),
+        Some((stored, _)) => unjudged(stored, changed, found),
         None => vec![
             "changes of checks, quorum and addresses are not judged; --before FILE tells whether there are any"
                 .to_owned(),
@@ -33,6 +33,11 @@ pub(super) fn all(
     doubts.extend(naming(
         &found.undeclared,
         "the manifest lacks these endpoints, which have recorded verdicts",
+    ));
+    let unplaced = changed.pools.iter().filter(|it| found.loss.is_some() && it.region.is_none());
+    doubts.extend(naming(
+        unplaced.map(|pool| &pool.name),
+        "these pools have no `region`, so they survive the loss of any",
     ));
     if found.recorded.more + found.replayed.more > 0 {
         doubts.push(
@@ -73,23 +78,29 @@ fn comparable(check: &Check) -> Check {
     check
 }
 
-/// The changes that would have changed the verdicts, which the log cannot tell.
-fn unjudged(stored: &Service, changed: &Service) -> Vec<String> {
+/// The changes that would have changed the verdicts, as far as the recorded opinions cannot tell.
+fn unjudged(stored: &Service, changed: &Service, found: &ReplayedPolicy) -> Vec<String> {
     let [old, new] =
         [stored, changed].map(|it| it.checks.iter().map(comparable).collect::<Vec<_>>());
     let gone = old.iter().filter(|check| new.iter().all(|other| other.name != check.name));
-    let checks = new.iter().filter(|check| !old.contains(check)).chain(gone);
+    let checks = new.iter().filter(|check| !old.contains(check));
     let moved = changed.endpoints().filter_map(|(_, new)| {
         let (_, old) = stored.endpoint(&new.name)?;
         ((&old.address, old.port) != (&new.address, new.port)).then_some(&new.name)
     });
-    let quorum = "NOT JUDGED: the change of quorum; the log has opinions only at each verdict, so verdicts stay as they were";
+    let uncounted = match found.recounted_from {
+        Some(at) => format!("NOT JUDGED before {at}: the agent has no older opinions, so older verdicts stay as they were despite"),
+        None => "NOT JUDGED: the audit log lacks the opinions between verdicts, so verdicts stay as they were despite".to_owned(),
+    };
+    let gone = gone.map(|check| &check.name).filter(|_| !found.is_all_recounted);
+    let is_quorum_uncounted = stored.quorum != changed.quorum && !found.is_all_recounted;
     let doubts = [
         naming(
             checks.map(|check| &check.name),
-            "NOT JUDGED: the log has no probes, so verdicts stay as they were despite the change of these checks",
+            "NOT JUDGED: nothing records single probes, so opinions stay as they were despite these new or changed checks",
         ),
-        (stored.quorum != changed.quorum).then(|| quorum.to_owned()),
+        naming(gone, &format!("{uncounted} the removal of these checks")),
+        is_quorum_uncounted.then(|| format!("{uncounted} the change of quorum")),
         naming(moved, "NOT JUDGED: these endpoints keep the verdicts on their old addresses"),
     ];
     doubts.into_iter().flatten().collect()
@@ -103,17 +114,36 @@ mod tests {
     #[test]
     fn changes_that_would_have_changed_verdicts_are_not_judged() {
         let told = |old: &str, new: &str| {
-            unjudged(&service(SERVICE), &service(&SERVICE.replace(old, new)))
+            let changed = service(&SERVICE.replace(old, new));
+            unjudged(&service(SERVICE), &changed, &ReplayedPolicy::default())
         };
         assert_eq!(told("  checks:", "  failover: { hold_down: 1h }\n  checks:"), [""; 0]);
         for (old, new, end) in [
-            ("type: tcp", "type: tcp, fall: 9", "the change of these checks: tcp"),
-            ("name: tcp", "name: web", "the change of these checks: web, tcp"),
-            ("  checks:", "  quorum: { regions: all }\n  checks:", "verdicts stay as they were"),
+            ("type: tcp", "type: tcp, fall: 9", "new or changed checks: tcp"),
+            ("  checks:", "  quorum: { regions: all }\n  checks:", "despite the change of quorum"),
             (":80", ":81", "their old addresses: e1"),
         ] {
             let told = told(old, new);
             assert!(told.len() == 1 && told[0].ends_with(end), "{new}: {told:?}");
         }
+        let renamed = told("name: tcp", "name: web");
+        assert!(renamed[0].ends_with("checks: web"), "{renamed:?}");
+        assert!(renamed[1].ends_with("the removal of these checks: tcp"), "{renamed:?}");
+    }
+
+    #[test]
+    fn a_quorum_is_judged_as_far_back_as_opinions_reach() {
+        let changed = SERVICE.replace("  checks:", "  quorum: { regions: all }\n  checks:");
+        let told = |is_all_recounted| {
+            let recounted_from = Some(Timestamp(1000));
+            let found = ReplayedPolicy { recounted_from, is_all_recounted, ..Default::default() };
+            unjudged(&service(SERVICE), &service(&changed), &found).concat()
+        };
+        assert_eq!(told(true), "");
+        assert!(
+            told(false).starts_with("NOT JUDGED before 1970-01-01T00:00:01"),
+            "{}",
+            told(false)
+        );
     }
 }

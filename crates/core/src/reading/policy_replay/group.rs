@@ -1,25 +1,29 @@
-//! The group of a replay: a real [`State`] with one service, one check and one observer.
+//! The group of a replay: a real [`State`] with one service.
 //!
-//! The observer's opinion is the recorded verdict. Without an opinion, the verdict is stale.
+//! At first it has one check and one observer, whose opinion is the recorded verdict. Without an
+//! opinion, the verdict is stale. From the first recorded opinions on, it has the real observers,
+//! checks and quorum.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::moves::AnswerMoves;
+use super::recount;
 use crate::command::{Actor, Command, Entry, Reply};
 use crate::decision::BlockReason;
 use crate::id::{AgentId, BootId, EndpointName, GroupId};
 use crate::name::DnsName;
 use crate::observation::{Extent, Observation, ObserverState, Report, Target};
 use crate::spec::{Check, CheckKind, NameServer, Quorum, Service, Soa, TcpCheck, Zone};
-use crate::state::{ServiceState, Snapshot, State};
+use crate::state::{OpinionStep, ServiceState, Snapshot, State};
 use crate::time::Timestamp;
 
 /// Most deadlines between two records; more would be a clock that runs in place.
 const MOST_TICKS: usize = 10_000;
 const OBSERVER: AgentId = AgentId(1);
 /// Name of the observer, its region, and the check.
-const LABEL: &str = "replay";
+pub(super) const LABEL: &str = "replay";
 
 #[derive(Debug)]
 pub(super) struct Group {
@@ -27,6 +31,8 @@ pub(super) struct Group {
     service: Service,
     now: Timestamp,
     moves: AnswerMoves,
+    /// `true` from the first recorded opinions on.
+    is_recounting: bool,
 }
 
 fn name(text: &str) -> DnsName {
@@ -59,6 +65,7 @@ impl Group {
             service: judged_by_one(service),
             now: Timestamp(0),
             moves: AnswerMoves::new(since),
+            is_recounting: false,
         };
         let servers = [NameServer { name: name("ns.invalid"), addresses: Vec::new() }].into();
         let (soa, ttl) = (Soa::new(name("hostmaster.invalid")), Duration::from_secs(300));
@@ -92,9 +99,31 @@ impl Group {
         is_there
     }
 
-    /// Makes these the observer's opinions, unless they are.
+    /// Has the opinions of a step counted by the checks and the quorum of `declared`.
+    pub(super) fn recount(&mut self, declared: &Service, step: &OpinionStep) {
+        self.declare();
+        let mut data = self.state.snapshot().clone();
+        let is_reseated = step.panel.as_ref().is_some_and(|panel| recount::seat(&mut data, panel));
+        let Some(service) = data.services.get_mut(&declared.id).map(Arc::make_mut) else { return };
+        if !core::mem::replace(&mut self.is_recounting, true) {
+            recount::begin(service, declared, &step.opinions);
+        }
+        recount::write(service, &step.opinions, self.now);
+        // A change of voters alone makes the group decide nothing.
+        if is_reseated || !step.opinions.is_empty() {
+            service.recheck = Some(self.now);
+        }
+        self.state = State::restore(data);
+        self.pass_through(self.now);
+    }
+
+    pub(super) fn is_recounting(&self) -> bool {
+        self.is_recounting
+    }
+
+    /// Makes these the one observer's opinions, unless they are or real opinions have taken over.
     pub(super) fn observe(&mut self, opinion: impl Fn(&EndpointName) -> ObserverState) {
-        let Some(stored) = self.stored() else { return };
+        let Some(stored) = self.stored().filter(|_| !self.is_recounting) else { return };
         let mut observations = Vec::new();
         for (endpoint, state) in &stored.endpoints {
             let Some((check, known)) = state.checks.first_key_value() else { continue };
@@ -170,7 +199,7 @@ impl Group {
         core::mem::take(&mut self.moves)
     }
 
-    fn stored(&self) -> Option<&ServiceState> {
+    pub(super) fn stored(&self) -> Option<&ServiceState> {
         self.state.snapshot().services.get(&self.service.id).map(|stored| &**stored)
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! The log has no opinions between two verdicts. A verdict counts as stale while too many observers
 //! are silent, or while the log says that too few can judge a check. Every observer counts as a
-//! voter.
+//! voter, until recorded opinions name the voters.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::event::Event;
@@ -12,6 +12,7 @@ use crate::id::{AgentId, CheckName, EndpointName, RegionName};
 use crate::observation::ObserverState;
 use crate::quorum::{Verdict, Voice, tally};
 use crate::spec::{CheckKind, Quorum, Service};
+use crate::state::ObserverPanel;
 
 #[derive(Debug)]
 pub(super) struct Verdicts {
@@ -19,6 +20,8 @@ pub(super) struct Verdicts {
     /// `true` if observers judge some check; heartbeats are never stale.
     is_probed: bool,
     regions: BTreeMap<AgentId, RegionName>,
+    /// Voters of the group; empty while they are not known.
+    voters: BTreeSet<AgentId>,
     /// Agents that have reported, with `true` while they are heard.
     heard: BTreeMap<AgentId, bool>,
     /// `true` while too few observers are heard for a verdict.
@@ -36,6 +39,7 @@ impl Verdicts {
             quorum: service.quorum,
             is_probed: service.checks.iter().any(|check| is_probed(&check.kind)),
             regions: BTreeMap::new(),
+            voters: BTreeSet::new(),
             heard: BTreeMap::new(),
             is_blind: false,
             unjudged: BTreeMap::new(),
@@ -84,13 +88,32 @@ impl Verdicts {
         self.count_observers();
     }
 
+    /// Takes the observers and voters from recorded opinions.
+    pub(super) fn seat(&mut self, panel: &ObserverPanel) {
+        self.regions.clone_from(&panel.observers);
+        self.voters.clone_from(&panel.voters);
+    }
+
+    /// Returns the regions of the agents that have reported.
+    pub(super) fn regions(&self) -> impl Iterator<Item = &RegionName> {
+        self.heard.keys().filter_map(|agent| self.regions.get(agent))
+    }
+
+    /// Returns the observers that are heard, or those that are not.
+    pub(super) fn observers(&self, are_heard: bool) -> Vec<AgentId> {
+        let chosen = self.heard.iter().filter(|(_, is_heard)| **is_heard == are_heard);
+        chosen.map(|(agent, _)| *agent).collect()
+    }
+
     fn count_observers(&mut self) {
         let voice = |(agent, is_heard): (&AgentId, &bool)| {
             let state = if *is_heard { ObserverState::Up } else { ObserverState::Unknown };
-            Some(Voice { region: self.regions.get(agent)?, votes: true, state })
+            let votes = self.voters.is_empty() || self.voters.contains(agent);
+            Some(Voice { region: self.regions.get(agent)?, votes, state })
         };
         let voices: Vec<Voice<'_>> = self.heard.iter().filter_map(voice).collect();
-        let voters = u32::try_from(voices.len()).unwrap_or(u32::MAX);
+        let voters = if self.voters.is_empty() { voices.len() } else { self.voters.len() };
+        let voters = u32::try_from(voters).unwrap_or(u32::MAX);
         self.is_blind = voters > 0 && tally(&self.quorum, voters, voices.into_iter()).stale;
     }
 

@@ -19,13 +19,14 @@ impl State {
         self.check_term(term)?;
         for (target, reports) in beats {
             let verdict = if *reports { Verdict::Up } else { Verdict::Down };
-            let changed = self.change_service(&target.service, |service, _| {
+            let before = self.change_service(&target.service, |service, _| {
                 let reports_itself = is_heartbeat(&service.spec, &target.check);
                 let endpoint = service.endpoints.get_mut(&target.endpoint);
                 let check = endpoint.filter(|_| reports_itself)?.checks.get_mut(&target.check)?;
-                Some(core::mem::replace(&mut check.verdict, verdict) != verdict)
+                Some(core::mem::replace(&mut check.verdict, verdict))
             });
-            if changed.flatten() == Some(true) {
+            if let Some(before) = before.flatten().filter(|before| *before != verdict) {
+                self.note_opinion(target, None, (before.into(), verdict.into()));
                 work.touch(&target.service, Touch::Observed);
             }
         }

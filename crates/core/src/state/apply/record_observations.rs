@@ -15,7 +15,7 @@ use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
 use crate::latency::{band, micros};
-use crate::observation::{Extent, Observation, Report, Target};
+use crate::observation::{Extent, Observation, ObserverState, Report, Target};
 use crate::state::{AgentState, CheckState, OpinionState, State, Touch, Work};
 
 /// Logic version from which a new cause of failure replaces the recorded one, with its detail.
@@ -87,6 +87,8 @@ impl State {
         if known.is_some_and(|known| says_again(known, report, observation) && same_detail(known)) {
             return true;
         }
+        let before = known.map(|known| known.state).unwrap_or_default();
+        self.note_opinion(target, Some(report.agent), (before, observation.state));
         let opinion = OpinionState {
             state: observation.state,
             failure: observation.failure.clone(),
@@ -144,7 +146,9 @@ impl State {
             }
         }
         for target in voided {
-            if self.change_check(&target, |check| check.opinions.remove(&agent)).is_some() {
+            let removed = self.change_check(&target, |check| check.opinions.remove(&agent));
+            if let Some(removed) = removed.flatten() {
+                self.note_opinion(&target, Some(agent), (removed.state, ObserverState::Unknown));
                 work.touch(&target.service, Touch::Observed);
             }
         }

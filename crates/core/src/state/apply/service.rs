@@ -77,7 +77,8 @@ impl State {
     /// Stores a service that was checked.
     pub(super) fn store_service(&mut self, work: &mut Work<'_>, service: Service) {
         let id = service.id.clone();
-        let old = self.data.services.get(&id).map(|state| state.spec.clone());
+        let former = self.data.services.get(&id).cloned();
+        let old = former.as_ref().map(|state| state.spec.clone());
         let same_names = old.as_ref().is_some_and(|old| have_same_names(old, &service));
         if let Some(old) = &old {
             let former = calm_ttl(&old.dns, self.data.settings.ttl_floor);
@@ -120,6 +121,9 @@ impl State {
             fit_endpoints(state, &spec, (at, mark));
             state.spec = spec;
         });
+        if let Some(former) = former {
+            self.note_forgotten(&former);
+        }
         work.touch(&id, Touch::Declared);
     }
 }

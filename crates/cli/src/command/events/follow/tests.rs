@@ -31,6 +31,7 @@ struct Teller {
 answer_some! {
     AuditService for Teller;
     verify_log: VerifyLogRequest => VerifyLogResponse,
+    get_opinion_history: GetOpinionHistoryRequest => GetOpinionHistoryResponse,
     {
         type TailRecordsStream = BoxStream<'static, Result<pb::TailRecordsResponse, Status>>;
         type ExportLogStream = BoxStream<'static, Result<pb::ExportLogResponse, Status>>;
