@@ -9,20 +9,26 @@ use holdfast_core::view::Agent;
 
 /// Time without an acknowledgement after which the leader counts a voter as lost.
 const LOST_AFTER: Duration = Duration::from_secs(10);
+/// The same while the alert fires: a voter that fell silent is back only once it acknowledges.
+const STILL_LOST_AFTER: Duration = Duration::from_secs(2);
 
 /// Returns `true` if this agent leads, and a member acknowledges nothing to it.
-fn is_lost(status: &GroupStatus, member: &MemberStatus) -> bool {
+fn is_lost(status: &GroupStatus, member: &MemberStatus, after: Duration) -> bool {
     // Only the leader knows how far the logs match. Of itself, it has a time only while its disk hangs.
     let leads = status.members.iter().any(|one| one.matched.is_some());
     let is_other = status.leader != Some(member.id);
-    leads && member.acknowledged_ago.map_or(is_other, |ago| ago > LOST_AFTER)
+    leads && member.acknowledged_ago.map_or(is_other, |ago| ago > after)
 }
 
 /// Returns `true` if this agent leads, some voters acknowledge nothing, and the others have none to spare.
-pub(crate) fn lacks_spare_voter(status: &GroupStatus) -> bool {
-    let voters = || status.members.iter().filter(|member| member.voter);
-    let (all, lost) = (voters().count(), voters().filter(|one| is_lost(status, one)).count());
-    lost > 0 && all - lost <= all / 2 + 1
+pub(crate) fn lacks_spare_voter(
+    status: &GroupStatus,
+    agents: &BTreeMap<AgentId, Agent>,
+    alert_fires: bool,
+) -> bool {
+    let after = if alert_fires { STILL_LOST_AFTER } else { LOST_AFTER };
+    status.members.iter().any(|one| one.voter && is_lost(status, one, after))
+        && spare_voters(status, agents, after) <= 0
 }
 
 /// Returns the number of voters that the group can spare; -1 without a quorum.
@@ -33,15 +39,20 @@ pub(crate) fn quorum_margin(status: &GroupStatus, agents: &BTreeMap<AgentId, Age
     if !status.quorum_ok {
         return -1;
     }
+    // The quorum itself answers, whatever became of the reports.
+    spare_voters(status, agents, LOST_AFTER).max(0)
+}
+
+fn spare_voters(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>, after: Duration) -> i32 {
     let is_silent = |agent: &Agent| agent.observer && agent.heard.is_none();
     let (mut voters, mut heard) = (0, 0);
     for voter in status.members.iter().filter(|member| member.voter) {
         voters += 1;
-        heard +=
-            i32::from(!agents.get(&voter.id).is_some_and(is_silent) && !is_lost(status, voter));
+        heard += i32::from(
+            !agents.get(&voter.id).is_some_and(is_silent) && !is_lost(status, voter, after),
+        );
     }
-    // The quorum itself answers, whatever became of the reports.
-    (heard - (voters / 2 + 1)).max(0)
+    heard - (voters / 2 + 1)
 }
 
 #[cfg(test)]
@@ -89,7 +100,15 @@ mod tests {
             (status(None, None), 1),
         ] {
             assert_eq!(quorum_margin(&status, &BTreeMap::new()), margin, "{status:?}");
-            assert_eq!(lacks_spare_voter(&status), margin == 0, "{status:?}");
+            assert_eq!(
+                lacks_spare_voter(&status, &BTreeMap::new(), false),
+                margin == 0,
+                "{status:?}"
+            );
+        }
+        for (ago, is_lost) in [(STILL_LOST_AFTER, false), (2 * STILL_LOST_AFTER, true)] {
+            let status = status(Some(7), Some(ago));
+            assert_eq!(lacks_spare_voter(&status, &BTreeMap::new(), true), is_lost, "{ago:?}");
         }
     }
 

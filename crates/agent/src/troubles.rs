@@ -29,6 +29,8 @@ use crate::tasks::Tasks;
 
 /// Pause between two looks.
 const LOOK_EVERY: Duration = Duration::from_secs(15);
+/// Pause between two looks at the quorum while its alert fires.
+const QUORUM_EVERY: Duration = Duration::from_secs(1);
 /// Longest time without a report.
 const REPEAT_EVERY: Duration = Duration::from_secs(600);
 /// Longest wait for the group's time after a report.
@@ -91,16 +93,24 @@ pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, clock: Arc<dyn Clock>) {
 }
 
 fn look(facts: &AgentFacts, now: Timestamp) -> Health {
-    let disk_hangs = facts.group().disk_hangs();
+    let (group, disk_hangs) = (facts.group(), facts.group().disk_hangs());
+    let (view, fires) = (group.view().borrow().clone(), quorum_alert_fires(group));
+    let status = group.status().borrow().clone();
     Health {
         certificate_left: facts.certificate_expires().map(|ends| ends.since(now)),
         audit_halted: facts.audit_halted(),
         // A disk that hangs could also hold up this question.
         disk_full: !disk_hangs && facts.disk().and_then(Disk::problem).is_some(),
         disk_hangs,
-        quorum_at_risk: facts.group().logic_version() >= AgentTrouble::QUORUM_FROM
-            && lacks_spare_voter(&facts.group().status().borrow()),
+        quorum_at_risk: group.logic_version() >= AgentTrouble::QUORUM_FROM
+            && lacks_spare_voter(&status, &view.agents, fires),
     }
+}
+
+fn quorum_alert_fires(group: &Group) -> bool {
+    let key = AlertKey::new(AgentTrouble::Quorum.family().label(), "cluster");
+    let view = group.view().borrow().clone();
+    view.alerts.get(&key).is_some_and(|alert| alert.is_firing())
 }
 
 impl Health {
@@ -137,8 +147,9 @@ impl Troubles {
         let (mut clock_off, mut was_at_risk) = (Duration::ZERO, false);
         loop {
             let health = (self.look)();
-            // A new leader has not heard every voter yet, so one look is not enough.
-            let quorum_at_risk = health.quorum_at_risk && was_at_risk;
+            // A new leader has not heard every voter yet, so one look begins no alert.
+            let quorum_at_risk =
+                health.quorum_at_risk && (was_at_risk || quorum_alert_fires(&self.group));
             was_at_risk = health.quorum_at_risk;
             let found = Health { quorum_at_risk, ..health }.conditions(clock_off);
             let due = match &reported {
@@ -152,7 +163,20 @@ impl Troubles {
                 clock_off = off;
                 reported = Some((conditions, Instant::now()));
             }
-            sleep(LOOK_EVERY).await;
+            let _ = timeout(LOOK_EVERY, self.quorum_differs(quorum_at_risk)).await;
+        }
+    }
+
+    /// Waits until the alert of the quorum fires, and this agent no longer sees what it found.
+    ///
+    /// The state raises that alert for a silent voter, and would end it with that voter's next
+    /// report. So the leader has to say before then that the voter acknowledges nothing either.
+    async fn quorum_differs(&self, found: bool) {
+        loop {
+            sleep(QUORUM_EVERY).await;
+            if quorum_alert_fires(&self.group) && (self.look)().quorum_at_risk != found {
+                return;
+            }
         }
     }
 
@@ -318,7 +342,9 @@ mod tests {
             let seen = views.wait_for(|view| {
                 view.alerts.get(&key).is_some_and(|alert| alert.is_firing() == fires)
             });
-            let view = timeout(4 * LOOK_EVERY, seen).await.expect("in time").expect("it runs");
+            // A leader follows a firing alert closely.
+            let within = if fires { 4 * LOOK_EVERY } else { 2 * QUORUM_EVERY };
+            let view = timeout(within, seen).await.expect("in time").expect("it runs");
             assert_eq!(view.alerts.len(), 1, "the agent has no alert of its own");
         }
     }
