@@ -1,4 +1,4 @@
-//! The leader asks Prometheus for the events of objectives.
+//! The leader asks Prometheus for the events of objectives, and keeps watch for the others.
 //!
 //! ```text
 //! Objective::unasked ─▶ turns ─▶ asking ─▶ Prometheus ─▶ counting ─▶ Command::RecordEvents
@@ -12,6 +12,7 @@ mod counting;
 #[cfg(test)]
 mod tests;
 mod turns;
+mod watch;
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use self::asking::Asker;
 pub(crate) use self::turns::Indicators;
 use crate::tasks::Tasks;
 
-/// Begins the task. The policy decides which addresses the agent may connect to.
+/// Begins the tasks. The policy decides which addresses the agent may connect to.
 pub(crate) fn begin(
     tasks: &Tasks,
     group: &Group,
@@ -33,6 +34,8 @@ pub(crate) fn begin(
     policy: &AddressPolicy,
     clock: Arc<dyn Clock>,
 ) -> Indicators {
+    let (watched, token) = (group.clone(), tasks.cancel_token());
+    tasks.supervise("watch", move || watch::run(watched.clone(), token.clone()));
     let policy = policy.clone();
     let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
     let courier = Arc::new(Courier::new(may_dial));

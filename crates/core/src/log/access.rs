@@ -175,6 +175,7 @@ impl Ask {
             | C::RemoveAgent { .. }
             | C::BeginTerm { .. }
             | C::AdvanceTime
+            | C::KeepWatch
             | C::ReportConditions { .. }
             | C::RecordPlan { .. }
             | C::RecordEvents { term: Some(_), .. }

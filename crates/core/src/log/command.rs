@@ -417,6 +417,8 @@ pub enum Command {
         /// Events by slice, at most [`SliceCount::MOST`].
         slices: Vec<SliceCount>,
     },
+    /// Shows that the group can still record verdicts, for the objectives that these measure.
+    KeepWatch,
 }
 
 impl Command {
@@ -486,6 +488,7 @@ impl Command {
             Self::ReportChange(_) => "report_change",
             Self::ReportAlerts { .. } => "report_alerts",
             Self::RecordEvents { .. } => "record_events",
+            Self::KeepWatch => "keep_watch",
             Self::SetPause { .. } => "set_pause",
             Self::EndPause { .. } => "end_pause",
         }

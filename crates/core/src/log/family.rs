@@ -72,6 +72,7 @@ impl Command {
             | Self::CheckRight(_)
             | Self::ChangeOutbox { .. }
             | Self::RecordPlan { .. }
+            | Self::KeepWatch
             | Self::AdvanceTime => CommandFamily::Upkeep,
         }
     }

@@ -373,6 +373,7 @@ impl State {
             Command::BeginTerm { term, leader } => self.begin_term(work, *term, *leader),
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
             Command::AdvanceTime => Ok(Reply::Done),
+            Command::KeepWatch => Ok(self.keep_watch()),
             Command::RaiseLogicVersion { version } => self.raise_logic_version(work, *version),
             Command::AcknowledgeAlert { key, comment, withdraw } => {
                 self.acknowledge_alert(work, key, (comment, *withdraw))

@@ -11,28 +11,23 @@ mod exclusions;
 mod sights;
 #[cfg(test)]
 mod tests;
+mod watch;
 
 pub(super) use exclusions::EXCLUDES_BY_ENDPOINT;
 
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
-use core::time::Duration;
 
+use self::watch::Gap;
 use super::conditions::{Condition, Conditions};
 use super::{ServiceState, Snapshot, State, Work};
 use crate::alert::{AlertFamily, AlertKey, Labels, labels_of_service};
-use crate::command::Command;
 use crate::decision::Basis;
 use crate::event::Event;
 use crate::id::{ResourceName, ServiceId};
 use crate::objective::{LedgerEntry, LevelStep, Objective, SloTerms, Trails};
 use crate::resource::Slo;
-
-/// Time without any entry before a start from which nobody is known to have watched.
-///
-/// Observers send a digest every 5 min, so the log of a working group is never silent for so long.
-const UNWATCHED: Duration = Duration::from_secs(360);
 
 impl State {
     /// Brings the objectives up to date that the entry changed, or that are due.
@@ -43,7 +38,7 @@ impl State {
             return;
         }
         let (at, index) = (self.data.at, &self.index.objectives);
-        let was_unwatched = at.since(self.data.warned_at) >= UNWATCHED && follows_a_start(work);
+        let gap = Gap::before(&self.data, work);
         let mut declared: BTreeSet<ResourceName> = names.clone();
         for id in &self.unchecked.services {
             names.extend(index.of_service(id).cloned());
@@ -52,7 +47,7 @@ impl State {
             }
         }
         names.extend(index.due_by(at).cloned());
-        if excludes_anew || was_unwatched {
+        if excludes_anew || gap.is_some() {
             names.extend(self.data.objectives.keys().cloned());
         }
         let is_needed = excludes_anew || !declared.is_empty();
@@ -62,7 +57,7 @@ impl State {
             if excludes_anew || declared.contains(name) {
                 changed |= self.follow_exclusions(work, name, &sources);
             }
-            changed |= self.follow_levels(work, name, was_unwatched);
+            changed |= self.follow_levels(work, name, gap);
             let due = self.data.objectives.get(name).and_then(|one| one.burning.due);
             if changed || due.is_some_and(|due| due <= at) {
                 self.judge_burn(name);
@@ -100,18 +95,20 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         name: &ResourceName,
-        was_unwatched: bool,
+        gap: Option<Gap>,
     ) -> bool {
         let (at, stored) = (self.data.at, self.data.objectives.get(name));
         let stored = stored.filter(|stored| !stored.terms.indicator.has_events());
         let Some((stored, (slo, service))) = stored.zip(declared(&self.data, name)) else {
             return false;
         };
-        let mut trails = if was_unwatched { Trails::from_now(at) } else { stored.trails.clone() };
+        let forgets = gap.is_some_and(|gap| gap.forgets);
+        let mut trails = if forgets { Trails::from_now(at) } else { stored.trails.clone() };
         let sights = sights::of_service(&self.data, service, (slo, &trails));
         let mut steps = trails.follow(slo, &sights, at);
-        if was_unwatched {
-            steps.insert(0, LevelStep { from: self.data.warned_at, level: None });
+        // A verdict that is dated back to before the gap tells what happened in it.
+        if let Some(gap) = gap.filter(|gap| steps.iter().all(|step| gap.from < step.from)) {
+            steps.insert(0, LevelStep { from: gap.from, level: None });
             steps.dedup_by_key(|step| step.level);
         }
         let first = steps.first().map_or(at, |first| first.from);
@@ -174,13 +171,6 @@ impl State {
             self.change_objective(name, |objective| objective.burning = burning);
         }
     }
-}
-
-/// Returns `true` for the entries that come first when a group has started.
-fn follows_a_start(work: &Work<'_>) -> bool {
-    let mut events = work.happenings.iter().map(|(_, happening)| &happening.event);
-    matches!(work.entry.command, Command::BeginTerm { .. } | Command::ReportConditions { .. })
-        || events.any(|event| matches!(event, Event::ObserverHeard { .. }))
 }
 
 /// Returns the declaration of an objective, with its service.

@@ -129,6 +129,8 @@ pub struct Snapshot {
     pub journeys: SharedMap<ResourceName, Arc<Outages>>,
     /// Objectives with their ledgers.
     pub objectives: Objectives,
+    /// `true` once a leader has kept watch; from then on, a silent log means that nobody watched.
+    pub watched: bool,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -369,6 +371,7 @@ impl Snapshot {
             warned_at: Timestamp(0),
             journeys: SharedMap::new(),
             objectives: Objectives::new(),
+            watched: false,
         }
     }
 }

@@ -185,6 +185,7 @@ fn to_kind(command: &Command) -> Kind {
         }
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
+        Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
         Command::RaiseLogicVersion { version } => {
             Kind::RaiseLogicVersion(pb::RaiseLogicVersion { version: *version })
         }
@@ -382,6 +383,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
             SettingsChange::from_proto(proto).map(Command::ChangeSettings)
         }
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
+        Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
         Kind::RaiseLogicVersion(proto) => Ok(Command::RaiseLogicVersion { version: proto.version }),
         Kind::RecoverGroup(proto) => Ok(Command::RecoverGroup {
             generation: proto.generation,
@@ -461,6 +463,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::BeginTerm(_) => "begin_term",
         Kind::ChangeSettings(_) => "change_settings",
         Kind::AdvanceTime(_) => "advance_time",
+        Kind::KeepWatch(_) => "keep_watch",
         Kind::RaiseLogicVersion(_) => "raise_logic_version",
         Kind::RecoverGroup(_) => "recover_group",
         Kind::AcknowledgeAlert(_) => "acknowledge_alert",

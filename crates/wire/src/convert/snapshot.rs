@@ -85,6 +85,7 @@ impl Convert for Snapshot {
             outages: self.outages.iter().map(outages::outages).collect(),
             pauses: self.pauses.iter().map(part_pause).collect(),
             warned_at_ms: self.warned_at.0,
+            watched: self.watched,
             journeys: self.journeys.iter().map(outages::outages).collect(),
             objectives: self.objectives.iter().map(objective::state).collect(),
         }
@@ -139,6 +140,7 @@ impl Convert for Snapshot {
             outages: each("outages", proto.outages, outages::from_outages)?,
             pauses: each("pauses", proto.pauses, from_part_pause)?,
             warned_at: Timestamp(proto.warned_at_ms),
+            watched: proto.watched,
             journeys: each("journeys", proto.journeys, outages::from_outages)?,
             objectives: each("objectives", proto.objectives, objective::from_state)?,
         })

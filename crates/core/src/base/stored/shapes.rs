@@ -188,7 +188,7 @@ const SHAPES: &[Shape] = shapes! {
         AcknowledgeAlert @9 { key comment withdraw } ReportConditions @9 { agent reported }
         ChangeOutbox @9 { to change } RecordPlan @9 { term key plan } OpenIncident @9 ChangeIncident @9 { id change } ReportChange @9 ReportAlerts @9 { alerts }
         SetPause @9 { part reason ticket lasting } EndPause @9 { part reason }
-        RecordEvents @11 { slo term slices } ]
+        RecordEvents @11 { slo term slices } KeepWatch @12 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -386,7 +386,7 @@ const SHAPES: &[Shape] = shapes! {
         zones deleted_zones tsig_keys services overrides moves replies reply_order update_order
         resources @5 bindings_used @5 revisions @6 owners @6 pending @6 deleted_serials @7
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
-        warned_at @10 journeys @10 objectives @11 }
+        warned_at @10 journeys @10 objectives @11 watched @12 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

@@ -108,6 +108,7 @@ split_snapshot! {
     outages: SharedMap<ServiceId, Arc<Outages>>,
     pauses: Pauses,
     warned_at: Timestamp,
+    watched: bool,
     journeys: SharedMap<ResourceName, Arc<Outages>>,
 }
 

@@ -1,16 +1,18 @@
 //! Objectives in the state: from probes, reports and declarations to figures.
 
 mod recount;
+mod watch;
 mod windows;
 
 use alloc::string::{String, ToString};
 use alloc::vec;
+use core::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::*;
 use crate::audit::Record;
-use crate::command::{Actor, ActorKind, Entry};
+use crate::command::{Actor, ActorKind, Command, Entry};
 use crate::id::{AgentId, BootId, GroupId, RequestId};
 use crate::objective::{Attainment, EventCount, SliceCount};
 use crate::observation::{Extent, Observation, ObserverState, Report, Target};
