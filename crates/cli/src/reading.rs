@@ -168,6 +168,20 @@ pub(crate) async fn report_age(client: &Client) {
     }
 }
 
+/// The time up to which the member asked last knows what happened: now, or its last contact with a quorum.
+pub(crate) async fn known_until(client: &Client) -> Timestamp {
+    let (seen, now) = (look(client, client.last_asked()).await, clock::now());
+    seen.map_or(now, |seen| contact_at(&seen, now))
+}
+
+fn contact_at(seen: &pb::GetClusterResponse, now: Timestamp) -> Timestamp {
+    match seen.quorum_lost_ms {
+        _ if seen.quorum => now,
+        Some(ago) => now.before(Duration::from_millis(ago)),
+        None => Timestamp(seen.dns_at_ms),
+    }
+}
+
 /// Has the data say how old it is, as the member that gave it sees the cluster.
 pub(crate) fn note_age(client: &Client, seen: &pb::GetClusterResponse) {
     let node = seen.node.as_ref().map_or("", |node| &node.name);
@@ -223,7 +237,7 @@ async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>>
 }
 
 /// How a member sees the cluster, where it answers.
-async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
+pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
     let member = client.only(member, LOOK).ok()?;
     let answer = member.call("look at the cluster", async |channel| {
         cluster(channel).get_cluster(member.request(pb::GetClusterRequest::default())).await
@@ -234,6 +248,21 @@ async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_member_knows_nothing_of_the_time_after_its_last_contact() {
+        for (quorum, quorum_lost_ms, known) in
+            [(true, None, 9000), (false, Some(2000), 7000), (false, None, 500)]
+        {
+            let seen = pb::GetClusterResponse {
+                quorum,
+                quorum_lost_ms,
+                dns_at_ms: 500,
+                ..Default::default()
+            };
+            assert_eq!(contact_at(&seen, Timestamp(9000)), Timestamp(known));
+        }
+    }
 
     #[test]
     fn without_a_quorum_the_member_that_knows_most_is_asked() {

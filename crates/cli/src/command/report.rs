@@ -18,7 +18,7 @@ use super::records;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, note};
-use crate::reading::{report_age, seek_quorum};
+use crate::reading::{known_until, report_age, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::{clock, durable};
 
@@ -76,13 +76,14 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         return verify::run(args, session);
     }
     let form = args.form(session.out.format)?;
-    let (period, until) = args.period(clock::now())?;
-    let begin = |scope| {
+    let now = clock::now();
+    let (period, until) = args.period(now, now)?;
+    let begin = |scope, until| {
         let request = ReportRequest { period, zone: args.time_zone.clone(), until, scope };
         Reporting::new(request).map_err(refused)
     };
     let reporting = if let Some(path) = &args.audit {
-        let (mut reporting, mut last) = (begin(args.scope.named())?, Timestamp::default());
+        let (mut reporting, mut last) = (begin(args.scope.named(), until)?, Timestamp::default());
         records::from_file(path, |record: &Record| {
             last = record.content.at;
             reporting.record(record).map_err(refused)
@@ -92,8 +93,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     } else {
         let mut client = session.client()?;
         seek_quorum(&client).await;
+        let (_, until) = args.period(now, known_until(&client).await.min(now))?;
         client.begin_again();
-        let mut reporting = begin(args.scope.resolved(&mut client).await?)?;
+        let mut reporting = begin(args.scope.resolved(&mut client).await?, until)?;
         let take = |record: &Record| reporting.record(record).map_err(refused);
         records::from_member(&mut client, pb::AuditFilter::default(), take).await?;
         report_age(&client).await;
@@ -125,9 +127,15 @@ impl Args {
     }
 
     /// Returns the name of the period, and the end of the report if that is within it.
-    fn period(&self, now: Timestamp) -> Result<(String, Option<Timestamp>), Failure> {
+    ///
+    /// The log tells nothing after `known`, so that time is not reported as good.
+    fn period(
+        &self,
+        now: Timestamp,
+        known: Timestamp,
+    ) -> Result<(String, Option<Timestamp>), Failure> {
         let period = period_named(&self.period, &self.time_zone, now)?;
-        let until = self.until.map_or(now, |until| until.min(now));
+        let until = self.until.map_or(known, |until| until.min(known));
         Ok((period.to_string(), Some(until).filter(|until| *until < period.interval().until)))
     }
 }
@@ -200,10 +208,14 @@ mod tests {
             ("holdfast report --period this-quarter", "2027-Q1", Some(now)),
             ("holdfast report --period 2027-03 --until 2028-01-01T00:00:00Z", "2027-03", Some(now)),
         ] {
-            let period = args(line).0.period(now).expect(line);
+            let period = args(line).0.period(now, now).expect(line);
             assert_eq!(period, (name.to_owned(), until), "{line}");
         }
-        let wrong = args("holdfast report --period march").0.period(now).expect_err("it is none");
+        let cut_off: Timestamp = "2027-02-27T00:00:00Z".parse().expect("it is a time");
+        let period = args("holdfast report").0.period(now, cut_off).expect("it is a period");
+        assert_eq!(period, ("2027-02".to_owned(), Some(cut_off)));
+        let wrong =
+            args("holdfast report --period march").0.period(now, now).expect_err("it is none");
         assert!(wrong.message().contains("2027-Q1"), "{}", wrong.message());
     }
 

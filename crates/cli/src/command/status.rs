@@ -15,7 +15,7 @@ use crate::command::{history, incident};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
-use crate::reading::{last_contact, note_age, read_in_silence};
+use crate::reading::{last_contact, look, note_age, read_in_silence};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, dismissal, leader_view};
 use crate::words;
@@ -54,7 +54,11 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let mut client = session.client()?;
     let (answer, stale) = fetch(&client, args).await?;
     client.renew();
-    let cluster = leader_view(&client).await.ok();
+    // A member that is cut off must not be described by a leader that this command can reach.
+    let cluster = match answer.quorum {
+        true => leader_view(&client).await.ok(),
+        false => look(&client, client.last_asked()).await,
+    };
     if let Some(cluster) = cluster.as_ref().filter(|_| !answer.quorum) {
         note_age(&client, cluster);
     }

@@ -11,13 +11,12 @@ use serde_json::{Value, json};
 
 use super::declared;
 use super::figures::{amount, percent, share};
-use crate::clock;
 use crate::command::events::moment;
 use crate::command::records;
 use crate::command::report::refused;
 use crate::exit::Exit;
 use crate::output::{Cell, Column, Page, Table};
-use crate::reading::report_age;
+use crate::reading::{known_until, report_age};
 use crate::session::{Outcome, Session};
 
 /// Kind of the records that hold the entries of objectives.
@@ -58,7 +57,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
     let mut client = session.client()?;
     let slo = declared::objectives(&mut client).await?.remove(&name);
     let slo = slo.ok_or_else(|| declared::missing(&name))?;
-    let until = until.unwrap_or(Timestamp(u64::MAX)).min(clock::now());
+    let until = until.unwrap_or(Timestamp(u64::MAX)).min(known_until(&client).await);
     let mut what_if = WhatIf::new(name.clone(), until);
     let filter = pb::AuditFilter { kind: ENTRIES.to_owned(), ..Default::default() };
     let take = |record: &Record| what_if.record(record).map_err(refused);
