@@ -53,7 +53,7 @@ use crate::pages;
 use crate::renewal::Renewal;
 use crate::run::{AgentError, last_known_good};
 use crate::seams::{SystemClock, SystemEntropy};
-use crate::telemetry::Exposition;
+use crate::telemetry::{Exposition, KnownTime};
 use crate::troubles;
 use crate::unsealing::Unsealing;
 use crate::updates::Updates;
@@ -346,7 +346,7 @@ impl Inside<'_> {
         servers.spawn(serve_api(api_listener, &agent, &facts, parts, serving.clone()));
         servers.spawn(calls.serve(&agent.group, &facts, serving.clone()));
         if let Some(listener) = http_listener {
-            servers.spawn(serve_http(listener, facts, self.clock.clone(), serving.clone()));
+            servers.spawn(serve_http(listener, facts, serving.clone()));
         }
         tracing::info!(agent = %config.node.name, cluster = config.cluster.id, "the agent runs");
 
@@ -582,10 +582,9 @@ fn serve_api(
 async fn serve_http(
     listener: TcpListener,
     facts: AgentFacts,
-    clock: Arc<dyn Clock>,
     stop: CancellationToken,
 ) -> Result<(), AgentError> {
-    let measured = facts.clone();
+    let (measured, clock) = (facts.clone(), Arc::new(KnownTime(facts.group().clone())));
     let metrics = Exposition::of(&facts.config().metrics, Some(facts.group().view()), clock);
     let (readiness, measure) = (move || facts.readiness(), move || measured.measure());
     http::serve(listener, readiness, measure, metrics, stop.clone()).await;

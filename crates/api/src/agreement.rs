@@ -14,7 +14,9 @@ use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
-use holdfast_core::{Actor, AgentId, Command, GroupId, Outcome, Rejection, ServiceId, View};
+use holdfast_core::{
+    Actor, AgentId, Command, GroupId, Outcome, Rejection, ServiceId, Timestamp, View,
+};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 
@@ -39,6 +41,12 @@ pub trait Consensus: Send + Sync + 'static {
     fn served(&self) -> Arc<View> {
         self.view().borrow().clone()
     }
+
+    /// The group's time now, which no single wall clock decides. Whatever the state times is read at it.
+    fn time(&self) -> Timestamp;
+
+    /// The group's time up to which this node knows the state: its last contact with a quorum.
+    fn known_until(&self) -> Timestamp;
 
     /// How the group stands, as this node sees it.
     fn overview(&self) -> GroupOverview;

@@ -15,7 +15,7 @@ use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
-use holdfast_core::{Actor, Command, Outcome, Rejection, ServiceId, View};
+use holdfast_core::{Actor, Command, Outcome, Rejection, ServiceId, Timestamp, View};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
@@ -55,6 +55,14 @@ impl Consensus for Group {
         let (own, relayed) = (own.borrow().clone(), relayed.borrow().clone());
         let place = |view: &View| (view.answers.generation, view.answers.index);
         if place(&relayed) > place(&own) { relayed } else { own }
+    }
+
+    fn time(&self) -> Timestamp {
+        Self::time(self)
+    }
+
+    fn known_until(&self) -> Timestamp {
+        Self::known_until(self)
     }
 
     fn overview(&self) -> GroupOverview {

@@ -72,7 +72,8 @@ impl Asker {
             return self.indicators.turns().step_down();
         }
         let view = self.group.view().borrow().clone();
-        let now = self.clock.now().max(view.answers.at);
+        // An answer counts for good, so no single clock may make a slice due before its end.
+        let now = self.group.time().min(self.group.wall_time());
         self.indicators.turns().line_up(&view, status.term, now);
     }
 

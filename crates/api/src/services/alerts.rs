@@ -65,7 +65,7 @@ async fn with_hearing<T: Send + 'static>(
     view: &Arc<View>,
     read: impl FnOnce(&View, Hearing<'_>) -> T + Send + 'static,
 ) -> T {
-    let (view, at) = (view.clone(), context.deps.clock.now().max(view.answers.at));
+    let (view, at) = (view.clone(), context.deps.agreement.time());
     let read = spawn_blocking(move || {
         let (rules, windows) = (alert_rules(&view.resources), PresentWindows::of(&view));
         let (rules, windows) = (&rules, &windows);

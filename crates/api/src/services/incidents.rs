@@ -202,7 +202,7 @@ impl IncidentService for Incidents {
         let likely = likely_changes(&view.changes, &stored.services, stored.began_at);
         let index = view.answers.index;
         let times = stored.measured(&records);
-        let now = self.0.deps.clock.now().max(view.answers.at);
+        let now = self.0.deps.agreement.time();
         let outages = stored.impact(&records, now);
         let response = pb::GetIncidentResponse {
             incident: Some(incident((&id, stored))),

@@ -32,14 +32,18 @@ const MOST_EVENTS: u64 = 1_000_000_000_000;
 pub(crate) struct Slos(pub(crate) Context);
 
 impl Slos {
-    /// Returns the view to read, and the present time, which is not before that of the group.
+    /// Returns the view to read, and the group's time up to which it is known.
+    ///
+    /// A ledger runs on by itself. So without a quorum, figures end with the last contact.
     async fn present(
         &self,
         consistency: i32,
         within: Duration,
     ) -> Result<(Arc<View>, Timestamp), Status> {
         let view = self.0.view(consistency, within).await?;
-        let now = self.0.deps.clock.now().max(view.answers.at);
+        let group = &self.0.deps.agreement;
+        let is_stale = consistency == i32::from(pb::Consistency::Stale);
+        let now = if is_stale { group.known_until() } else { group.time() };
         Ok((view, now))
     }
 

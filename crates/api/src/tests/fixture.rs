@@ -54,6 +54,8 @@ pub(super) struct Replica {
     view: watch::Sender<Arc<View>>,
     audit: AuditLog,
     at: AtomicU64,
+    /// How far the group's time is past the last contact with a quorum, and past the wall clock.
+    pub(super) since_contact: Mutex<Duration>,
     /// Whether it says that there is a quorum.
     pub(super) quorum: watch::Sender<bool>,
     /// What every proposal and every linearizable read is answered with, where there is something.
@@ -89,6 +91,7 @@ impl Replica {
             at: AtomicU64::new(NOW.0),
             quorum: watch::Sender::new(true),
             broken: Mutex::default(),
+            since_contact: Mutex::default(),
             beats: Mutex::default(),
             undelivered: Mutex::default(),
             withheld: Mutex::default(),
@@ -185,6 +188,14 @@ impl Consensus for Replica {
     async fn propose(&self, proposal: Proposal, _: Duration) -> Result<Outcome, AgreementError> {
         self.check()?;
         Ok(self.apply(proposal))
+    }
+
+    fn time(&self) -> Timestamp {
+        self.known_until() + *self.since_contact.lock().expect("not poisoned")
+    }
+
+    fn known_until(&self) -> Timestamp {
+        NOW.max(self.view.borrow().answers.at)
     }
 
     async fn read_index(&self, _: Duration) -> Result<u64, AgreementError> {

@@ -111,6 +111,23 @@ async fn an_exclusion_changes_the_adjusted_figures_alone() {
 }
 
 #[tokio::test]
+async fn figures_go_by_the_time_of_the_group_and_stale_ones_end_with_the_last_contact() {
+    let (called, mut slos) = start().await;
+    objective(&called, "up", "shop");
+    slos.report_events(events("up", 500)).await.expect("they are counted");
+    let (contact, month) = (called.node.replica.known_until(), Duration::from_secs(30 * 86_400));
+    assert_eq!(called.ask("GET /gate?service=shop", TOKEN, "").await.0, 409);
+    *called.node.replica.since_contact.lock().expect("not poisoned") = month;
+    assert_eq!(called.ask("GET /gate?service=shop", TOKEN, "").await.0, 200);
+    for (consistency, at) in
+        [(pb::Consistency::Linearizable, contact + month), (pb::Consistency::Stale, contact)]
+    {
+        let asked = pb::GetSloRequest { consistency: consistency.into(), ..get("up") };
+        assert_eq!(slos.get_slo(asked).await.expect("it exists").into_inner().at_ms, at.0);
+    }
+}
+
+#[tokio::test]
 async fn wrong_requests_name_their_field() {
     let (called, mut slos) = start().await;
     objective(&called, "up", "shop");

@@ -43,7 +43,7 @@ use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
 use holdfast_core::stored::needed_for;
 use holdfast_core::{
     Actor, AgentId, BootId, Command, DnsName, GroupId, Outcome, Rejection, RequestId, ServiceId,
-    View,
+    Timestamp, View,
 };
 use holdfast_wire::command::Proposal;
 use openraft::EntryPayload;
@@ -123,10 +123,31 @@ impl Group {
         self.0.config.group
     }
 
+    /// The group's time now, as its leader told it. A wrong clock of this agent does not change it.
+    pub fn time(&self) -> Timestamp {
+        let told = self.0.link.stamper.tell().unwrap_or_else(|| self.wall_time());
+        told.max(self.view().borrow().answers.at)
+    }
+
+    /// The group's time up to which this agent knows the state: its last contact with a quorum.
+    pub fn known_until(&self) -> Timestamp {
+        let lost = {
+            let status = self.0.status.borrow();
+            let lost = status.quorum_until.map(|at| at.elapsed());
+            if status.quorum_ok { Some(Duration::ZERO) } else { lost }
+        };
+        let contact = lost.map(|lost| self.time().before(lost)).unwrap_or_default();
+        contact.max(self.view().borrow().answers.at)
+    }
+
+    /// What the members' clocks agree on, as far as this agent heard them; a leader hears them.
+    pub fn wall_time(&self) -> Timestamp {
+        self.0.link.clocks.agreed(self.view().borrow().answers.at)
+    }
+
     /// The time by which this agent's clock is ahead of the members' agreed time.
     pub fn clock_ahead(&self) -> Duration {
-        let clocks = &self.0.link.clocks;
-        clocks.own().since(clocks.agreed(self.view().borrow().answers.at))
+        self.0.link.clocks.own().since(self.wall_time())
     }
 
     /// Returns `true` if the disk has taken nothing of the log for longer than slow disks need.

@@ -545,6 +545,29 @@ async fn a_new_leader_that_applied_entries_late_does_not_set_the_time_back() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn each_member_tells_the_time_of_the_group_whatever_its_own_clock_shows() {
+    let mut cluster = Cluster::formed(3).await;
+    let leader = cluster.leader().await;
+    cluster.declare(leader, 1).await;
+    let (second, minute) = (Duration::from_secs(1), Duration::from_secs(60));
+    for wrong in 1..=3 {
+        cluster.put_clocks_ahead(&[wrong], 10_000 * minute);
+        tokio::time::sleep(minute).await;
+        let (group, right) = (cluster.group(wrong), cluster.group(leader).wall_time());
+        for time in [group.time(), group.known_until()] {
+            assert!(time.since(right).max(right.since(time)) < second, "{wrong}: {time} {right}");
+        }
+        cluster.put_clocks_ahead(&[wrong], Duration::ZERO);
+        tokio::time::sleep(second).await;
+    }
+    let (cut_off, contact) = (others(leader)[0], cluster.group(leader).time());
+    cluster.net.isolate(&[cut_off]);
+    tokio::time::sleep(10 * minute).await;
+    let known = cluster.group(cut_off).known_until();
+    assert!(known.since(contact).max(contact.since(known)) < 10 * second, "{known} {contact}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_group_that_was_off_goes_on_from_the_wall_clock() {
     let mut cluster = Cluster::formed(3).await;
     let first = cluster.leader().await;
