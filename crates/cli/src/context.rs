@@ -45,6 +45,24 @@ pub(crate) struct ContextTls {
     pub key: Option<PathBuf>,
 }
 
+impl ContextTls {
+    /// The files that options or the context name, for commands that ask no agent. Errors: as [`ContextFile::read`].
+    pub(crate) fn chosen(options: &Options) -> Result<Self, Failure> {
+        Ok(ContextFile::chosen(options)?.tls.below(options))
+    }
+
+    /// These files, unless options name others.
+    fn below(self, options: &Options) -> Self {
+        let flag =
+            |flag: &Option<PathBuf>| flag.clone().filter(|file| !file.as_os_str().is_empty());
+        Self {
+            ca: flag(&options.ca).or(self.ca),
+            cert: flag(&options.cert).or(self.cert),
+            key: flag(&options.key).or(self.key),
+        }
+    }
+}
+
 /// How a client proves who it is.
 #[derive(Debug, Clone)]
 pub(crate) enum Security {
@@ -127,16 +145,8 @@ impl Connection {
         if members.len() > MAX_MEMBERS {
             return Err(Failure::usage(format!("at most {MAX_MEMBERS} endpoints are allowed")));
         }
-        let flag =
-            |flag: &Option<PathBuf>| flag.clone().filter(|file| !file.as_os_str().is_empty());
-        let file = |given: &Option<PathBuf>, context: Option<PathBuf>| flag(given).or(context);
-        let tls = ContextTls {
-            ca: file(&options.ca, context.tls.ca),
-            cert: file(&options.cert, context.tls.cert),
-            key: file(&options.key, context.tls.key),
-        };
-        let flags_name_files =
-            [&options.ca, &options.cert, &options.key].into_iter().any(|file| flag(file).is_some());
+        let tls = context.tls.below(options);
+        let flags_name_files = ContextTls::default().below(options) != ContextTls::default();
         let plaintext = options.plaintext || context.plaintext && !flags_name_files;
         let security = if plaintext { Security::Plaintext } else { mutual(tls, now)? };
         members.iter().try_for_each(|member| check_plaintext(member, &security))?;

@@ -79,4 +79,55 @@ fn an_imported_objective_is_simulated_reported_and_verified() {
     fails(&sandbox, "report verify a.md --audit edited.jsonl", "was edited");
     save(&sandbox, "short.jsonl", log.lines().next().expect("it has records"));
     fails(&sandbox, "report verify a.md --audit short.jsonl", "ends before record");
+
+    let early = log.lines().take_while(|line| !line.contains("\"bad\":5000"));
+    save(&sandbox, "early.jsonl", Vec::from_iter(early).join("\n"));
+    run("report --period this-year --audit early.jsonl --out early.md");
+    fails(&sandbox, "report verify early.md --audit audit.jsonl", "INCOMPLETE early.md");
+}
+
+/// Copies what the release with the first formulas wrote.
+///
+/// Its log has an incident and a change of no single service, a lost verdict, and a lowered target.
+fn with_first_reports() -> Sandbox {
+    let sandbox = Sandbox::new();
+    save(&sandbox, "audit.jsonl", include_str!("first_reports/audit.jsonl"));
+    save(&sandbox, "acme.md", include_str!("first_reports/acme.md.txt"));
+    save(&sandbox, "acme.csv", include_str!("first_reports/acme.csv"));
+    sandbox
+}
+
+#[test]
+fn reports_of_the_first_formulas_still_verify() {
+    let sandbox = with_first_reports();
+    for file in ["acme.md", "acme.csv"] {
+        let found = data(&sandbox, &format!("report verify {file} --audit audit.jsonl"));
+        assert_eq!(found["verified"], true, "{found}");
+    }
+}
+
+#[test]
+fn a_signature_names_its_signer_and_fits_only_its_report_and_authority() {
+    let sandbox = with_first_reports();
+    let run = |line: &str| sandbox.printed(line, "table");
+    run("ca init --cluster c");
+    run("ca issue user ada");
+    run("ca init --cluster c --dir other");
+    run("report sign acme.md");
+    let report = saved(&sandbox, "acme.md");
+    save(&sandbox, "mailed.md", report.replace('\n', "\r\n"));
+    let found = data(&sandbox, "report verify mailed.md --signature acme.md.sig");
+    assert_eq!(found["signed_by"], "user ada of cluster c");
+    let both = run("report verify acme.md --signature acme.md.sig --audit audit.jsonl");
+    assert!(both.starts_with("OK") && both.contains("SIGNED acme.md by user ada"), "{both}");
+    save(&sandbox, "better.md", report.replace("57.2794", "99.9999"));
+    for (line, words) in [
+        ("verify better.md --signature acme.md.sig", "no signature of this report"),
+        ("verify acme.md --signature acme.md.sig --ca other/ca.pem", "cannot trust acme.md.sig"),
+        ("verify acme.md --signature acme.csv", "is no signature, or is damaged"),
+        ("sign acme.md", "cannot write acme.md.sig"),
+        ("sign audit.jsonl", "recipe of a report"),
+    ] {
+        fails(&sandbox, &format!("report {line}"), words);
+    }
 }

@@ -38,6 +38,8 @@ pub(crate) struct Failure {
     pub(crate) acknowledged_at: Option<Timestamp>,
     /// End of the last outage; `None` while it lasts.
     pub(crate) mitigated_at: Option<Timestamp>,
+    /// `true` if the last outage ended only because an endpoint lost its verdict.
+    pub(crate) ended_unseen: bool,
     pub(crate) restored_at: Option<Timestamp>,
     /// Milliseconds of the outages that are over.
     pub(crate) down: u64,
@@ -59,7 +61,7 @@ impl Failure {
     }
 
     pub(crate) fn to_mitigate(&self) -> Option<u64> {
-        self.after_begin(self.mitigated_at)
+        self.after_begin(self.mitigated_at.filter(|_| !self.ended_unseen))
     }
 
     pub(crate) fn to_restore(&self) -> Option<u64> {

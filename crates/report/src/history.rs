@@ -22,6 +22,7 @@ use holdfast_core::{EndpointName, ServiceId, Timestamp};
 use crate::changes::Changes;
 use crate::failover::{Failover, Followed, Judged, left, way};
 use crate::failure::Failure;
+use crate::recipe::Formulas;
 use crate::request::Periods;
 use crate::sheet::Figure;
 
@@ -85,6 +86,11 @@ impl ServiceHistory {
                 let failed_at = content.first_probe(Timestamp(0)).unwrap_or(at);
                 self.fail(endpoint, Judged { failed_at, judged_at: at }, setting);
             }
+            Event::VerdictChanged { endpoint, to: Verdict::Unknown, .. }
+                if setting.periods.formulas != Formulas::First =>
+            {
+                self.lose_sight(endpoint, at, setting.periods);
+            }
             Event::VerdictChanged { endpoint, .. } => {
                 let failed_at = self.down.get(endpoint).map_or(at, |judged| judged.failed_at);
                 let passed_at = content.first_probe(failed_at).unwrap_or(at);
@@ -102,7 +108,7 @@ impl ServiceHistory {
             }
             // No other record says that a declaration removed an endpoint that was down.
             Event::AlertEnded { key } => {
-                if let Some(endpoint) = endpoint_of(key) {
+                if let Some(endpoint) = endpoint_of(key).filter(|one| self.down.contains_key(one)) {
                     self.recover(&endpoint, at, setting);
                 }
             }
@@ -156,14 +162,24 @@ impl ServiceHistory {
     }
 
     fn recover(&mut self, endpoint: &EndpointName, at: Timestamp, setting: Setting<'_>) {
-        let Some(judged) = self.down.remove(endpoint) else { return };
-        let at = at.max(judged.failed_at);
+        let at = self.down.remove(endpoint).map_or(at, |judged| at.max(judged.failed_at));
         if !self.is_down() {
             self.end_outage(at, setting.periods);
         }
         for failure in self.unrestored() {
             failure.awaited.remove(endpoint);
             failure.settle(at);
+        }
+    }
+
+    /// Stops the downtime by an endpoint that lost its verdict. Its failure still awaits it.
+    fn lose_sight(&mut self, endpoint: &EndpointName, at: Timestamp, periods: &Periods) {
+        if self.down.remove(endpoint).is_some() && !self.is_down() {
+            if let Some(last) = self.failures.last_mut().filter(|last| last.mitigated_at.is_none())
+            {
+                last.ended_unseen = true;
+            }
+            self.end_outage(at, periods);
         }
     }
 
@@ -186,7 +202,7 @@ impl ServiceHistory {
         let up_before = last.as_ref().and_then(|last| last.mitigated_at);
         let up_before = up_before.map(|mitigated| failed_at.since(mitigated));
         if let Some(last) = last.filter(|_| up_before.is_some_and(|up| up < MERGED_WITHIN)) {
-            (last.mitigated_at, last.restored_at) = (None, None);
+            (last.mitigated_at, last.restored_at, last.ended_unseen) = (None, None, false);
             last.awaited.extend(awaited);
         } else if failed_at < periods.present.until {
             self.failures.retain(|failure| failure.judged.failed_at >= periods.previous.from);
@@ -194,6 +210,7 @@ impl ServiceHistory {
                 judged: Judged { failed_at, ..judged },
                 acknowledged_at: None,
                 mitigated_at: None,
+                ended_unseen: false,
                 restored_at: None,
                 down: 0,
                 up_before: up_before.map(millis),

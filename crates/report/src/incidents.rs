@@ -14,7 +14,8 @@ use holdfast_core::incident::{IncidentCause, IncidentStatus};
 use holdfast_core::time::millis;
 use holdfast_core::{ServiceId, Timestamp};
 
-use crate::request::{ReportScope, Span};
+use crate::recipe::Formulas;
+use crate::request::{Periods, ReportScope, Span};
 use crate::sheet::{Figure, Layout, Sheet};
 
 const LAYOUT: Layout = Layout {
@@ -34,7 +35,8 @@ const LAYOUT: Layout = Layout {
 /// One incident.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Recorded {
-    pub(crate) service: Option<ServiceId>,
+    /// Those of its services that the scope covers.
+    pub(crate) services: Vec<ServiceId>,
     opened_at: Timestamp,
     closed_at: Option<Timestamp>,
     cause: IncidentCause,
@@ -66,23 +68,28 @@ impl Recorded {
 pub(crate) struct Incidents(BTreeMap<IncidentId, Recorded>);
 
 impl Incidents {
-    /// Takes the next record; returns `true` if it changed an incident that began in the span.
-    pub(crate) fn record(&mut self, content: &Content, span: Span, scope: &ReportScope) -> bool {
+    /// Takes the next record; returns `true` if it changed an incident of the two periods.
+    pub(crate) fn record(
+        &mut self,
+        content: &Content,
+        periods: &Periods,
+        scope: &ReportScope,
+    ) -> bool {
         let Event::IncidentChanged { incident: id, change } = &content.event else { return false };
         if let Some(known) = self.0.get_mut(id) {
             let before = known.clone();
             known.change(change, content.at);
             return *known != before;
         }
-        let Some((title, named)) = opening(change).filter(|_| id.0 == content.index) else {
-            return false;
-        };
-        let service = content.service.clone().or(named);
-        // The records of an incident of several services name none.
-        let is_listed = span.contains(content.at) && service.iter().all(|one| scope.covers(one));
+        let opened = opening(change, periods.formulas).filter(|_| id.0 == content.index);
+        let Some((title, named)) = opened else { return false };
+        let all = content.service.clone().map_or(named, |service| vec![service]);
+        let services: Vec<_> = all.iter().filter(|one| scope.covers(one)).cloned().collect();
+        let is_listed = periods.both().contains(content.at)
+            && scope.lists(services.first().or(all.first()), periods.formulas);
         if is_listed {
             let (opened_at, cause, title) = (content.at, IncidentCause::default(), title.into());
-            self.0.insert(*id, Recorded { service, opened_at, closed_at: None, cause, title });
+            self.0.insert(*id, Recorded { services, opened_at, closed_at: None, cause, title });
         }
         is_listed
     }
@@ -97,9 +104,10 @@ impl Incidents {
 
     pub(crate) fn sheet(&self, span: Span) -> Sheet {
         let row = |(id, incident): (&IncidentId, &Recorded)| {
+            let services: Vec<String> = incident.services.iter().map(ToString::to_string).collect();
             vec![
                 Figure::Count(id.0),
-                Figure::maybe(incident.service.as_ref(), Figure::text),
+                Figure::maybe((!services.is_empty()).then(|| services.join(", ")), Figure::text),
                 Figure::At(incident.opened_at),
                 Figure::maybe(incident.to_close(), Figure::Delay),
                 Figure::text(incident.cause.label()),
@@ -110,12 +118,23 @@ impl Incidents {
     }
 }
 
-/// Returns the title in the words that open an incident, and the service of its alert.
-fn opening(words: &str) -> Option<(&str, Option<ServiceId>)> {
-    if let Some(title) = words.strip_prefix("opened: ") {
-        return Some((title, None));
+/// Returns the title in the words that open an incident, and the services that they name.
+///
+/// The words are `opened: TITLE` or `opened by rule RULE for ALERT`. Several services follow the first word in brackets.
+fn opening(words: &str, formulas: Formulas) -> Option<(&str, Vec<ServiceId>)> {
+    let (mut words, mut services) = (words.strip_prefix("opened")?, Vec::new());
+    if let Some(rest) = words.strip_prefix(" (").filter(|_| formulas != Formulas::First) {
+        let (names, rest) = rest.split_once(')')?;
+        services.extend(names.split(", ").filter_map(|name| name.parse::<ServiceId>().ok()));
+        words = rest;
     }
-    let (_, key) = words.strip_prefix("opened by rule ")?.split_once(" for ")?;
+    if let Some(title) = words.strip_prefix(": ") {
+        return Some((title, services));
+    }
+    let (_, key) = words.strip_prefix(" by rule ")?.split_once(" for ")?;
     let (family, subject) = key.split_once('/')?;
-    Some((key, AlertKey::new(family, subject).service()))
+    if services.is_empty() {
+        services.extend(AlertKey::new(family, subject).service());
+    }
+    Some((key, services))
 }

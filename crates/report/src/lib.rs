@@ -12,7 +12,8 @@
 //! Availability comes from the ledger of `core`, which the agents run too.
 //!
 //! What must never become true: a report that depends on anything but its request and the records;
-//! a figure from a chain with a gap; a text of users that becomes markup or a formula.
+//! a figure from a chain with a gap; a text of users that becomes markup or a formula; an incident or
+//! a change of other services in a report with a scope.
 //! What it deliberately does not do: read files, ask agents, or look at a clock.
 #![warn(missing_docs)]
 

@@ -7,19 +7,22 @@ use holdfast_core::audit::{Hash, Head, Record};
 use holdfast_core::event::Event;
 use holdfast_core::resource::{ResourceKind, ResourceSpec};
 
-use crate::recipe::FORMULAS;
+use crate::recipe::Formulas;
 use crate::request::{Periods, ReportRequest, ReportScope};
 use crate::sheet::{Figure, Layout, Sheet};
 
+/// Name of the sheet for programs.
+pub(crate) const KEY: &str = "method";
+
 const LAYOUT: Layout = Layout {
-    key: "method",
+    key: KEY,
     title: "Method",
     if_empty: "",
     columns: &[("subject", "subject"), ("text", "method")],
 };
 
 /// What the figures mean.
-const DEFINITIONS: [(&str, &str); 12] = [
+const DEFINITIONS: [(&str, &str); 11] = [
     ("raw", "1 − bad / measured, in time or events. Percentages are cut, and never rounded up."),
     (
         "adjusted",
@@ -52,9 +55,23 @@ const DEFINITIONS: [(&str, &str); 12] = [
         "recovery time",
         "From the first failed probe, or an order, until all asked name servers and resolvers gave the new answer.",
     ),
+];
+
+/// What the first formulas say besides.
+const OF_FIRST: [(&str, &str); 1] = [(
+    "without a service",
+    "Incidents and changes of several services, or of none, are listed in every scope.",
+)];
+
+/// What the second formulas say besides.
+const OF_SECOND: [(&str, &str); 2] = [
+    (
+        "without a verdict",
+        "Such time is not down. But an outage that loses its verdict has no MTTM, and its MTTR waits until the endpoints are up.",
+    ),
     (
         "without a service",
-        "Incidents and changes of several services, or of none, are listed in every scope.",
+        "Incidents and changes that name no service are listed only in the report on all services.",
     ),
 ];
 
@@ -127,9 +144,14 @@ impl Method<'_> {
             ("audit records", Figure::text(format_args!("1..{}", chain.length))),
             ("audit head", Figure::text(chain.hash)),
             ("declarations", Figure::text(declarations)),
-            ("formulas", Figure::text(FORMULAS)),
+            ("formulas", Figure::text(periods.formulas as u8)),
         ];
-        let definitions = DEFINITIONS.map(|(subject, text)| (subject, Figure::text(text)));
+        let more: &[(&str, &str)] = match periods.formulas {
+            Formulas::First => &OF_FIRST,
+            Formulas::Second => &OF_SECOND,
+        };
+        let definitions = DEFINITIONS.iter().chain(more);
+        let definitions = definitions.map(|&(subject, text)| (subject, Figure::text(text)));
         let rows = facts.into_iter().chain(definitions);
         Sheet::new(&LAYOUT, rows.map(|(subject, figure)| vec![Figure::text(subject), figure]))
     }

@@ -14,6 +14,7 @@ use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec}
 use holdfast_core::{ResourceName, Timestamp};
 
 use crate::ReportError;
+use crate::recipe::Formulas;
 use crate::request::{Periods, ReportScope, Span};
 use crate::sheet::{Figure, Layout, Sheet, WHOLE};
 
@@ -44,8 +45,13 @@ const OBJECTIVES: Layout = Layout {
         ("trend_points", "trend"),
         ("began", "began"),
         ("ended", "ended"),
+        ("terms_changed", "terms changed"),
     ],
 };
+
+/// The first formulas lack the last column.
+const FIRST_OBJECTIVES: Layout =
+    Layout { columns: OBJECTIVES.columns.split_at(OBJECTIVES.columns.len() - 1).0, ..OBJECTIVES };
 
 const EXCLUSIONS: Layout = Layout {
     key: "exclusions",
@@ -73,6 +79,8 @@ type Reasons = BTreeMap<ResourceKey, [Figure; 3]>;
 struct Measurement {
     objective: Objective,
     ended_at: Option<Timestamp>,
+    /// Time of the last change of its terms within the period.
+    changed_at: Option<Timestamp>,
     /// Begin of the newest slice with events.
     newest_slice: Timestamp,
     /// The reasons as they were when their times were excluded.
@@ -107,6 +115,7 @@ impl Objectives {
                     self.measurements.entry(slo.clone()).or_default().push(Measurement {
                         objective: Objective::new(terms.clone(), content.at),
                         ended_at: None,
+                        changed_at: None,
                         newest_slice: Timestamp::default(),
                         reasons: Reasons::new(),
                     });
@@ -125,7 +134,12 @@ impl Objectives {
     }
 
     pub(crate) fn sheet(&self, periods: &Periods) -> Sheet {
-        Sheet::new(&OBJECTIVES, self.all().filter_map(|(name, one)| one.row(name, periods)))
+        let layout: &'static Layout = match periods.formulas {
+            Formulas::First => &FIRST_OBJECTIVES,
+            Formulas::Second => &OBJECTIVES,
+        };
+        let rows = self.all().filter_map(|(name, one)| one.row(name, periods));
+        Sheet::new(layout, rows.map(|row| row[..layout.columns.len()].to_vec()))
     }
 
     pub(crate) fn exclusions(&self, periods: &Periods) -> Sheet {
@@ -182,6 +196,7 @@ impl Objectives {
             LedgerEntry::Levels(steps) => {
                 self.marks += steps.iter().filter(|step| step.from > periods.previous.from).count();
             }
+            LedgerEntry::Changed(_) if periods.present.contains(at) => last.changed_at = Some(at),
             LedgerEntry::Began(_) | LedgerEntry::Changed(_) | LedgerEntry::Included { .. } => {}
         }
         last.objective.record(at, &entry);
@@ -251,6 +266,7 @@ impl Measurement {
                 Figure::maybe(share.zip(before).map(|(now, then)| now - then), Figure::Trend),
                 Figure::maybe(attained.immature.then_some(objective.since), Figure::At),
                 Figure::maybe(ended_at, Figure::At),
+                Figure::maybe(self.changed_at, Figure::At),
             ]
         })
     }

@@ -1,7 +1,8 @@
 //! The recipe at the end of a report, and the comparison of a report with its recomputed text.
 //!
 //! The recipe is one word: a mark with the number of the formulas, and JSON in Base32. So it needs
-//! no escape in any form. A release that changes a byte of reports gives the mark the next number.
+//! no escape in any form. A release that changes a byte of reports gives the mark the next number,
+//! and keeps the older formulas for the reports that were written with them.
 
 use std::fmt;
 
@@ -14,8 +15,16 @@ use crate::request::ReportRequest;
 
 /// Begin of a recipe.
 const MARK: &str = "holdfast-report:";
-/// Number of the formulas and layouts of this release.
-pub(crate) const FORMULAS: &str = "1";
+
+/// Formulas and layouts of reports.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Formulas {
+    /// Only to verify. Every scope lists what has no single service, and a lost verdict is a recovery.
+    First = 1,
+    /// Those of new reports.
+    #[default]
+    Second = 2,
+}
 
 /// How to compute a report again from the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +36,9 @@ pub struct ReportRecipe {
     pub form: ReportForm,
     /// Sequence of the last audit record that the report rests on.
     pub through: u64,
+    /// The mark has them.
+    #[serde(skip)]
+    pub(crate) formulas: Formulas,
 }
 
 impl ReportRecipe {
@@ -35,20 +47,22 @@ impl ReportRecipe {
         // Texts of users stand before it, and may look like one.
         let (_, rest) = report.rsplit_once(MARK).ok_or(ReportError::NoRecipe)?;
         let (formulas, rest) = rest.split_once(':').ok_or(ReportError::NoRecipe)?;
-        if formulas != FORMULAS {
-            let number = formulas.parse().map_err(|_| ReportError::NoRecipe)?;
-            return Err(ReportError::OtherFormulas(number));
-        }
+        let formulas = match formulas.parse::<u32>().map_err(|_| ReportError::NoRecipe)? {
+            1 => Formulas::First,
+            2 => Formulas::Second,
+            number => return Err(ReportError::OtherFormulas(number)),
+        };
         let word = rest.split(|one: char| !one.is_ascii_alphanumeric()).next().unwrap_or_default();
         let json = BASE32_NOPAD.decode(word.as_bytes()).map_err(|_| ReportError::NoRecipe)?;
-        serde_json::from_slice(&json).map_err(|_| ReportError::NoRecipe)
+        let recipe: Self = serde_json::from_slice(&json).map_err(|_| ReportError::NoRecipe)?;
+        Ok(Self { formulas, ..recipe })
     }
 }
 
 impl fmt::Display for ReportRecipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let json = serde_json::to_vec(self).map_err(|_| fmt::Error)?;
-        write!(f, "{MARK}{FORMULAS}:{}", BASE32_NOPAD.encode(&json))
+        write!(f, "{MARK}{}:{}", self.formulas as u8, BASE32_NOPAD.encode(&json))
     }
 }
 

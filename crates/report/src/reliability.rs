@@ -69,7 +69,7 @@ impl Reliability<'_> {
     pub(crate) fn services(&self) -> Sheet {
         let Periods { present, previous, .. } = *self.periods;
         let mut incidents: BTreeMap<&ServiceId, usize> = BTreeMap::new();
-        for service in self.incidents.within(present).filter_map(|(_, one)| one.service.as_ref()) {
+        for service in self.incidents.within(present).flat_map(|(_, one)| &one.services) {
             *incidents.entry(service).or_default() += 1;
         }
         let row = |(service, history): (&ServiceId, &ServiceHistory)| {

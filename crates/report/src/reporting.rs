@@ -17,6 +17,7 @@ use crate::history::{ServiceHistory, Setting};
 use crate::incidents::Incidents;
 use crate::method::{Declarations, Method};
 use crate::objectives::Objectives;
+use crate::recipe::ReportRecipe;
 use crate::reliability::Reliability;
 use crate::request::{Periods, ReportRequest};
 use crate::sheet::local;
@@ -62,6 +63,13 @@ impl Reporting {
         })
     }
 
+    /// Begins a written report again, with its formulas. Errors: as [`Self::new`].
+    pub fn again(recipe: &ReportRecipe) -> Result<Self, ReportError> {
+        let mut reporting = Self::new(recipe.request.clone())?;
+        reporting.periods.formulas = recipe.formulas;
+        Ok(reporting)
+    }
+
     /// Takes the next record of the chain. Errors: it is not that, or the report gets too large.
     pub fn record(&mut self, record: &Record) -> Result<(), ReportError> {
         self.check(record)?;
@@ -76,10 +84,10 @@ impl Reporting {
             self.declarations.record(record, scope);
         }
         counts |= self.objectives.record(content, periods, scope)?;
-        if content.service.iter().all(|service| scope.covers(service)) {
+        if scope.lists(content.service.as_ref(), periods.formulas) {
             counts |= self.changes.record(content, periods.present);
         }
-        counts |= self.incidents.record(content, periods.both(), scope);
+        counts |= self.incidents.record(content, periods, scope);
         counts |= self.follow_service(content);
         if counts {
             self.rests_on = self.read;
@@ -99,6 +107,15 @@ impl Reporting {
     /// Returns the time at which the report ends.
     pub fn until(&self) -> Timestamp {
         self.periods.present.until
+    }
+
+    /// Returns the services of the scope that were not declared in the period, and so have no row.
+    pub fn undeclared(&self) -> Vec<&ServiceId> {
+        let is_missing = |service: &&ServiceId| {
+            let history = self.services.get(*service);
+            history.is_none_or(|history| history.lifetimes(&self.periods)[0].declared == 0)
+        };
+        self.request.scope.services.iter().flatten().filter(is_missing).collect()
     }
 
     /// Returns the report of the records so far. Errors: none is old enough, or of the scope.
@@ -131,6 +148,7 @@ impl Reporting {
                 method.sheet(),
             ],
             through: self.rests_on.length,
+            formulas: periods.formulas,
         })
     }
 

@@ -12,6 +12,7 @@ use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use crate::ReportError;
+use crate::recipe::Formulas;
 
 /// Everything besides the audit log that a report depends on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +55,16 @@ impl ReportScope {
         self.services.as_ref().is_none_or(|services| services.contains(service))
     }
 
+    /// Returns `true` if a report lists what concerns this service, or no known one.
+    ///
+    /// A narrower scope may be for an outsider, who must not read of the others.
+    pub(crate) fn lists(&self, service: Option<&ServiceId>, formulas: Formulas) -> bool {
+        match service {
+            Some(service) => self.covers(service),
+            None => self.services.is_none() || formulas == Formulas::First,
+        }
+    }
+
     pub(crate) fn has_objective(&self, name: &ResourceName, service: &ServiceId) -> bool {
         self.covers(service) && self.objectives.as_ref().is_none_or(|names| names.contains(name))
     }
@@ -77,7 +88,7 @@ impl Span {
     }
 }
 
-/// The period of a report, and the one before it.
+/// The period of a report, the one before it, and the formulas for both.
 #[derive(Debug, Clone)]
 pub(crate) struct Periods {
     pub(crate) present: Span,
@@ -87,6 +98,7 @@ pub(crate) struct Periods {
     /// End of the present period, even if the report ends before it.
     pub(crate) ends_at: Timestamp,
     pub(crate) zone: TimeZone,
+    pub(crate) formulas: Formulas,
 }
 
 impl Periods {
@@ -112,6 +124,7 @@ impl Periods {
             previous_name: before.to_string(),
             ends_at: whole.until,
             zone: TimeZone::get(&request.zone).map_err(|error| wrong(&error))?,
+            formulas: Formulas::default(),
         })
     }
 

@@ -1,6 +1,7 @@
 //! `holdfast report`: availability, failures and recovery times of a period, from the audit log.
 
 mod scope;
+mod signature;
 mod verify;
 
 use std::path::{Path, PathBuf};
@@ -20,7 +21,7 @@ use crate::failure::Failure;
 use crate::output::{Format, note};
 use crate::reading::{known_until, report_age, seek_quorum};
 use crate::session::{Outcome, Session};
-use crate::{clock, durable};
+use crate::{clock, durable, saved, words};
 
 /// Arguments of `report`.
 #[derive(Debug, clap::Args)]
@@ -52,7 +53,9 @@ pub(crate) struct Args {
 /// Commands of `report`.
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Compute a report again from an exported audit log, and name the first difference.
+    /// Sign a report with the key of your certificate, in a file of its own.
+    Sign(signature::SignArgs),
+    /// Compute a report again from an exported audit log, or check its signature, or both.
     Verify(verify::VerifyArgs),
 }
 
@@ -70,10 +73,12 @@ enum Form {
     Json,
 }
 
-/// Writes or verifies a report.
+/// Writes, signs or verifies a report.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
-    if let Some(Command::Verify(args)) = &args.command {
-        return verify::run(args, session);
+    match &args.command {
+        Some(Command::Sign(args)) => return signature::run(args, session),
+        Some(Command::Verify(args)) => return verify::run(args, session),
+        None => {}
     }
     let form = args.form(session.out.format)?;
     let now = clock::now();
@@ -102,8 +107,16 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         reporting
     };
     let text = reporting.report().map_err(refused)?.written(form);
+    let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
+    if !undeclared.is_empty() {
+        let names = words::first(&undeclared, scope::MOST_NAMED);
+        note(&format!("warning: not declared in the period, and so left out: {names}"));
+    }
     match &args.out {
-        Some(path) => save(path, &text)?,
+        Some(path) => {
+            save(path, &text)?;
+            note(&format!("report written to {}", path.display()));
+        }
         None => session.out.raw(&text)?,
     }
     Ok(Exit::Success)
@@ -162,9 +175,13 @@ fn save(path: &Path, text: &str) -> Result<(), Failure> {
     durable::write_new(path, text.as_bytes(), 0o644).map_err(|error| {
         Failure::error(format!("cannot write {}: {error}", path.display()))
             .next("name another file with --out")
-    })?;
-    note(&format!("report written to {}", path.display()));
-    Ok(())
+    })
+}
+
+fn read(path: &Path) -> Result<String, Failure> {
+    saved::read(path).map_err(|error| {
+        Failure::error(format!("cannot read {}: {error}", path.display())).next("check the path")
+    })
 }
 
 /// Returns the failure for a reason why there is no report.

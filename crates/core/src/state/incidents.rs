@@ -9,7 +9,7 @@
 
 use alloc::collections::BTreeSet;
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -22,7 +22,21 @@ use crate::id::{IncidentId, ResourceName};
 use crate::incident::{Incident, NewIncident, missed_deadline};
 use crate::time::Timestamp;
 
+/// First logic version in which the record that opens an incident names its several services.
+const NAMES_SERVICES: u32 = 12;
+
 impl State {
+    /// Returns the first words of the record that opens an incident.
+    ///
+    /// A record has one service at most. So these words name several, which reports go by.
+    pub(super) fn opened(&self, incident: &Incident) -> String {
+        if incident.services.len() < 2 || self.data.logic_version < NAMES_SERVICES {
+            return "opened".into();
+        }
+        let services: Vec<String> = incident.services.iter().map(ToString::to_string).collect();
+        format!("opened ({})", services.join(", "))
+    }
+
     /// Adds the alerts that began in this entry to incidents, and opens new ones by rule.
     pub(super) fn gather_incidents(&mut self, work: &mut Work<'_>) {
         let rules = self.index.groups.rules.clone();
@@ -128,7 +142,7 @@ impl State {
         incident.rule = Some(rule.clone());
         incident.join(key, at);
         self.name_services(&mut incident, key);
-        let change = format!("opened by rule {rule} for {key}");
+        let change = format!("{} by rule {rule} for {key}", self.opened(&incident));
         work.say_of_itself(
             incident.only_service(),
             Event::IncidentChanged { incident: id, change },

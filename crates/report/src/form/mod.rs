@@ -15,7 +15,8 @@ pub use escape_markdown::markdown_text;
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
-use crate::recipe::ReportRecipe;
+use crate::method;
+use crate::recipe::{Formulas, ReportRecipe};
 use crate::request::ReportRequest;
 use crate::sheet::{Figure, Sheet};
 
@@ -44,19 +45,28 @@ pub struct AvailabilityReport {
     pub(crate) sheets: Vec<Sheet>,
     /// Sequence of the last audit record that it rests on.
     pub(crate) through: u64,
+    pub(crate) formulas: Formulas,
 }
 
 impl AvailabilityReport {
     /// Returns the text of the report; equal reports give equal bytes.
     pub fn written(&self, form: ReportForm) -> String {
-        let recipe = ReportRecipe { request: self.request.clone(), form, through: self.through };
-        let recipe = recipe.to_string();
+        let (request, through, formulas) = (self.request.clone(), self.through, self.formulas);
+        let recipe = ReportRecipe { request, form, through, formulas }.to_string();
         match form {
             ReportForm::Markdown => markdown::written(self, &recipe),
             ReportForm::Html => html::written(self, &recipe),
             ReportForm::Csv => csv::written(self, &recipe),
             ReportForm::Json => json::written(self, &recipe),
         }
+    }
+
+    /// Returns `true` if both reports say the same, whichever records they rest on.
+    pub fn says_the_same_as(&self, other: &Self) -> bool {
+        let is_same = |(one, other): (&Sheet, &Sheet)| {
+            one.layout.key == method::KEY || one.rows == other.rows
+        };
+        self.sheets.iter().zip(&other.sheets).all(is_same)
     }
 }
 

@@ -125,7 +125,7 @@ pub(super) fn declaration(kind: ResourceKind, name: &str, spec: Value) -> Comman
 }
 
 /// A service that fails over from `e1` in pool `eu` to `e2` in pool `us`.
-fn service(name: &str) -> Service {
+pub(super) fn service(name: &str) -> Service {
     let pool = |name, number: u8| Pool {
         name: read(name),
         region: None,

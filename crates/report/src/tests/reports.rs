@@ -11,10 +11,11 @@ use holdfast_core::incident::{
 };
 use holdfast_core::propagation::{Convergence, Ending, Figures};
 use holdfast_core::resource::{ResourceKey, ResourceKind};
+use holdfast_core::spec::{CheckKind, TcpCheck};
 use holdfast_core::{Actor, ActorKind, Command, ServiceId};
 use serde_json::{Value, json};
 
-use super::group::{Group, declaration, read, time};
+use super::group::{Group, declaration, read, service, time};
 use crate::{
     ReportError, ReportForm, ReportRecipe, ReportRequest, ReportScope, Reporting, first_difference,
 };
@@ -214,7 +215,8 @@ fn only_later_records_that_change_a_figure_change_a_byte() {
     assert_eq!(all(&group), third);
 
     for text in [first, second, third].iter().flatten() {
-        let ReportRecipe { request, form, through } = ReportRecipe::of(text).expect("it has one");
+        let ReportRecipe { request, form, through, .. } =
+            ReportRecipe::of(text).expect("it has one");
         let through = usize::try_from(through).expect("it is small");
         assert_eq!(written(request, &group.records[..through], form), *text);
     }
@@ -263,6 +265,81 @@ fn a_scope_leaves_the_others_out() {
 }
 
 #[test]
+fn a_vendor_reads_only_of_its_own_objectives_and_services() {
+    let mut group = Group::new();
+    for name in ["ours", "theirs"] {
+        group.declare(ResourceKind::Slo, name, json!({ "service": "shop", "target": 99.9 }));
+    }
+    group.at("03-05 11:59:00").apply(Command::ReportChange(ChangeReport::Begin {
+        service: None,
+        author: String::new(),
+        text: "secret change".into(),
+        link: String::new(),
+        key: String::new(),
+        details: ChangeDetails::default(),
+    }));
+    group.at("03-05 12:00:00").sees("shop", "e1 e2", false, 0);
+    for (title, services) in [("secret", ""), ("secret too", "web"), ("(both): fail", "shop web")] {
+        let (title, severity) = (title.into(), Severity::Error);
+        let services = services.split_whitespace().map(read).collect();
+        group.apply(Command::OpenIncident(NewIncident {
+            title,
+            severity,
+            services,
+            began_at: None,
+        }));
+    }
+    let scope = ReportScope::of("vendor acme".into(), [read("shop")]);
+    let scope = ReportScope { objectives: Some([read("theirs")].into()), ..scope };
+    let request = ReportRequest { scope, ..march() };
+    let text = written(request.clone(), &group.records, ReportForm::Csv);
+    for hidden in ["secret", "web", ",ours"] {
+        assert!(!text.contains(hidden), "{hidden}: {text}");
+    }
+    let report = data(request, &group.records);
+    has(&report["objectives"][0], json!({ "objective": "theirs" }));
+    has(&report["incidents"][0], json!({ "title": "(both): fail", "service": "shop" }));
+    has(&report["services"][0], json!({ "incidents": 1, "failures": 1 }));
+
+    let all = data(march(), &group.records);
+    has(&all["incidents"][0], json!({ "title": "secret", "service": null }));
+    has(&all["incidents"][2], json!({ "service": "shop, web" }));
+    has(&all["services"][1], json!({ "service": "web", "incidents": 2 }));
+    let change = format!("{}: secret change", all["changes"][0]["change"]);
+    has(&all["failures"][0], json!({ "likely_change": change }));
+}
+
+#[test]
+fn a_lost_verdict_is_no_recovery_and_too_little_data_meets_no_objective() {
+    let mut group = Group::new();
+    group.declare(ResourceKind::Slo, "up", json!({ "service": "shop", "target": 99.9 }));
+    group.at("03-05 12:00:00").sees("shop", "e1 e2", false, 0);
+    // Another check begins without a verdict.
+    let mut changed = service("shop");
+    changed.checks[0].kind =
+        CheckKind::Tcp(TcpCheck { port: Some(81), send: Vec::new(), expect: Vec::new() });
+    group.at("03-05 12:01:00").apply(Command::ApplyService { service: changed, if_revision: None });
+    let unseen = json!({ "down_ms": 60_000, "mitigate_ms": null, "restore_ms": null });
+    has(&data(march(), &group.records)["failures"][0], unseen);
+    group.at("03-15 12:00:00").sees("shop", "e1 e2", true, 0);
+    let report = data(march(), &group.records);
+    has(&report["failures"][0], json!({ "down_ms": 60_000, "restore_ms": 10 * 86_400_000 }));
+    has(&report["objectives"][0], json!({ "result": "insufficient data" }));
+}
+
+#[test]
+fn a_target_that_was_lowered_within_the_period_is_shown_as_changed() {
+    let mut group = Group::new();
+    let declare = |group: &mut Group, target: f64| {
+        group.declare(ResourceKind::Slo, "up", json!({ "service": "shop", "target": target }));
+        data(march(), &group.records)["objectives"][0]["terms_changed"].clone()
+    };
+    assert_eq!(declare(&mut group, 99.99), Value::Null);
+    assert_eq!(declare(group.at("02-28 23:00:00"), 99.9), Value::Null);
+    assert_eq!(declare(group.at("03-31 23:00:00"), 99.0), "2027-03-31T23:00:00.000Z");
+}
+
+#[test]
 fn texts_of_users_stay_text() {
     let records = two_months().0.records;
     let [markdown, html, csv, _] = FORMS.map(|form| written(march(), &records, form));
@@ -282,7 +359,7 @@ fn a_changed_report_or_chain_is_found() {
     let longer = format!("{text}more");
     assert_eq!(first_difference(&longer, &text).map(|found| found.computed), Some(None));
     assert_eq!(ReportRecipe::of("# A page"), Err(ReportError::NoRecipe));
-    assert_eq!(ReportRecipe::of("holdfast-report:2:AA"), Err(ReportError::OtherFormulas(2)));
+    assert_eq!(ReportRecipe::of("holdfast-report:9:AA"), Err(ReportError::OtherFormulas(9)));
 
     let refused = |records: &[Record]| fed(march(), records).err();
     assert_eq!(refused(&records[1..]), Some(ReportError::Gap { expected: 1, found: 2 }));
@@ -307,6 +384,9 @@ fn a_mistyped_service_gets_no_faultless_report() {
     let reporting = fed(ReportRequest { scope, ..march() }, &Group::new().records);
     let report = reporting.and_then(|one| one.report());
     assert_eq!(report.err(), Some(ReportError::NoServices("2027-03".into())));
+    let scope = ReportScope::of("two".into(), [read("shpo"), read("web")]);
+    let reporting = fed(ReportRequest { scope, ..march() }, &Group::new().records);
+    assert_eq!(reporting.expect("the chain is whole").undeclared(), [&read::<ServiceId>("shpo")]);
 }
 
 #[test]

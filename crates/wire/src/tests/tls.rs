@@ -7,7 +7,9 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 
 use crate::ca::{Authority, CaError, CertificateRole, Issued, Subject};
-use crate::tls::{Identity, IdentityError, OpenTls, TlsError, TlsFiles, TlsMaterial};
+use crate::tls::{
+    DocumentSignature, Identity, IdentityError, OpenTls, TlsError, TlsFiles, TlsMaterial,
+};
 
 /// 2026-01-01.
 pub(super) const NOW: Timestamp = Timestamp(1_767_225_600_000);
@@ -60,6 +62,35 @@ fn certificates_name_their_holders() {
             Identity { kind, name: "eu-1".to_owned(), groups, cluster: Some("demo".to_owned()) };
         assert_eq!(material.identity(), &expected);
         assert_eq!(material.expires(), Timestamp(NOW.0 + 90 * DAY_MS));
+    }
+}
+
+#[test]
+fn a_signature_holds_for_its_document_time_signer_and_authority_alone() {
+    let (ours, dir) = (authority(), tempfile::tempdir().expect("a directory"));
+    let ca = dir.path().join("ca.pem");
+    std::fs::write(&ca, ours.cert_pem()).expect("it can be written");
+    let sign = |authority: &Authority, name: &str, at: Timestamp| {
+        let by = material(authority, &issue(authority, CertificateRole::User, name), NOW);
+        DocumentSignature::of(b"99.5 %", &by.expect("it was just issued"), at).expect("it signs")
+    };
+    let signer = |signature: &DocumentSignature, document: &[u8]| {
+        signature.signer(document, &ca).map(|signer| signer.map(|signer| signer.name))
+    };
+    let good = sign(&ours, "ann", NOW);
+    assert_eq!(signer(&good, b"99.5 %"), Ok(Some("ann".to_owned())));
+    assert_eq!(signer(&good, b"99.9 %"), Ok(None));
+    for changed in [
+        DocumentSignature { signed_at: Timestamp(NOW.0 + 1), ..good.clone() },
+        DocumentSignature { chain: sign(&ours, "ben", NOW).chain, ..good.clone() },
+        DocumentSignature { chain: Vec::new(), ..good },
+    ] {
+        assert_eq!(signer(&changed, b"99.5 %"), Ok(None));
+    }
+    let expired = Timestamp(NOW.0 + 91 * DAY_MS);
+    for untrusted in [sign(&authority(), "ann", NOW), sign(&ours, "ann", expired)] {
+        let refused = signer(&untrusted, b"99.5 %");
+        assert!(matches!(refused, Err(TlsError::WrongAuthority { .. })), "{refused:?}");
     }
 }
 

@@ -38,8 +38,8 @@ pub struct TlsFiles {
 /// A certificate, its key and the authorities we trust: checked, and ready to make configurations from.
 #[derive(Clone)]
 pub struct TlsMaterial {
-    cert_pem: Vec<u8>,
-    key_pem: Vec<u8>,
+    pub(super) cert_pem: Vec<u8>,
+    pub(super) key_pem: Vec<u8>,
     ca_pem: Vec<u8>,
     server: Arc<ServerConfig>,
     identity: Identity,
@@ -277,7 +277,7 @@ pub(super) fn check_pair(
 }
 
 /// Verifies our own certificate as a peer would; returns what verifies the peers'.
-fn check_signer(
+pub(super) fn check_signer(
     chain: &[CertificateDer<'static>],
     authorities: &[CertificateDer<'static>],
     names: &Names,

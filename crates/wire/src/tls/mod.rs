@@ -10,6 +10,7 @@ mod identity;
 mod live;
 mod material;
 mod open;
+mod signature;
 
 use std::path::PathBuf;
 
@@ -17,6 +18,7 @@ pub use identity::{Identity, IdentityError};
 pub use live::{ClientTls, LiveTls, ServerTls};
 pub use material::{TlsFiles, TlsMaterial};
 pub use open::OpenTls;
+pub use signature::DocumentSignature;
 
 /// Why files do not make a TLS configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

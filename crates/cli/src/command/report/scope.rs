@@ -13,8 +13,8 @@ use crate::words;
 
 /// The label of objectives that names their vendor.
 const VENDOR: &str = "vendor";
-/// Most names that an error lists.
-const MOST_NAMED: usize = 10;
+/// Most names that a message lists.
+pub(super) const MOST_NAMED: usize = 10;
 
 /// Arguments that choose the scope; without any, it is all services.
 #[derive(Debug, clap::Args)]

@@ -1,18 +1,20 @@
-//! `holdfast report verify`: computes a report again from an exported audit log, without an agent.
+//! `holdfast report verify`: checks a report against an exported audit log or a signature, without an agent.
+//!
+//! A report names the records that it rests on, and so could leave out an outage at their end. Later records of its
+//! period must therefore change nothing that it says. Records after the period may, with a warning.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
 use holdfast_report::{LineDifference, ReportRecipe, Reporting, first_difference};
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::refused;
+use super::{read, refused, signature};
 use crate::command::records;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::Page;
-use crate::saved;
+use crate::output::{Page, shown};
 use crate::session::{Outcome, Session};
 
 /// Arguments of `report verify`.
@@ -22,43 +24,73 @@ pub(super) struct VerifyArgs {
     #[arg(value_name = "REPORT")]
     report: PathBuf,
     /// File that `holdfast audit export` wrote, without a filter.
+    #[arg(long, value_name = "FILE", required_unless_present = "signature")]
+    audit: Option<PathBuf>,
+    /// File that `holdfast report sign` wrote; the authority of --ca must vouch for its signer.
     #[arg(long, value_name = "FILE")]
-    audit: PathBuf,
+    signature: Option<PathBuf>,
+}
+
+/// What the checks found.
+#[derive(Debug)]
+struct Findings {
+    data: Value,
+    lines: Vec<String>,
+    warnings: Vec<String>,
 }
 
 pub(super) fn run(args: &VerifyArgs, session: &Session) -> Outcome {
-    let (page, exit) = verified(args)?;
-    session.out.page(&page)?;
+    let (written, name) = (read(&args.report)?, args.report.display().to_string());
+    let mut found = match &args.audit {
+        Some(audit) => recomputed(&written, &name, audit)?,
+        None => Findings {
+            data: json!({ "verified": true }),
+            lines: Vec::new(),
+            warnings: vec!["the figures were not computed again; that needs --audit".to_owned()],
+        },
+    };
+    if let Some(path) = &args.signature {
+        let (signer, at) = signature::signer(&written, path, &session.options)?;
+        found.lines.push(format!("SIGNED {name} by {} at {at}", shown(&signer.to_string())));
+        found.data["signed_by"] = json!(signer.to_string());
+        found.data["signed_at_ms"] = json!(at.0);
+    }
+    let exit = if found.data["verified"] == true { Exit::Success } else { Exit::Error };
+    session.out.page(&Page::line(found.data, found.lines.join("\n")).warnings(found.warnings))?;
     Ok(exit)
 }
 
-fn verified(args: &VerifyArgs) -> Result<(Page, Exit), Failure> {
-    let name = args.report.display();
-    let written = saved::read(&args.report).map_err(|error| {
-        Failure::error(format!("cannot read {name}: {error}")).next("check the path")
-    })?;
-    let ReportRecipe { request, form, through } = ReportRecipe::of(&written).map_err(refused)?;
-    let mut reporting = Reporting::new(request).map_err(refused)?;
-    let (mut computed, mut last) = (None, Timestamp::default());
-    records::from_file(&args.audit, |record: &Record| {
-        reporting.record(record).map_err(refused)?;
+fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failure> {
+    let recipe = ReportRecipe::of(written).map_err(refused)?;
+    let mut reporting = Reporting::again(&recipe).map_err(refused)?;
+    let (through, until) = (recipe.through, reporting.until());
+    let (mut computed, mut whole, mut last) = (None, None, Timestamp::default());
+    records::from_file(audit, |record: &Record| {
         last = record.content.at;
+        if computed.is_some() && whole.is_none() && last >= until {
+            whole = Some(reporting.report().map_err(refused)?);
+        }
+        reporting.record(record).map_err(refused)?;
         if record.sequence == through {
-            computed = Some((reporting.report().map_err(refused)?.written(form), record.hash));
+            computed = Some((reporting.report().map_err(refused)?, record.hash));
         }
         Ok(())
     })?;
     let (computed, head) = computed.ok_or_else(|| {
-        let message = format!("{} ends before record {through}", args.audit.display());
+        let message = format!("{} ends before record {through}", audit.display());
         Failure::error(format!("{message}, on which the report rests"))
             .next("export the log again: holdfast audit export --out FILE")
     })?;
-    let difference = first_difference(&written, &computed);
+    let whole = whole.map_or_else(|| reporting.report(), Ok).map_err(refused)?;
+    let (is_complete, computed) =
+        (computed.says_the_same_as(&whole), computed.written(recipe.form));
+    let difference = first_difference(written, &computed);
     let later = Some(reporting.rests_on().length).filter(|later| *later > through);
     let warnings = later.map(|later| format!("records up to {later} change it; write it again"));
     let warnings: Vec<String> = warnings.into_iter().chain(ends_early(last, &reporting)).collect();
     let data = json!({
-        "verified": difference.is_none(),
+        "verified": difference.is_none() && is_complete,
+        "complete": is_complete,
         "through": through,
         "head": head.to_string(),
         "difference": difference.as_ref().map(|one| {
@@ -67,18 +99,18 @@ fn verified(args: &VerifyArgs) -> Result<(Page, Exit), Failure> {
         "changed_through": later,
         "warnings": warnings,
     });
-    let (text, exit) = match difference {
-        None => {
-            (format!("OK {name} follows from records 1..{through}\nhead {head}"), Exit::Success)
-        }
+    let text = match difference {
+        None if is_complete => format!("OK {name} follows from records 1..{through}\nhead {head}"),
+        None => format!(
+            "INCOMPLETE {name} stops at record {through}; later records of its period change its figures"
+        ),
         Some(LineDifference { line, written, computed }) => {
-            let [written, computed] = [written, computed].map(|line| line.unwrap_or("(no line)"));
-            let text =
-                format!("DIFFERS {name}, line {line}\nreport:   {written}\ncomputed: {computed}");
-            (text, Exit::Error)
+            let [written, computed] =
+                [written, computed].map(|line| shown(line.unwrap_or("(no line)")));
+            format!("DIFFERS {name}, line {line}\nreport:   {written}\ncomputed: {computed}")
         }
     };
-    Ok((Page::line(data, text).warnings(warnings), exit))
+    Ok(Findings { data, lines: vec![text], warnings })
 }
 
 /// Warns if the last record of a file is older than the end of the report.

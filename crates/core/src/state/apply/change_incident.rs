@@ -24,7 +24,7 @@ impl State {
         self.check_open_incidents()?;
         let mut incident = Incident::new(new.clone(), &work.entry.actor.name, self.data.at);
         self.take_firing(&mut incident, new.began_at.is_none());
-        let change = format!("opened: {}", incident.title);
+        let change = format!("{}: {}", self.opened(&incident), incident.title);
         let id = IncidentId(work.index);
         work.say(incident.only_service(), Event::IncidentChanged { incident: id, change });
         self.put_incident(id, incident);
