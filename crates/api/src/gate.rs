@@ -147,7 +147,7 @@ fn answer_of(verdict: GateVerdict) -> pb::GateAnswer {
 }
 
 /// Says why a service is not healthy; `None` if all its endpoints are up.
-fn unhealthy(status: &ServiceStatus) -> Option<String> {
+pub(crate) fn unhealthy(status: &ServiceStatus) -> Option<String> {
     let (id, all) = (&status.spec.id, status.endpoints.len());
     let up = status.endpoints.iter().filter(|endpoint| endpoint.verdict == Verdict::Up).count();
     (up < all || all == 0)

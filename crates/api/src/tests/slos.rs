@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use holdfast_core::quorum::Verdict;
 use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_core::view::ServiceStatus;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -15,6 +17,7 @@ use super::calls::{Called, TOKEN, declare};
 use super::fixture::{NOW, apply, id, registry, service};
 use super::refusals::check;
 use crate::agreement::{AgreementError, AgreementErrorKind, Consensus as _};
+use crate::gate::unhealthy;
 
 type Slos = SloServiceClient<Channel>;
 
@@ -170,6 +173,30 @@ async fn an_unknown_zone_and_a_query_without_its_window_are_refused() {
         let refusal = resources.apply_resource(request).await.err();
         let refusal = refusal.map(|status| status.message().to_owned()).unwrap_or_default();
         assert!(refusal.contains(said) && refusal.is_empty() == said.is_empty(), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn the_http_gate_tells_nothing_to_a_caller_without_a_role() {
+    let (called, _) = start().await;
+    for (subject, status) in [("workload:other", 403), ("workload:prometheus", 200)] {
+        let binding = json!({ "role": "admin", "subjects": ["user:ann", subject] });
+        declare(&called.node, ResourceKind::Binding, "people", binding);
+        let (got, body) = called.ask("GET /gate?service=web", TOKEN, "").await;
+        assert_eq!(got, status, "{subject}: {body}");
+    }
+}
+
+#[tokio::test]
+async fn a_service_is_healthy_for_the_gate_only_while_all_its_endpoints_are_up() {
+    let (called, _) = start().await;
+    let view = called.node.replica.view().borrow().clone();
+    let mut status = ServiceStatus::clone(view.services.values().next().expect("there are two"));
+    status.endpoints.iter_mut().for_each(|endpoint| endpoint.verdict = Verdict::Up);
+    assert_eq!(unhealthy(&status), None);
+    for verdict in [Verdict::Down, Verdict::Unknown] {
+        status.endpoints[1].verdict = verdict;
+        assert!(unhealthy(&status).is_some(), "{verdict:?}");
     }
 }
 

@@ -71,6 +71,13 @@ fn a_slow_burn_makes_a_ticket_and_no_page() {
 }
 
 #[test]
+fn a_burn_that_is_too_slow_for_the_first_rule_pages_by_the_second() {
+    // At 1 %, 5 % of the 2592 s are spent after 12,960 s.
+    let replayed = History::up(json!({})).level(BEGIN, Some(10_000)).until(BEGIN + DAY);
+    assert_eq!(pages(&replayed, BEGIN), [(12_960_000, None)]);
+}
+
+#[test]
 fn without_data_the_rules_keep_their_state_and_another_alert_begins() {
     let history = History::up(json!({})).level(BEGIN, Some(FULL_OUTAGE)).level(BEGIN + 60, None);
     let burning = |history: &History, second| history.until(second).objective.burning;

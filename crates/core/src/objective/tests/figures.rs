@@ -76,6 +76,17 @@ fn exclusions_change_only_the_adjusted_figures_and_overlap_once() {
 }
 
 #[test]
+fn an_exclusion_within_another_takes_nothing_from_it() {
+    let history = History::up(json!({}))
+        .outage(DAY + 5 * HOUR, HOUR)
+        .exclude(3 * DAY, "Exclusion/day", span(DAY, 2 * DAY))
+        .exclude(3 * DAY, "Exclusion/hour", span(DAY + HOUR, DAY + 2 * HOUR));
+    let found = history.current(4 * DAY);
+    assert_near(found.adjusted.bad, 0.0);
+    assert_eq!(found.excluded, Duration::from_secs(DAY));
+}
+
+#[test]
 fn each_method_judges_the_same_events_in_its_own_way() {
     for (written, availability) in [
         (json!({ "indicator": "events" }), 1.0 - 65.0 / 1300.0),

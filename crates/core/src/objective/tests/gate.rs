@@ -60,3 +60,17 @@ fn the_worst_objective_decides_and_missing_data_warns() {
                   medium risk";
     assert_eq!((decision.verdict, decision.reason.as_str()), (Block, reason));
 }
+
+#[test]
+fn a_strict_objective_blocks_although_another_has_less_budget() {
+    let strict = History::up(json!({ "gate": { "warn_below": 60, "block_below": 50 } }));
+    let both = [History::up(json!({})).outage(DAY, 2000), strict.outage(DAY, 1296)];
+    assert_eq!(decide(&both, BY_BOB).verdict, Block);
+}
+
+#[test]
+fn an_excluded_outage_does_not_close_the_gate() {
+    let history = History::up(json!({})).outage(DAY, HOUR);
+    let history = history.exclude(DAY + HOUR, "Exclusion/flood", span(DAY, DAY + HOUR));
+    assert_eq!(decide(&[history], BY_BOB).verdict, Allow);
+}

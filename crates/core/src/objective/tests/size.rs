@@ -87,3 +87,17 @@ fn a_year_of_the_most_events_each_minute_fits_and_keeps_the_sum_of_each_day() {
     }
     year.check(1000.0);
 }
+
+#[test]
+fn folding_leaves_alone_what_is_not_settled() {
+    let mut ledger = Ledger::new(at(0));
+    let tenth = |number: u64| Timestamp(at(0).0 + number * 100);
+    for number in 0..2000_u64 {
+        let level = Some(if number.is_multiple_of(2) { FULL_OUTAGE } else { 0 });
+        ledger.set_level(LevelStep { from: tenth(number), level });
+    }
+    ledger.fold(at(200), at(140), &[]);
+    let troubled =
+        |from| ledger.within(Span { from: tenth(from), until: tenth(from + 1) }).troubled;
+    assert_eq!([troubled(1000), troubled(1400), troubled(1401)], [50, 100, 0]);
+}

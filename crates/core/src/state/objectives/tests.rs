@@ -1,5 +1,6 @@
 //! Objectives in the state: from probes, reports and declarations to figures.
 
+mod reach;
 mod recount;
 mod watch;
 mod windows;
