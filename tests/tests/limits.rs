@@ -199,6 +199,10 @@ const ROWS: &[(&str, &[Value])] = &[
     ),
     ("visible browser tabs with live updates", &[("console/src/live.rs", "MOST_LISTENERS", "")]),
     ("bytes of a form of the console", &[("console/src/server.rs", "FORM_BYTES", "")]),
+    (
+        "searches of the audit log whose results the console keeps",
+        &[("cli/src/command/audit/recent.rs", "MOST_SEARCHES", "")],
+    ),
     ("client networks on the page of a name", &[("console/src/pages/dns.rs", "MOST_NETWORKS", "")]),
     (
         "changes of verdicts, and of answers, in the strips of a service",

@@ -148,6 +148,7 @@ function onClick({ target }) {
 }
 
 root.classList.add("scripted");
+localStorage.home = new URL(".", location).pathname;
 if (localStorage.theme) root.dataset.theme = localStorage.theme;
 
 addEventListener("DOMContentLoaded", () => {

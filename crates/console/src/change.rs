@@ -64,7 +64,7 @@ impl Change {
             _ => (
                 "drain",
                 format!("Drain {} of {service}", what.replace('/', " ")),
-                "DNS leaves it out of the answers at once, as long as another endpoint is left.",
+                "DNS leaves it out of the answers at once, unless it is pinned or nothing else may serve.",
             ),
         };
         let command = CommandLine::of("override set").name(service).option(option, what);
@@ -101,6 +101,9 @@ impl Change {
             (service, _) => ("service", service),
         };
         let preview = match service {
+            "" if kind == "region" => {
+                CommandLine::of("status").option("match", &format!("region={name}"))
+            }
             "" => CommandLine::of("status"),
             _ => CommandLine::of("service get").name(service),
         };

@@ -6,6 +6,7 @@
 //! | a site lets its own name resolve to loopback | `Host` must be ours |
 //! | a site makes the browser send a form | `Origin` must be ours |
 //! | browsers send cookies to every port of a host | the cookie is for a random path, under which all pages lie |
+//! | a dashboard's link must not reveal that path | only the browser knows it, in its storage for our port; such links lead to pages that only read |
 //! | a text of users becomes a script | templates escape it, and the policy allows only our own files |
 
 use axum::http::header::{COOKIE, HOST, ORIGIN};
@@ -32,6 +33,9 @@ pub(crate) const HEADERS: [(&str, &str); 6] = [
     ("cross-origin-opener-policy", "same-origin"),
 ];
 
+/// What anybody gets under `/open/`: the pages that links from outside may lead to, and the script that leads there.
+const OPEN: [&str; 5] = ["service", "incidents", "outage", "team", "open.js"];
+
 /// Secrets of one run of the console.
 pub(crate) struct Guard {
     port: u16,
@@ -48,6 +52,8 @@ pub(crate) enum Admission<'a> {
     Page(&'a str),
     /// It has the token: the browser gets a cookie, and goes on to the overview.
     Welcome { cookie: String, home: &'a str },
+    /// It follows a link from outside, and gets this file, which says nothing of the cluster.
+    Open(&'a str),
     /// It is refused for this reason.
     Refused(&'static str),
 }
@@ -84,6 +90,10 @@ impl Guard {
             let (session, home) = (&self.session, &self.home);
             let cookie = format!("holdfast={session}; Path={home}; HttpOnly; SameSite=Lax");
             return Admission::Welcome { cookie, home };
+        }
+        if let Some(page) = request.uri.path().strip_prefix("/open/").filter(|it| OPEN.contains(it))
+        {
+            return Admission::Open(page);
         }
         match request.uri.path().strip_prefix(self.home.as_str()) {
             Some(page) if self.has_cookie(request) => Admission::Page(page),

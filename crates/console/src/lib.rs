@@ -13,6 +13,7 @@
 mod change;
 mod chart;
 mod command;
+mod grafana;
 mod grid;
 mod guard;
 mod lane;
@@ -25,6 +26,7 @@ mod source;
 #[cfg(test)]
 mod tests;
 
+pub use grafana::Grafana;
 pub use server::ConsoleServer;
 pub use source::{
     ClusterPulse, ClusterSummary, ConsoleSource, EndpointFacts, ExplainedLine, LaneState, Printed,

@@ -10,9 +10,11 @@ use crate::lane::Lane;
 use crate::source::{ClusterPulse, ExplainedLine, Printed, PrintedBlock, Shade};
 
 /// Entries of the navigation: page, name, and the key that follows `g`.
-const SECTIONS: [(&str, &str, char); 8] = [
+const SECTIONS: [(&str, &str, char); 10] = [
     ("./", "Overview", 'o'),
     ("services", "Services", 's'),
+    ("outage", "Impact", 'm'),
+    ("teams", "Teams", 't'),
     ("dns", "DNS", 'd'),
     ("alerts", "Alerts", 'a'),
     ("incidents", "Incidents", 'i'),

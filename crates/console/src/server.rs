@@ -92,6 +92,13 @@ pub(crate) async fn respond(State(shared): State<Arc<Shared>>, request: Request)
             let headers = [(SET_COOKIE, cookie), (LOCATION, home.to_owned())];
             (StatusCode::SEE_OTHER, headers).into_response()
         }
+        Admission::Open(file) => {
+            let (kind, content) = match file {
+                "open.js" => ("text/javascript; charset=utf-8", include_str!("../assets/open.js")),
+                _ => ("text/html; charset=utf-8", include_str!("../assets/open.html")),
+            };
+            ([(CONTENT_TYPE, kind)], content).into_response()
+        }
         Admission::Page(page) if request.method == Method::GET => {
             let query = Query::parse(request.uri.query().unwrap_or_default().as_bytes());
             read(&shared, page, query).await

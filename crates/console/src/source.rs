@@ -4,16 +4,20 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::Grafana;
+
 /// The cluster as one operator may see and change it. Methods block; an error is the text that the CLI would print.
 pub trait ConsoleSource: Send + Sync + 'static {
     /// Asks one agent how far the log has come. It is called several times a second.
     fn pulse(&self) -> Result<ClusterPulse, String>;
-    /// Reads what `holdfast status` shows, at one index of the log.
-    fn summary(&self) -> Result<ClusterSummary, String>;
+    /// Reads what `holdfast status` shows with these matchers, at one index of the log.
+    fn summary(&self, matchers: &[&str]) -> Result<ClusterSummary, String>;
     /// Reads one service with its explanation, and with `history` the past of its endpoints.
     fn service(&self, id: &str, history: bool) -> Result<ServiceFacts, String>;
     /// Runs a command of the CLI, given by its words after `holdfast`.
     fn run(&self, words: &[String]) -> Result<Printed, String>;
+    /// Returns the Grafana that pages link to, if the operator has named one.
+    fn grafana(&self) -> Option<&Grafana>;
 }
 
 /// Sign of life of a cluster.
@@ -106,7 +110,7 @@ pub struct ClusterSummary {
     pub pauses: usize,
     /// Warnings of `holdfast status`.
     pub warnings: Vec<String>,
-    /// All services.
+    /// All services that match.
     pub services: Vec<ServiceRow>,
     /// All journeys; `None` if none is declared.
     pub journeys: Option<PrintedTable>,
@@ -123,6 +127,10 @@ pub struct ServiceRow {
     pub state: &'static str,
     /// Meaning of the state.
     pub shade: Shade,
+    /// Tier, if it has one.
+    pub tier: Option<u32>,
+    /// Its team, or else the set of manifests that declares it; empty without both.
+    pub owner: String,
     /// Pool in charge, or else the policy.
     pub active: String,
     /// Numbers of the endpoints that are up, and of all.

@@ -25,6 +25,7 @@ struct Recorder {
     index: AtomicU64,
     is_silent: AtomicBool,
     has_no_quorum: AtomicBool,
+    grafana: Option<Grafana>,
 }
 
 impl ConsoleSource for Recorder {
@@ -40,12 +41,27 @@ impl ConsoleSource for Recorder {
         })
     }
 
-    fn summary(&self) -> Result<ClusterSummary, String> {
+    fn grafana(&self) -> Option<&Grafana> {
+        self.grafana.as_ref()
+    }
+
+    fn summary(&self, matchers: &[&str]) -> Result<ClusterSummary, String> {
+        let asked = matchers.iter().map(|one| format!("match {one}"));
+        self.lines.lock().expect("no panic").extend(asked);
         let row = |number: u64| {
             let (state, shade) =
                 if number == 19_999 { ("down", Shade::Bad) } else { ("up", Shade::Good) };
             let id = format!("s{number:05}");
-            ServiceRow { id, state, shade, selected_at_ms: number % 7_000, ..ServiceRow::default() }
+            let owner = ["web", ODD, "pay", ""][(number / 2 % 4) as usize].to_owned();
+            let owner = if number == 19_999 { "web".to_owned() } else { owner };
+            ServiceRow {
+                id,
+                state,
+                shade,
+                owner,
+                selected_at_ms: number % 7_000,
+                ..ServiceRow::default()
+            }
         };
         let (services, warnings) = ((0..20_000).map(row).collect(), vec![ODD.to_owned()]);
         Ok(ClusterSummary { services, warnings, ..ClusterSummary::default() })
@@ -61,11 +77,39 @@ impl ConsoleSource for Recorder {
         if words[0] == "audit" {
             return Err("you lack the right audit".to_owned());
         }
+        if let Some(printed) = canned(&words.join(" ")) {
+            return Ok(printed);
+        }
         let rows = vec![vec![(ODD.to_owned(), Shade::Plain)]];
         let table = PrintedTable { titles: vec!["NAME".to_owned()], rows };
         let blocks = vec![PrintedBlock::Text(ODD.to_owned()), PrintedBlock::Table(table)];
         Ok(Printed { data: json!({ "id": 7 }), blocks })
     }
+}
+
+/// Returns the output of the commands that pages join with the services.
+fn canned(line: &str) -> Option<Printed> {
+    let table = |titles: &[&str], rows: &[&[&str]]| {
+        let row =
+            |row: &&[&str]| row.iter().map(|text| ((*text).to_owned(), Shade::Plain)).collect();
+        let titles = titles.iter().map(ToString::to_string).collect();
+        vec![PrintedBlock::Table(PrintedTable { titles, rows: rows.iter().map(row).collect() })]
+    };
+    let (data, blocks) = match line {
+        "slo list" => {
+            let rows: [&[&str]; 3] = [&["s00007", "-5%"], &["s00003", "40%"], &["s00007", "90%"]];
+            (json!({}), table(&["SERVICE", "BUDGET LEFT"], &rows))
+        }
+        "incident list" | "incident list --all" => {
+            let all = json!([{ "id": 8, "services": ["s00001"] }, { "id": 9, "services": ["x"] }]);
+            (json!({ "incidents": all }), table(&["INCIDENT"], &[&["8"], &["9"]]))
+        }
+        "incident show 8" => {
+            (json!({ "incident": { "services": ["s00001"], "began_at_ms": 900_001 } }), Vec::new())
+        }
+        _ => return None,
+    };
+    Some(Printed { data, blocks })
 }
 
 /// A browser that has followed the first link.
@@ -78,7 +122,8 @@ struct Browser {
 
 impl Browser {
     async fn new() -> Self {
-        let cluster = Arc::new(Recorder::default());
+        let grafana = "https://grafana.test".parse().ok();
+        let cluster = Arc::new(Recorder { grafana, ..Recorder::default() });
         let shared = Shared::new(7470, cluster.clone()).expect("random numbers");
         let mut browser = Self { cluster, shared, home: String::new(), cookie: String::new() };
         let link = browser.shared.guard.first_link().replace(ORIGIN.1, "");
@@ -137,6 +182,8 @@ async fn only_its_own_pages_in_a_browser_with_the_first_link_get_in() {
         (("GET", home), vec![host, ("cookie", "holdfast=")]),
         (("GET", "/?token=0"), vec![host]),
         (("GET", "/services"), vec![host, cookie]),
+        (("GET", "/open/change"), vec![host, cookie]),
+        (("GET", "/open/service"), vec![("host", "other.test:7470")]),
         (("GET", home), vec![cookie]),
         (("GET", home), vec![("host", "other.test:7470"), cookie]),
         (("GET", home), vec![host, cookie, ("origin", "http://other.test")]),
@@ -148,6 +195,11 @@ async fn only_its_own_pages_in_a_browser_with_the_first_link_get_in() {
         let response = browser.send(request, &headers, &format!("{DRAIN}&confirm=shop")).await;
         assert_eq!(response.status(), StatusCode::FORBIDDEN, "{request:?} {headers:?}");
         assert!(response.headers().contains_key("content-security-policy"));
+        assert!(!text(response).await.contains(home));
+    }
+    for open in ["/open/incidents?service=shop", "/open/open.js"] {
+        let response = browser.send(("GET", open), &[host], "").await;
+        assert_eq!(response.status(), StatusCode::OK);
         assert!(!text(response).await.contains(home));
     }
     assert_eq!(browser.lines(), [""; 0]);
@@ -218,10 +270,55 @@ async fn twenty_thousand_services_are_filtered_sorted_and_paged_on_the_server() 
 }
 
 #[tokio::test]
+async fn services_are_chosen_by_labels_and_sorted_by_their_least_budget() {
+    let browser = Browser::new().await;
+    let html = browser.get("services?sort=budget&match=tier%3D0;+region%3Deu;").await;
+    assert_eq!(browser.lines(), ["match tier=0", "match region=eu", "slo list"]);
+    assert_eq!(services(&html)[..3], ["s00007", "s00003", "s19999"]);
+    assert!(html.contains(">-5%<") && !html.contains(">90%<"), "{html}");
+    assert!(html.contains("holdfast status --match tier=0 --match region=eu; holdfast slo list"));
+}
+
+#[tokio::test]
+async fn a_team_sees_its_own_alerts_incidents_and_budgets() {
+    let browser = Browser::new().await;
+    let teams = browser.get("teams").await;
+    assert_eq!((services(&teams).len(), services(&teams)[0]), (3, "web"));
+    let team = browser.get("team?name=web").await;
+    let lines =
+        ["match owner=\"web\"", "alert list --label owner=web", "incident list", "slo list"];
+    assert_eq!(browser.lines(), lines);
+    assert_eq!(services(&team)[1..4], ["8", "s19999", "s00007"]);
+    assert!(team.contains("https://grafana.test/d/holdfast-overview?var-team=web"));
+}
+
+#[tokio::test]
+async fn an_incident_leads_to_its_dashboard_and_a_service_to_its_incidents() {
+    let browser = Browser::new().await;
+    let dashboard =
+        "https://grafana.test/d/holdfast-service?var-service=s00001&#38;from=1&#38;to=now";
+    assert!(browser.get("incident?id=8").await.contains(dashboard));
+    assert_eq!(services(&browser.get("incidents").await), ["8", "9"]);
+    assert_eq!(services(&browser.get("incidents?service=x").await), ["9"]);
+    assert!(browser.get("incidents?service=y").await.contains("No incident is about it."));
+}
+
+#[tokio::test]
+async fn alerts_and_silences_of_a_service_leave_its_namesakes_alone() {
+    let browser = Browser::new().await;
+    for (id, namespace) in [("shop", "default"), ("lab/shop", "lab")] {
+        let html = browser.get(&query::link("service", &[("id", id)])).await;
+        let alerts = format!("alert list --label namespace={namespace} --label service=shop");
+        assert!(browser.lines().contains(&alerts));
+        assert!(html.contains(&format!("match=namespace%3D{namespace}%3B+service%3Dshop&")));
+    }
+}
+
+#[tokio::test]
 async fn texts_of_users_stay_text_and_every_page_names_its_command() {
     let browser = Browser::new().await;
     let pages = "services service impact dns propagation alerts alert incidents incident objectives \
-                 objective audit proof cluster change";
+                 objective audit proof cluster change outage teams team";
     for page in pages.split(' ').chain([""]) {
         let odd =
             ["id", "name", "key", "q", "service", "what", "for", "reason"].map(|name| (name, ODD));

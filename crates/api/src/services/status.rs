@@ -1,10 +1,15 @@
 //! StatusService: everything on one page.
 
-use holdfast_core::explain::{Troubled, Unjudged, forced, troubled, unjudged};
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_core::alert::owner_of;
+use holdfast_core::explain::{Troubled, Unjudged, forced_by, troubled, unjudged};
+use holdfast_core::overrides::Override;
 use holdfast_core::quorum::Verdict;
+use holdfast_core::spec::Tier;
 use holdfast_core::steering_windows::SteeringWindows;
 use holdfast_core::view::{EndpointStatus, ServiceStatus};
-use holdfast_core::{AgentId, View};
+use holdfast_core::{AgentId, EndpointName, ServiceId, View};
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::part_pause;
 use holdfast_wire::pb::v1 as pb;
@@ -34,6 +39,9 @@ impl StatusService for Overview {
         let overview = self.0.deps.agreement.overview();
         let node = self.0.deps.facts.identity();
         let windows = SteeringWindows::of(&view);
+        let mut orders: BTreeMap<&ServiceId, Vec<&Override>> = BTreeMap::new();
+        view.overrides.values().for_each(|one| orders.entry(&one.service).or_default().push(one));
+        let orders_on = |id: &ServiceId| orders.get(id).cloned().unwrap_or_default();
         let lines = view
             .services
             .iter()
@@ -41,7 +49,8 @@ impl StatusService for Overview {
             .map(|(id, status)| pb::ServiceLine {
                 acknowledged: acknowledged.remove(id).unwrap_or_default(),
                 windows: windows.covering(&status.spec).iter().map(ToString::to_string).collect(),
-                ..line(&view, status)
+                details: call.body.details.then(|| details(&view, status, &orders_on(id))),
+                ..line(status, &orders_on(id))
             });
         let index = view.answers.index;
         let response = pb::GetStatusResponse {
@@ -85,7 +94,7 @@ fn name_of(view: &View, overview: &GroupOverview, id: AgentId) -> String {
         .unwrap_or_else(|| id.to_string())
 }
 
-fn line(view: &View, status: &ServiceStatus) -> pb::ServiceLine {
+fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
     let spec = &status.spec;
     let with = |verdict| status.endpoints.iter().filter(|e| e.verdict == verdict).count();
     let policy = spec.policy.label();
@@ -106,7 +115,7 @@ fn line(view: &View, status: &ServiceStatus) -> pb::ServiceLine {
         epoch: status.epoch.0,
         selected_at_ms: status.selected_at.0,
         blocked: blocked.unwrap_or(pb::BlockReason::Unspecified as i32),
-        overrides: count(view.overrides.values().filter(|o| o.service == spec.id).count()),
+        overrides: count(orders.len()),
         unjudged: unjudged(status).into_iter().map(check).collect(),
         served_down: count(
             status
@@ -115,7 +124,7 @@ fn line(view: &View, status: &ServiceStatus) -> pb::ServiceLine {
                 .filter(|one| one.verdict == Verdict::Down && is_served(status, one))
                 .count(),
         ),
-        counted: Some(counted(view, status)),
+        counted: Some(counted(status, orders)),
         ..Default::default()
     }
 }
@@ -125,8 +134,8 @@ fn is_served(status: &ServiceStatus, one: &EndpointStatus) -> bool {
 }
 
 /// Counts the endpoints by what an order forces, else by their verdicts.
-fn counted(view: &View, status: &ServiceStatus) -> pb::EndpointCounts {
-    let forced = forced(view, status);
+fn counted(status: &ServiceStatus, orders: &[&Override]) -> pb::EndpointCounts {
+    let forced = forced_by(orders.iter().copied(), status);
     let mut counts = pb::EndpointCounts { forced: count(forced.len()), ..Default::default() };
     for one in &status.endpoints {
         match forced.get(&one.endpoint).copied().unwrap_or(one.verdict) {
@@ -139,6 +148,37 @@ fn counted(view: &View, status: &ServiceStatus) -> pb::EndpointCounts {
         }
     }
     counts
+}
+
+fn details(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceDetails {
+    let (spec, forced) = (&status.spec, forced_by(orders.iter().copied(), status));
+    let down = status
+        .endpoints
+        .iter()
+        .filter(|one| forced.get(&one.endpoint).copied().unwrap_or(one.verdict) == Verdict::Down);
+    let down: BTreeSet<&EndpointName> = down.map(|one| &one.endpoint).collect();
+    let (mut regions, mut down_in) = (BTreeSet::new(), BTreeSet::new());
+    for pool in &spec.pools {
+        let region = pool.region.as_ref().map(ToString::to_string);
+        if pool.endpoints.iter().any(|one| down.contains(&one.name)) {
+            down_in.insert(region.clone().unwrap_or_else(|| pool.name.to_string()));
+        }
+        regions.extend(region);
+    }
+    let (mut lost, mut all) = (0.0, 0.0);
+    for one in &status.selection.served {
+        all += f64::from(one.weight);
+        lost += if down.contains(&one.endpoint) { f64::from(one.weight) } else { 0.0 };
+    }
+    let set = view.owners.get(&format!("service/{}", spec.id));
+    pb::ServiceDetails {
+        tier: spec.dns.tier.map(Tier::number).map(u32::from),
+        owner: owner_of(spec, set).to_owned(),
+        regions: regions.into_iter().collect(),
+        down_in: down_in.into_iter().collect(),
+        lost_share: if status.selection.refused { 1.0 } else { lost / f64::max(all, 1.0) },
+        needs: spec.context.depends_on.iter().map(|one| one.service.to_string()).collect(),
+    }
 }
 
 fn check(one: Unjudged) -> pb::UnjudgedCheck {

@@ -416,3 +416,41 @@ async fn a_zone_that_comes_in_parts_is_stored_as_a_whole_up_to_a_bound() {
     assert!(refused.message().contains("take more than 12582912 bytes"), "{refused:?}");
     assert_eq!(read(&mut client).await, (applied.revision, 600), "nothing of it is stored");
 }
+
+#[tokio::test]
+async fn the_status_has_labels_and_lost_answers_for_whoever_asks() {
+    let node = Node::start().await;
+    let mut shop = service("shop");
+    shop.pools[0].region = Some("eu".to_owned());
+    shop.owner = Some(pb::ServiceOwner { team: "pay".to_owned(), ..Default::default() });
+    let mut registry = registry(&node).await;
+    registry.apply_service(apply(shop)).await.expect("it is possible");
+    registry.apply_service(apply(service("web"))).await.expect("it is possible");
+    let mut client = pb::override_service_client::OverrideServiceClient::new(node.channel().await);
+    for pool in ["blue", "green"] {
+        let scope = pb::Scope { scope: Some(pb::scope::Scope::Pool(pool.to_owned())) };
+        let order = pb::SetOverrideRequest {
+            request_id: id(),
+            service: "shop".to_owned(),
+            order: Some(pb::Order { order: Some(pb::order::Order::ForceDown(scope)) }),
+            reason: "a drill".to_owned(),
+            lasting_ms: 60_000,
+            ..Default::default()
+        };
+        client.set_override(order).await.expect("it is possible");
+    }
+    let mut status = pb::status_service_client::StatusServiceClient::new(node.channel().await);
+    let plain = status.get_status(pb::GetStatusRequest::default()).await.expect("a page");
+    assert_eq!(plain.into_inner().services[0].details, None);
+    let asked = pb::GetStatusRequest { details: true, ..Default::default() };
+    let lines = status.get_status(asked).await.expect("a page").into_inner().services;
+    let expected = pb::ServiceDetails {
+        owner: "pay".to_owned(),
+        regions: vec!["eu".to_owned()],
+        down_in: vec!["eu".to_owned(), "green".to_owned()],
+        lost_share: 1.0,
+        ..Default::default()
+    };
+    assert_eq!((lines[0].overrides, &lines[0].details), (2, &Some(expected)));
+    assert_eq!((lines[1].overrides, &lines[1].details), (0, &Some(Default::default())));
+}

@@ -1,5 +1,7 @@
 //! `holdfast audit …`: the audit chain of the member that is asked.
 
+pub(crate) mod recent;
+
 use std::io::Write as _;
 use std::path::PathBuf;
 
@@ -56,6 +58,9 @@ pub(crate) struct SearchArgs {
     /// Show the newest records first.
     #[arg(long)]
     newest_first: bool,
+    /// Write records as sentences, as in the timeline of an incident.
+    #[arg(long)]
+    sentences: bool,
 }
 
 /// Arguments of `audit verify`.
@@ -101,12 +106,29 @@ async fn search(args: &SearchArgs, session: &Session) -> Outcome {
     seek_quorum(&client).await;
     let answer = list(&mut client, args.filter.filter(), args.newest_first, args.limit).await?;
     report_age(&client).await;
-    session.out.page(&events::page(&answer, session.out.format))?;
+    let page = match args.sentences {
+        true => events::in_sentences(&answer),
+        false => events::page(&answer, session.out.format),
+    };
+    session.out.page(&page)?;
     Ok(Exit::Success)
 }
 
-/// Up to `limit` records that fit, page by page.
+/// Up to `limit` records that fit. The console repeats its searches, and then reads only what is new.
 pub(crate) async fn list(
+    client: &mut Client,
+    filter: pb::AuditFilter,
+    newest_first: bool,
+    limit: u32,
+) -> Result<pb::ListRecordsResponse, Failure> {
+    match recent::searches().filter(|_| newest_first) {
+        Some(searches) => searches.list(client, filter, limit).await,
+        None => scan(client, filter, newest_first, limit).await,
+    }
+}
+
+/// Up to `limit` records that fit, page by page.
+async fn scan(
     client: &mut Client,
     filter: pb::AuditFilter,
     newest_first: bool,

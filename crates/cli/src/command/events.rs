@@ -7,7 +7,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::clock;
 use crate::command::audit::list;
-use crate::events::{detail_of, line};
+use crate::events::{detail_of, line, sentence};
 use crate::exit::Exit;
 use crate::output::{Cell, Column, Format, Page, Table, json};
 use crate::reading::{report_age, seek_quorum};
@@ -96,7 +96,17 @@ pub(crate) async fn show_last(session: &Session, filter: pb::AuditFilter, last: 
 /// The records as a page.
 pub(crate) fn page(answer: &pb::ListRecordsResponse, format: Format) -> Page {
     let (wide, now) = (format == Format::Wide, clock::now());
-    let lines: Vec<String> = answer.records.iter().map(|record| line(record, wide, now)).collect();
+    written(answer, |record| line(record, wide, now))
+}
+
+/// The same, for readers who do not know the kinds of the audit log.
+pub(crate) fn in_sentences(answer: &pb::ListRecordsResponse) -> Page {
+    let now = clock::now();
+    written(answer, |record| sentence(record, now))
+}
+
+fn written(answer: &pb::ListRecordsResponse, write: impl Fn(&pb::AuditRecord) -> String) -> Page {
+    let lines: Vec<String> = answer.records.iter().map(write).collect();
     let text = if lines.is_empty() { "no records fit".to_owned() } else { lines.join("\n") };
     Page::line(json::of(answer), text).rows(rows(answer))
 }

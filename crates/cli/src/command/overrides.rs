@@ -169,6 +169,9 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     };
     if args.dry_run {
         session.out.page(&preview::page(&changes))?;
+        if let Some(drained) = args.order.drain.as_ref().filter(|_| changes.changes.is_empty()) {
+            afterwards::foretell(&session.client()?, &args.service, drained).await;
+        }
         return Ok(Exit::Success);
     }
     preview::lines(&changes).iter().for_each(|line| note(line));

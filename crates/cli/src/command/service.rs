@@ -2,6 +2,7 @@
 
 mod diagram;
 mod impact;
+mod outage;
 mod owners;
 mod urgency;
 

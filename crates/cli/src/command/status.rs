@@ -3,8 +3,10 @@
 //! It answers without a quorum as well: then it shows what the member asked knows, and says so.
 
 mod journeys;
+mod labels;
 mod summary;
 
+use holdfast_core::alert::Matcher;
 use holdfast_core::overrides::with_ticket;
 use holdfast_wire::pb::v1 as pb;
 
@@ -15,11 +17,12 @@ use crate::command::{history, incident};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
-use crate::reading::{last_contact, look, note_age, read_in_silence};
+use crate::reading::{last_contact, look, note_age, read_in_silence, report_age};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, dismissal, leader_view};
 use crate::words;
 
+pub(crate) use self::labels::details;
 pub(crate) use self::summary::summary;
 
 /// What observers cannot judge is told on so many lines.
@@ -36,11 +39,14 @@ const MAX_UNHEARD: usize = 3;
 const MAX_INCIDENTS: usize = 5;
 
 /// Arguments of `status`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct Args {
     /// Show only the services of this namespace.
     #[arg(long, value_name = "NAME")]
     namespace: Option<String>,
+    /// Show only the services with this label, such as owner=pay, tier=0 or region=eu; may be given again.
+    #[arg(long = "match", value_name = "MATCHER", value_parser = labels::matcher)]
+    matchers: Vec<Matcher>,
     /// Show the asked agent's own state, which may be old; works without a quorum.
     #[arg(long)]
     stale: bool,
@@ -52,7 +58,7 @@ pub(crate) struct Args {
 /// Shows the status.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let mut client = session.client()?;
-    let (answer, stale) = fetch(&client, args).await?;
+    let (answer, stale) = fetch(&client, args, false).await?;
     client.renew();
     // A member that is cut off must not be described by a leader that this command can reach.
     let cluster = match answer.quorum {
@@ -66,6 +72,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     // Older agents know of none.
     let pending = history::pending(&client, pb::Consistency::Stale).await;
     let pending = pending.map(|answer| answer.value).unwrap_or_default();
+    if answer.services.is_empty() && !args.matchers.is_empty() {
+        return Err(Failure::error("no service matches").next("holdfast service owners"));
+    }
     let page = page(&answer, cluster.as_ref(), Seen { now, stale });
     session.out.page(&page.warnings(pending.iter().map(|one| waiting(one, now))))?;
     Ok(if args.exit_code && !is_healthy(&answer) { Exit::Differs } else { Exit::Success })
@@ -82,13 +91,34 @@ fn waiting(one: &pb::PendingChange, now: u64) -> String {
 }
 
 /// Asks for a fresh answer, and for a stale one where there is no quorum for that; says whether it is stale.
-async fn fetch(client: &Client, args: &Args) -> Result<(pb::GetStatusResponse, bool), Failure> {
+async fn fetch(
+    client: &Client,
+    args: &Args,
+    details: bool,
+) -> Result<(pb::GetStatusResponse, bool), Failure> {
     let namespace = args.namespace.clone().unwrap_or_default();
-    read_in_silence(client, "show the status", args.stale, async |channel, consistency| {
-        let message = pb::GetStatusRequest { consistency, namespace: namespace.clone() };
-        status(channel).get_status(client.request(message)).await
-    })
-    .await
+    let details = details || !args.matchers.is_empty();
+    let asked =
+        read_in_silence(client, "show the status", args.stale, async |channel, consistency| {
+            let message =
+                pb::GetStatusRequest { consistency, namespace: namespace.clone(), details };
+            status(channel).get_status(client.request(message)).await
+        });
+    let (mut answer, stale) = asked.await?;
+    labels::keep(&mut answer.services, &args.matchers)?;
+    Ok((answer, stale))
+}
+
+/// Reads the lines of all services, with their details.
+pub(crate) async fn detailed(
+    client: &Client,
+    stale: bool,
+) -> Result<Vec<pb::ServiceLine>, Failure> {
+    let (answer, stale) = fetch(client, &Args { stale, ..Args::default() }, true).await?;
+    if stale {
+        report_age(client).await;
+    }
+    Ok(answer.services)
 }
 
 /// When and how the answer was got.
@@ -270,7 +300,7 @@ fn unled(incidents: &[u64]) -> Option<String> {
     Some(format!("nobody leads the critical incident{several} {which} ({next})"))
 }
 
-fn state(line: &pb::ServiceLine) -> &'static str {
+pub(crate) fn state(line: &pb::ServiceLine) -> &'static str {
     let counted = counted(line);
     match line.basis() {
         _ if line.refused => "refused",

@@ -8,7 +8,7 @@ mod source;
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use holdfast_console::ConsoleServer;
+use holdfast_console::{ConsoleServer, Grafana};
 use serde_json::json;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
@@ -25,11 +25,14 @@ use crate::session::{Outcome, Session};
 const PORT: u16 = 7470;
 
 /// Arguments of `ui`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub(crate) struct Args {
     /// Port at 127.0.0.1; 0 takes a free one [default: 7470, or a free one if that is taken].
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
+    /// Address of a Grafana with Holdfast's dashboards; incidents, services and teams then link to them.
+    #[arg(long, env = "HOLDFAST_GRAFANA", hide_env_values = true, value_name = "URL")]
+    grafana: Option<Grafana>,
 }
 
 /// A console that serves until it is dropped.
@@ -48,7 +51,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     let (mut term, mut interrupt) =
         (listen(SignalKind::terminate())?, listen(SignalKind::interrupt())?);
-    let mut console = Console::start(&session.options, args.port).await?;
+    let mut console = Console::start(&session.options, args).await?;
     let text = format!(
         "console: {}\nWhoever has this link acts with your rights. Press Ctrl-C to end it.",
         console.link
@@ -72,9 +75,9 @@ impl Console {
     /// Starts a console of the cluster that the options name, whether that answers or not.
     ///
     /// Errors: the options name none, or the port cannot be had.
-    pub(crate) async fn start(options: &Options, port: Option<u16>) -> Result<Self, Failure> {
-        let stop = CancellationToken::new();
-        let source = Arc::new(Source::new(options, stop.clone())?);
+    pub(crate) async fn start(options: &Options, args: &Args) -> Result<Self, Failure> {
+        let (stop, port) = (CancellationToken::new(), args.port);
+        let source = Arc::new(Source::new(options, args.grafana.clone(), stop.clone())?);
         let wanted = port.unwrap_or(PORT);
         let server = match ConsoleServer::bind(wanted, source.clone()).await {
             Err(error) if port.is_none() && error.kind() == ErrorKind::AddrInUse => {

@@ -18,8 +18,10 @@ use crate::command::ca::KEY_MODE;
 use crate::command::secret::write_new_key;
 use crate::durable::write_new;
 
-/// The agents' names; their regions are one.
+/// The agents' names.
 const NAMES: [&str; 3] = ["a1", "a2", "a3"];
+/// Their regions.
+const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 /// How long the demo's certificates are good for.
 const DAYS: u32 = 60;
 /// The ports that the demo prefers for DNS, API and HTTP, one above the other for each agent.
@@ -234,10 +236,11 @@ fn issue(
 fn config_text(agent: &Agent, all: &[Agent]) -> String {
     let members: String = all
         .iter()
-        .map(|one| {
+        .zip(REGIONS)
+        .map(|(one, region)| {
             let Addresses { peer, api, .. } = one.addresses;
             format!(
-                "  {{ name = \"{}\", region = \"here\", peer = \"{peer}\", api = \"{api}\" }},\n",
+                "  {{ name = \"{}\", region = \"{region}\", peer = \"{peer}\", api = \"{api}\" }},\n",
                 one.name
             )
         })

@@ -28,7 +28,7 @@ use holdfast_core::seam::Clock as _;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::command::ui::Console;
+use crate::command::ui::{self, Console};
 use crate::options::Options;
 use cluster::Cluster;
 use report::Report;
@@ -100,7 +100,7 @@ async fn serve_console(cluster: &Cluster, options: &Options) -> Result<Console> 
         plaintext: false,
         ..options.clone()
     };
-    Ok(Console::start(&options, None).await?)
+    Ok(Console::start(&options, &ui::Args::default()).await?)
 }
 
 fn connect(cluster: &Cluster) -> Result<Api> {

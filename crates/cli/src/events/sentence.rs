@@ -76,6 +76,13 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
         Event::IncidentChanged(e) => {
             format!("incident {}: {} {}", e.incident, e.change, by(record)).trim_end().to_owned()
         }
+        Event::FailoverConverged(e)
+            if e.servers.iter().chain(&e.resolvers).all(|figures| figures.asked == 0) =>
+        {
+            format!(
+                "the agents could ask no name server and no resolver for the answer of {service}"
+            )
+        }
         Event::ServiceApplied(_) => format!("{who} changed the declaration of {service}"),
         _ => return None,
     })
@@ -185,6 +192,10 @@ mod tests {
             (
                 Event::MoveBlocked(pb::MoveBlocked { reason, wanted: after }),
                 "shop does not move to us (e2), because what recovered has not been up for long enough",
+            ),
+            (
+                Event::FailoverConverged(pb::FailoverConverged::default()),
+                "the agents could ask no name server and no resolver for the answer of shop",
             ),
             (Event::OutsideChangeBegan(began), "ann began a change: release 1.4"),
             (Event::IncidentChanged(changed), "incident 812: ben is commander by ann"),

@@ -1,11 +1,28 @@
 //! Alerts that fire and the silences that mute them, each with the buttons that a person on call needs.
 
-use super::{Visit, shortened};
+use holdfast_core::ServiceId;
+
+use super::{Visit, service_link, shortened};
 use crate::command::CommandLine;
 use crate::grid::{PAGE_ROWS, Row};
 use crate::query::link;
 use crate::screen::{Link, Panel, Screen};
 use crate::source::Shade;
+
+/// Labels that tell an alert from all others of Holdfast.
+const TELLING: [&str; 11] = [
+    "alertname",
+    "namespace",
+    "service",
+    "pool",
+    "endpoint",
+    "region",
+    "slo",
+    "journey",
+    "zone",
+    "agent",
+    "receiver",
+];
 
 pub(super) fn page(visit: &Visit<'_>) -> Screen {
     let silences = visit.panel("Silences", &CommandLine::of("silence list")).tables(|grid| {
@@ -33,7 +50,7 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
         let alert = &printed.data["alert"];
         let labels = alert["labels"].as_array().into_iter().flatten().filter_map(|label| {
             let name = label["name"].as_str()?;
-            let is_telling = ["alertname", "service", "pool", "endpoint"].contains(&name);
+            let is_telling = TELLING.contains(&name);
             is_telling.then_some(format!("{name}={}", label["value"].as_str()?))
         });
         let matchers = labels.collect::<Vec<_>>().join("; ");
@@ -41,6 +58,16 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
         screen.actions =
             vec![answer(key, alert["acknowledged"].is_object()), Link::new("Silence", silence)];
     }
+    let label = |name: &str| {
+        let mut labels = printed.as_ref().ok()?.data["alert"]["labels"].as_array()?.iter();
+        labels.find(|label| label["name"] == name)?["value"].as_str()
+    };
+    let service = label("namespace").zip(label("service"));
+    let service =
+        service.and_then(|(namespace, name)| ServiceId::new(&format!("{namespace}/{name}")).ok());
+    screen.actions.extend(
+        service.map(|id| Link::new(format!("Service {id}"), service_link(&id.to_string()))),
+    );
     Screen { panels: vec![Panel::new("What it means", &command).printed(printed)], ..screen }
 }
 
@@ -49,13 +76,24 @@ pub(super) fn firing(visit: &Visit<'_>) -> Panel {
 }
 
 pub(super) fn of_service(visit: &Visit<'_>, id: &str) -> Panel {
-    let command = CommandLine::of("alert list").option("label", &format!("service={id}"));
-    shortened(list(visit, "Alerts", &command), PAGE_ROWS)
+    shortened(labelled(visit, &labels(id)), PAGE_ROWS)
+}
+
+/// Returns the alerts that fire and have all these labels.
+pub(super) fn labelled(visit: &Visit<'_>, labels: &[String]) -> Panel {
+    let command = CommandLine::of("alert list");
+    list(visit, "Alerts", &labels.iter().fold(command, |line, one| line.option("label", one)))
+}
+
+/// Returns the labels of a service's alerts. Its name alone would also fit its namesakes in other namespaces.
+fn labels(id: &str) -> [String; 2] {
+    let (namespace, name) = id.split_once('/').unwrap_or((ServiceId::DEFAULT_NAMESPACE, id));
+    [format!("namespace={namespace}"), format!("service={name}")]
 }
 
 /// Returns the button that mutes the alerts of a service.
 pub(super) fn silence_link(id: &str) -> Link {
-    let (matcher, name) = (format!("service={id}"), id.replace('/', "-"));
+    let (matcher, name) = (labels(id).join("; "), id.replace('/', "-"));
     Link::new("Silence", link("change", &[("do", "silence"), ("match", &matcher), ("name", &name)]))
 }
 

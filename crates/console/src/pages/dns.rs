@@ -71,7 +71,7 @@ pub(super) fn propagation(visit: &Visit<'_>) -> Screen {
 
 /// Returns the name of the service whose answer changed last; empty if there is none.
 fn last_moved(visit: &Visit<'_>) -> String {
-    let services = visit.source.summary().unwrap_or_default().services;
+    let services = visit.source.summary(&[]).unwrap_or_default().services;
     let last = services.into_iter().max_by_key(|row| row.selected_at_ms);
     last.map(|row| row.dns_name).unwrap_or_default()
 }

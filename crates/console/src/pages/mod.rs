@@ -9,6 +9,7 @@ mod overview;
 mod records;
 mod service;
 mod services;
+mod teams;
 
 use std::time::Duration;
 
@@ -36,6 +37,9 @@ pub(crate) fn show(source: &dyn ConsoleSource, page: &str, query: &Query) -> (St
         "services" => Some(services::page(visit)),
         "service" => Some(service::page(visit)),
         "impact" => Some(service::impact(visit)),
+        "outage" => Some(services::outage(visit)),
+        "teams" => Some(teams::page(visit)),
+        "team" => Some(teams::one(visit)),
         "dns" => Some(dns::page(visit)),
         "propagation" => Some(dns::propagation(visit)),
         "alerts" => Some(alerts::page(visit)),
@@ -106,8 +110,11 @@ impl Visit<'_> {
         let pager = Pager::of(grid.rows.len(), page, self.query);
         grid.rows = grid.rows.drain(pager.shown.clone()).collect();
         let field = Field::new("q", "Filter", self.query.get("q"));
+        let service = Some(self.query.get("service")).filter(|service| !service.is_empty());
+        let hidden = service.map(|service| ("service", service.to_owned())).into_iter().collect();
+        let form = Form { hidden, ..Form::filter(page, "Filter", vec![field]) };
         panel.parts.insert(place + 1, Part::Pager(pager));
-        panel.parts.insert(place, Part::Form(Form::filter(page, "Filter", vec![field])));
+        panel.parts.insert(place, Part::Form(form));
         panel
     }
 
@@ -132,6 +139,10 @@ fn shortened(panel: Panel, most: usize) -> Panel {
 
 pub(crate) fn service_link(id: &str) -> String {
     link("service", &[("id", id)])
+}
+
+fn team_link(name: &str) -> String {
+    link("team", &[("name", name)])
 }
 
 fn duration(ms: u64) -> String {

@@ -16,7 +16,7 @@ const MOST_CALM: usize = 5;
 
 pub(super) fn page(visit: &Visit<'_>) -> Screen {
     let status = Panel::new("Needs a look", &CommandLine::of("status"));
-    let summary = match visit.source.summary() {
+    let summary = match visit.source.summary(&[]) {
         Ok(summary) => summary,
         Err(failure) => {
             let panels = vec![status.with(Part::Failure(failure))];
@@ -38,7 +38,8 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
     panels.extend(lists.by_ref().take(2));
     panels.push(orders(visit, ""));
     panels.extend(lists);
-    panels.push(records::latest(visit, ""));
+    panels.push(records::moves(visit).half());
+    panels.push(records::latest(visit, "").half());
     let title = match (troubled.len(), summary.services.len()) {
         (_, 0) => "No service is declared".to_owned(),
         (0, 1) => "The service is up".to_owned(),
@@ -61,7 +62,8 @@ fn problems(
     if !troubled.is_empty() {
         let first = &troubled[..troubled.len().min(MOST_ROWS)];
         let all = Link::new(format!("Show all {}", troubled.len()), "services?state=trouble");
-        panel = panel.with(Part::Table(services::grid(visit, first))).action(all);
+        panel = panel.with(Part::Table(services::grid(visit, first)));
+        panel.actions = vec![Link::new("Impact", "outage"), all];
     }
     if troubled.is_empty() {
         let mut moved: Vec<&ServiceRow> = summary.services.iter().collect();

@@ -1,6 +1,8 @@
 //! Pages of what the cluster keeps: incidents with their timelines, the audit log with its proof, and its own members.
 
-use super::{Visit, service_link};
+use serde_json::Value;
+
+use super::{Visit, service_link, shortened};
 use crate::command::CommandLine;
 use crate::grid::{Grid, PAGE_ROWS};
 use crate::query::link;
@@ -15,35 +17,71 @@ const FILTERS: [(&str, &str, &str); 5] = [
     ("since", "Since", "30m"),
     ("until", "Until", "2027-01-31T14:00:00Z"),
 ];
+/// Command of the latest events.
+const LATEST: &str = "audit search --newest-first --limit 12 --sentences";
 /// Characters of a hash that a table shows.
 const SHORT_HASH: usize = 8;
 
 pub(super) fn incidents(visit: &Visit<'_>) -> Screen {
-    let panel = incident_list(visit, "Open and closed", &CommandLine::of("incident list --all"));
-    Screen {
-        panels: vec![visit.paged("incidents", panel)],
-        ..Screen::new("Incidents", "Incidents")
+    let (command, service) = (CommandLine::of("incident list --all"), visit.query.get("service"));
+    let mut screen = Screen::new("Incidents", "Incidents");
+    let panel = match service {
+        "" => incident_list(visit, ("Open and closed", &command), None),
+        _ => incident_list(visit, ("Open and closed", &command), Some(&|id: &str| id == service)),
+    };
+    if !service.is_empty() {
+        screen.title = format!("Incidents of {service}");
+        screen.actions.push(Link::new(format!("Service {service}"), service_link(service)));
     }
+    Screen { panels: vec![visit.paged("incidents", panel)], ..screen }
 }
 
 pub(super) fn open_incidents(visit: &Visit<'_>) -> Panel {
-    incident_list(visit, "Open incidents", &CommandLine::of("incident list"))
+    incident_list(visit, ("Open incidents", &CommandLine::of("incident list")), None)
 }
 
-fn incident_list(visit: &Visit<'_>, title: &str, command: &CommandLine) -> Panel {
-    visit.panel(title, command).tables(|grid| {
+/// Returns the open incidents that are about one of some services.
+pub(super) fn open_incidents_of(visit: &Visit<'_>, is_wanted: &dyn Fn(&str) -> bool) -> Panel {
+    incident_list(visit, ("Open incidents", &CommandLine::of("incident list")), Some(is_wanted))
+}
+
+fn incident_list(
+    visit: &Visit<'_>,
+    (title, command): (&str, &CommandLine),
+    is_wanted: Option<&dyn Fn(&str) -> bool>,
+) -> Panel {
+    let printed = visit.run(command);
+    let all = printed.iter().filter_map(|printed| printed.data["incidents"].as_array()).flatten();
+    let others =
+        all.filter(|one| is_wanted.is_some_and(|is_wanted| !services_of(one).any(is_wanted)));
+    let others: Vec<String> = others.map(|one| one["id"].to_string()).collect();
+    let mut panel = Panel::new(title, command).printed(printed).tables(|grid| {
+        grid.rows.retain(|row| !others.contains(&row.key));
         for row in &mut grid.rows {
             let href = link("incident", &[("id", row.get("INCIDENT"))]);
             let titles = row.cells.iter_mut().filter(|cell| cell.title == "TITLE");
             titles.for_each(|cell| cell.href.clone_from(&href));
         }
-    })
+    });
+    for part in &mut panel.parts {
+        if matches!(part, Part::Table(grid) if grid.rows.is_empty()) {
+            *part = Part::Text("No incident is about it.".to_owned());
+        }
+    }
+    panel
+}
+
+fn services_of(incident: &Value) -> impl Iterator<Item = &str> {
+    incident["services"].as_array().into_iter().flatten().filter_map(Value::as_str)
 }
 
 pub(super) fn incident(visit: &Visit<'_>) -> Screen {
     let id = visit.query.get("id");
     let command = CommandLine::of("incident show").name(id);
-    let mut facts = visit.panel("Facts", &command);
+    let printed = visit.run(&command);
+    let services = printed.as_ref().map(|printed| affected(visit, &printed.data["incident"]));
+    let services = services.ok().filter(|grid| !grid.rows.is_empty());
+    let mut facts = Panel::new("Facts", &command).printed(printed);
     let mut screen = Screen::new("Incidents", format!("Incident {id}"));
     if let Some(Part::Text(first)) = facts.parts.first() {
         screen.title = format!("Incident {first}");
@@ -51,16 +89,34 @@ pub(super) fn incident(visit: &Visit<'_>) -> Screen {
     }
     let begin = facts.parts.iter().position(|part| matches!(part, Part::Timeline(_)));
     let parts = facts.parts.split_off(begin.unwrap_or(facts.parts.len()));
-    screen.panels.push(facts);
+    screen.panels.push(Panel { is_half: services.is_some(), ..facts });
+    let services = services.map(|grid| Panel::new("Services", &command).with(Part::Table(grid)));
+    screen.panels.extend(services.map(|panel| shortened(panel, PAGE_ROWS).half()));
     screen.panels.extend(begin.map(|_| Panel { parts, ..Panel::new("Timeline", &command) }));
     screen
 }
 
+/// Returns the services of an incident, each with its dashboard for that time.
+fn affected(visit: &Visit<'_>, incident: &Value) -> Grid {
+    let mut grid = Grid::new(&["SERVICE"]);
+    services_of(incident).for_each(|id| grid.push([(id.to_owned(), Shade::Plain)]));
+    grid.link("SERVICE", service_link);
+    let (began, closed) = (incident["began_at_ms"].as_u64(), incident["closed_at_ms"].as_u64());
+    if let Some((grafana, began)) = visit.source.grafana().zip(began) {
+        grid.act("SERVICE", |row| vec![grafana.incident(row.get("SERVICE"), began, closed)]);
+    }
+    grid
+}
+
 /// Returns the latest events of one service or of all, the newest first.
 pub(super) fn latest(visit: &Visit<'_>, service: &str) -> Panel {
-    let command = CommandLine::of("audit search --newest-first --limit 12");
     let all = Link::new("Audit log", link("audit", &[("service", service)]));
-    visit.panel("Latest events", &command.option("service", service)).action(all)
+    visit.panel("Latest events", &CommandLine::of(LATEST).option("service", service)).action(all)
+}
+
+/// Returns the latest changes of answers. Among all events, alerts and verdicts soon push them out of sight.
+pub(super) fn moves(visit: &Visit<'_>) -> Panel {
+    visit.panel("Latest moves", &CommandLine::of(LATEST).option("kind", "selection.changed"))
 }
 
 pub(super) fn audit(visit: &Visit<'_>) -> Screen {

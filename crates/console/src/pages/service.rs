@@ -42,10 +42,12 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
     let manifest = CommandLine::of("service get").name(id).option("manifest", "yaml");
     panels.push(Panel::new("Declared", &manifest).with(Part::Facts(facts.declared.clone())).half());
     panels.push(records::latest(visit, id));
-    let actions = vec![
+    let mut actions = vec![
         Link::new("Pause", link("change", &[("do", "pause"), ("service", id)])),
         alerts::silence_link(id),
+        Link::new("Its incidents", link("incidents", &[("service", id)])),
     ];
+    actions.extend(visit.source.grafana().map(|grafana| grafana.service(id)));
     let (tiles, lead) = (tiles(visit, &facts), facts.headline);
     Screen { lead, actions, tiles, panels, ..Screen::new("Services", id) }
 }

@@ -49,10 +49,9 @@ pub use outbox::{
 };
 pub use outside::{OutsideAlert, OutsideReport};
 pub use passed::{PASSED, has_passed, mark_passed};
-pub(crate) use places::owner_of;
 pub use places::{
     ALERT_LABELS, ENDPOINT_LABELS, SERVICE_LABELS, labels_of_endpoint, labels_of_service,
-    labels_of_zone,
+    labels_of_zone, owner_of,
 };
 pub use reported::{AgentCondition, AgentConditions, AgentTrouble};
 pub use route::{AlertRoute, Escalation, RoutePath, RouteVisit, Way};

@@ -59,7 +59,7 @@ pub fn labels_of_zone(zone: &Zone, owner: Option<&String>) -> Labels {
 }
 
 /// Returns the label `owner` of a service: its team, or else the set of manifests that declares it.
-pub(crate) fn owner_of<'a>(service: &'a Service, set: Option<&'a String>) -> &'a str {
+pub fn owner_of<'a>(service: &'a Service, set: Option<&'a String>) -> &'a str {
     match service.context.owner.team.as_str() {
         "" => set.map_or("", String::as_str),
         team => team,

@@ -100,7 +100,7 @@ impl<'a> Dependencies<'a> {
             if named.contains(&service.id) {
                 continue;
             }
-            if let Some(cycle) = self.cycle_through(service) {
+            if let Some(cycle) = self.cycle_through(&service.id) {
                 named.extend(cycle.iter().copied());
                 cycles.push(cycle);
             }
@@ -112,13 +112,15 @@ impl<'a> Dependencies<'a> {
     ///
     /// A service without a tier counts as one in tier 1, as for its alerts.
     pub fn single_points(&self) -> Vec<SinglePoint<'a>> {
-        let in_one_place = self.services.values().copied().filter(|one| is_in_one_place(one));
-        let points = in_one_place.map(|service| {
-            let failing = self.reached(&service.id, false).into_keys();
-            let dependants = failing.filter(|id| self.is_important(id)).collect();
-            SinglePoint { service: &service.id, dependants }
-        });
-        points.filter(|point| point.dependants.len() >= MANY).collect()
+        self.services.keys().filter_map(|id| self.single_point(id)).collect()
+    }
+
+    /// Returns a service as a single point of failure; `None` if it is none.
+    pub fn single_point(&self, id: &ServiceId) -> Option<SinglePoint<'a>> {
+        let service = self.services.get(id).copied().filter(|one| is_in_one_place(one))?;
+        let failing = self.reached(id, false).into_keys();
+        let dependants: Vec<_> = failing.filter(|id| self.is_important(id)).collect();
+        (dependants.len() >= MANY).then_some(SinglePoint { service: &service.id, dependants })
     }
 
     fn is_important(&self, id: &ServiceId) -> bool {
@@ -145,7 +147,8 @@ impl<'a> Dependencies<'a> {
     }
 
     /// Returns the shortest circle of dependencies that a service is part of.
-    fn cycle_through(&self, service: &'a Service) -> Option<Vec<&'a ServiceId>> {
+    pub fn cycle_through(&self, id: &ServiceId) -> Option<Vec<&'a ServiceId>> {
+        let service = self.services.get(id).copied()?;
         let needed = service.context.depends_on.iter().map(|dependency| &dependency.service);
         let needed: Vec<&'a ServiceId> = needed.collect();
         if needed.is_empty() {
@@ -255,6 +258,8 @@ mod tests {
         let all = Dependencies::of(&services);
         let cycles: Vec<String> = all.cycles().iter().map(|cycle| names(cycle)).collect();
         assert_eq!(cycles, ["a b c", "x y"]);
+        let through = |name| all.cycle_through(&id(name)).map(|cycle| names(&cycle));
+        assert_eq!((through("c").as_deref(), through("d")), (Some("c a b"), None));
         let affected: Vec<usize> = all.impact(&id("a")).iter().map(|one| one.depth).collect();
         assert_eq!(affected, [1, 1, 2, 2], "c and d, then b and z");
     }

@@ -17,7 +17,7 @@ mod windows;
 pub use abstentions::{
     Troubled, Unjudged, nobody_can_judge, too_few_can_judge, troubled, unjudged,
 };
-pub use orders::forced;
+pub use orders::forced_by;
 pub use recovery::predicted_recovery;
 pub use steering::steering;
 
@@ -238,7 +238,7 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
 }
 
 fn endpoint_reasons((view, status): (&View, &ServiceStatus), now: Timestamp) -> Vec<Reason> {
-    let forced = forced(view, status);
+    let forced = orders::forced(view, status);
     let reason = |endpoint: &EndpointStatus| {
         let forced = forced.get(&endpoint.endpoint).copied();
         endpoint_reason((view, status), (endpoint, forced), now)

@@ -49,7 +49,7 @@ fn told(service: &ServiceId, deed: Deed<'_>, status: &pb::ServiceStatus, now: u6
         Deed::Ended => (None, down(status, false)),
     };
     let kept = kept.map(|kept| {
-        format!("{kept} is still answered, because nothing else is up: wait before you stop it")
+        format!("{kept} is still answered, because {}: wait before you stop it", why_kept(status))
     });
     let next = format!("holdfast service explain {service}");
     let dead = down(status, true)
@@ -60,6 +60,29 @@ fn told(service: &ServiceId, deed: Deed<'_>, status: &pb::ServiceStatus, now: u6
         format!("{service} is answered without {missing}, whose checks fail: {next}")
     });
     [kept, dead, missing, held_back(service, status, now)].into_iter().flatten().collect()
+}
+
+/// Tells people why a drain that would change no answer would leave its endpoint in them.
+pub(super) async fn foretell(client: &Client, service: &ServiceId, drained: &Scope) {
+    let stored = service::get(client, service, false).await.ok();
+    let Some(status) = stored.and_then(|stored| stored.service?.status) else { return };
+    if let Some(kept) = served_in(drained, &status) {
+        note(&format!("{kept} would still be answered, because {}", why_kept(&status)));
+    }
+}
+
+/// Why something is answered although it is drained.
+fn why_kept(status: &pb::ServiceStatus) -> &'static str {
+    let is_pin = |step: &pb::Step| matches!(step.step, Some(pb::step::Step::Pinned(_)));
+    let served = status.selection.as_ref().map_or(&[][..], |selection| selection.served.as_slice());
+    let mut up = status.endpoints.iter().filter(|one| one.verdict() == pb::Verdict::Up);
+    if status.steps.iter().any(is_pin) {
+        "an order pins its pool"
+    } else if up.any(|one| served.iter().all(|served| served.endpoint != one.endpoint)) {
+        "nothing else may serve"
+    } else {
+        "nothing else is up"
+    }
 }
 
 /// The first endpoint of what is drained that is answered all the same.
@@ -173,5 +196,14 @@ mod tests {
         let scope = Scope::Pool("us".parse().expect("a name"));
         let told = lines(Deed::Ordered(Some(&scope)), &down);
         assert!(told.len() == 1 && told[0].starts_with("us-1 is still answered"), "{told:?}");
+    }
+
+    #[test]
+    fn a_drained_endpoint_that_stays_is_told_with_the_true_reason() {
+        assert_eq!(why_kept(&status(pb::Verdict::Down, None)), "nothing else is up");
+        let mut pinned = status(pb::Verdict::Up, None);
+        assert_eq!(why_kept(&pinned), "nothing else may serve");
+        pinned.steps.push(pb::Step { step: Some(pb::step::Step::Pinned(Default::default())) });
+        assert_eq!(why_kept(&pinned), "an order pins its pool");
     }
 }

@@ -12,7 +12,7 @@ use super::urgency::{Burn, Burns};
 use crate::command::slo::figures;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, note};
+use crate::output::{Cell, Column, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -24,6 +24,9 @@ const MAX_NAMED: usize = 8;
 pub(crate) struct Args {
     /// Service, as `name` or `namespace/name`; without it, show every service that others need.
     service: Option<ServiceId>,
+    /// Show the services that are not up now and their dependants, in the order of recovery.
+    #[arg(long, conflicts_with_all = ["service", "diagram"])]
+    now: bool,
     /// Print the dependencies as a diagram.
     #[arg(long, value_enum, value_name = "LANGUAGE")]
     diagram: Option<Language>,
@@ -34,6 +37,9 @@ pub(crate) struct Args {
 
 /// Shows the impact of a service, or of all.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
+    if args.now {
+        return super::outage::run(session, args.stale).await;
+    }
     let services = super::declared(&mut session.client()?, "", args.stale).await?;
     let all = Dependencies::of(&services);
     if let Some(id) = args.service.as_ref().filter(|id| !all.knows(id)) {
@@ -46,11 +52,6 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         }
         (None, Some(id)) => {
             let burns = Burns::read(&session.client()?, args.stale).await;
-            // Agents of earlier releases have no objectives.
-            let burns = burns.unwrap_or_else(|failure| {
-                note(&format!("! the priority goes by tier alone: {}", failure.message()));
-                Burns::default()
-            });
             session.out.page(&page_of(&all, id, &burns))?;
         }
         (None, None) => session.out.page(&page(&all))?,
@@ -108,9 +109,12 @@ fn page_of(all: &Dependencies<'_>, id: &ServiceId, burns: &Burns) -> Page {
     let mut table = Table::new(columns.map(Column::new));
     let affected = all.impact(id);
     let mut rows = Vec::new();
-    let services: Vec<_> = affected.iter().map(|one| one.service).collect();
+    let services = affected.iter().map(|one| {
+        (one.service.id.to_string(), one.service.dns.tier.map(Tier::number).map(u32::from))
+    });
+    let services: Vec<_> = services.collect();
     for (one, priority) in affected.iter().zip(burns.priorities(&services)) {
-        let Burn { rate, remaining } = burns.of_service(one.service);
+        let Burn { rate, remaining } = burns.of_service(&one.service.id.to_string());
         let tier = one.service.dns.tier.map(Tier::number);
         let team = one.service.context.owner.team.as_str();
         table.row([
@@ -136,11 +140,8 @@ fn page_of(all: &Dependencies<'_>, id: &ServiceId, burns: &Burns) -> Page {
             "budget_remaining": remaining,
         }));
     }
-    let mut cycles = all.cycles();
-    cycles.retain(|cycle| cycle.contains(&id));
-    let mut points = all.single_points();
-    points.retain(|point| point.service == id);
-    let (told, mut data) = findings(&cycles, &points);
+    let (cycle, point) = (all.cycle_through(id), all.single_point(id));
+    let (told, mut data) = findings(cycle.as_slice(), point.as_slice());
     data["service"] = id.to_string().into();
     data["affected"] = rows.into();
     let text = match affected.len() {

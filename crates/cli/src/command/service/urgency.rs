@@ -2,11 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::spec::{Service, Tier};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, slos};
-use crate::failure::Failure;
+use crate::output::note;
 use crate::reading::read;
 
 /// All objectives fit on a page of this size.
@@ -26,14 +25,20 @@ pub(super) struct Burn {
 pub(super) struct Burns(BTreeMap<String, Burn>);
 
 impl Burns {
-    /// Asks for the figures. Errors: no member tells them.
-    pub(super) async fn read(client: &Client, stale: bool) -> Result<Self, Failure> {
+    /// Asks for the figures. Without them, as from an agent of an earlier release, it says so and has none.
+    pub(super) async fn read(client: &Client, stale: bool) -> Self {
         let answer = read(client, "list objectives", stale, async |channel, consistency| {
             let message =
                 pb::ListSlosRequest { consistency, page_size: PAGE_SIZE, ..Default::default() };
             slos(channel).list_slos(client.request(message)).await
         });
-        Ok(Self::of(&answer.await?.slos))
+        match answer.await {
+            Ok(answer) => Self::of(&answer.slos),
+            Err(failure) => {
+                note(&format!("! the priority goes by tier alone: {}", failure.message()));
+                Self::default()
+            }
+        }
     }
 
     pub(super) fn of(objectives: &[pb::SloSummary]) -> Self {
@@ -47,19 +52,18 @@ impl Burns {
         Self(burns)
     }
 
-    pub(super) fn of_service(&self, service: &Service) -> Burn {
-        self.0.get(&service.id.to_string()).copied().unwrap_or_default()
+    pub(super) fn of_service(&self, id: &str) -> Burn {
+        self.0.get(id).copied().unwrap_or_default()
     }
 
-    /// The place of each service in the order of recovery, from 1. Equals keep their order.
+    /// The place of each service, given by its id and tier, in the order of recovery, from 1. Equals keep their order.
     ///
     /// A service without a tier counts as one in tier 1.
-    pub(super) fn priorities(&self, services: &[&Service]) -> Vec<usize> {
-        let key = |(place, service): (usize, &&Service)| {
-            let rate = self.of_service(service).rate.unwrap_or(0.0);
-            (service.dns.tier.map_or(1, Tier::number), rate, place)
+    pub(super) fn priorities(&self, services: &[(String, Option<u32>)]) -> Vec<usize> {
+        let key = |(place, (id, tier)): (usize, &(String, Option<u32>))| {
+            (tier.unwrap_or(1), self.of_service(id).rate.unwrap_or(0.0), place)
         };
-        let mut order: Vec<(u8, f64, usize)> = services.iter().enumerate().map(key).collect();
+        let mut order: Vec<(u32, f64, usize)> = services.iter().enumerate().map(key).collect();
         order.sort_by(|one, other| one.0.cmp(&other.0).then(other.1.total_cmp(&one.1)));
         let mut priorities = vec![0; services.len()];
         for (priority, (.., place)) in (1..).zip(order) {
@@ -72,12 +76,10 @@ impl Burns {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::sample::{SERVICE, service};
 
     #[test]
     fn the_tier_comes_first_and_then_the_fastest_burn() {
-        let tiered =
-            |(name, tier)| service(&format!("{SERVICE}  tier: {tier}\n").replace("shop", name));
+        let tiered = |(name, tier): (&str, u32)| (name.to_owned(), Some(tier));
         let services = [("news", 2), ("cart", 1), ("web", 1), ("pay", 0)].map(tiered);
         let burning = |(service, rate): (&str, f64)| pb::SloSummary {
             service: service.to_owned(),
@@ -86,6 +88,6 @@ mod tests {
         };
         let burns =
             Burns::of(&[("news", 99.0), ("cart", 2.0), ("web", 5.0), ("web", 1.0)].map(burning));
-        assert_eq!(burns.priorities(&services.each_ref()), [4, 3, 2, 1]);
+        assert_eq!(burns.priorities(&services), [4, 3, 2, 1]);
     }
 }

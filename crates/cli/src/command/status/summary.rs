@@ -3,7 +3,7 @@
 use holdfast_console::{ClusterSummary, ServiceRow};
 use holdfast_wire::pb::v1 as pb;
 
-use super::{Args, Seen, counted, fetch, journeys, notes, state, waiting, warnings};
+use super::{Args, Seen, counted, fetch, journeys, labels, notes, state, waiting, warnings};
 use crate::client::Client;
 use crate::clock;
 use crate::command::history;
@@ -11,10 +11,11 @@ use crate::failure::Failure;
 use crate::output::{Cell, shown};
 use crate::survey::{Margin, leader_view};
 
-/// Reads the status of the cluster and all its services.
-pub(crate) async fn summary(client: &Client) -> Result<ClusterSummary, Failure> {
-    let args = Args { namespace: None, stale: false, exit_code: false };
-    let (answer, stale) = fetch(client, &args).await?;
+/// Reads the status of the cluster, and of the services that fulfil all matchers.
+pub(crate) async fn summary(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, Failure> {
+    let matchers = matchers.iter().map(|text| labels::matcher(text).map_err(Failure::usage));
+    let args = Args { matchers: matchers.collect::<Result<_, _>>()?, ..Args::default() };
+    let (answer, stale) = fetch(client, &args, true).await?;
     client.begin_again();
     let cluster = leader_view(client).await.ok();
     let now = answer.at_ms.max(clock::now().0);
@@ -39,8 +40,11 @@ pub(crate) async fn summary(client: &Client) -> Result<ClusterSummary, Failure> 
 
 fn row(line: pb::ServiceLine, now: u64) -> ServiceRow {
     let (state, counted) = (state(&line), counted(&line));
+    let details = line.details.as_ref();
     ServiceRow {
         state,
+        tier: details.and_then(|details| details.tier),
+        owner: details.map(|details| details.owner.clone()).unwrap_or_default(),
         shade: Cell::state(state).shade(),
         up: (counted.up, counted.up + counted.down + counted.unknown),
         selected_at_ms: line.selected_at_ms,

@@ -52,6 +52,7 @@ pub(super) async fn facts(
     for child in &reason.children {
         let next = child.facts.iter().filter(|fact| fact.name == "next_step");
         facts.prospects.extend(next.map(|fact| shown(&fact.value).into_owned()));
+        facts.prospects.extend(end_of_order(child));
         match child.rule.as_str() {
             "would_change" => facts.prospects.insert(0, shown(&child.text).into_owned()),
             _ => flatten(child, 0, &mut facts.reasons),
@@ -64,6 +65,13 @@ pub(super) async fn facts(
     }
     add_present(&status, &mut facts.endpoints);
     Ok(facts)
+}
+
+/// Returns when the order ends that a reason is about; `None` if it is about none.
+fn end_of_order(reason: &pb::Reason) -> Option<String> {
+    let fact = |name: &str| reason.facts.iter().find(|fact| fact.name == name);
+    let (id, end) = (&fact("override")?.value, &fact("expires_at")?.value);
+    Some(format!("override {id} ends at {end}, or when somebody ends it"))
 }
 
 fn endpoints(spec: &pb::Service) -> Vec<EndpointFacts> {
@@ -159,12 +167,7 @@ async fn add_past(
         }
         for record in records.iter().rev() {
             match record.event.as_ref().and_then(|event| event.event.as_ref()) {
-                // A check that is no longer declared would keep its last verdict for ever.
-                Some(Event::VerdictChanged(e))
-                    if spec.checks.iter().any(|one| one.name == e.check) =>
-                {
-                    add_verdict(e, record.at_ms, endpoints);
-                }
+                Some(Event::VerdictChanged(e)) => add_verdict(e, record.at_ms, endpoints),
                 Some(Event::SelectionChanged(e)) => {
                     add_selection(e.after.as_ref(), record.at_ms, endpoints)
                 }
@@ -172,25 +175,33 @@ async fn add_past(
             }
         }
     }
+    // A check that is no longer declared would keep its last vote for ever.
+    for marks in endpoints.iter_mut().flat_map(|one| one.regions.values_mut()) {
+        marks.retain(|mark| spec.checks.iter().any(|one| one.name == mark.check));
+    }
     Ok(gap)
 }
 
+/// Adds a verdict. It is that of the endpoint over all checks, and its evidence that of the decisive check alone.
 fn add_verdict(change: &pb::VerdictChanged, at_ms: u64, endpoints: &mut [EndpointFacts]) {
-    if let Some(one) = endpoints.iter_mut().find(|one| one.name == change.endpoint) {
-        one.verdicts.push(StateMark {
-            at_ms,
-            check: change.check.clone(),
-            state: judged(change.after()),
+    let Some(one) = endpoints.iter_mut().find(|one| one.name == change.endpoint) else { return };
+    let state = judged(change.after());
+    one.verdicts.push(StateMark { at_ms, check: String::new(), state });
+    add_votes(one, &change.check, &change.evidence);
+    // A region that was outvoted may follow a moment later, and nothing records that. Its next vote says since when it holds.
+    // An endpoint is up only if all checks are, so then that holds for each of them.
+    for marks in one.regions.values_mut() {
+        let last: BTreeMap<&str, &StateMark> =
+            marks.iter().map(|mark| (mark.check.as_str(), mark)).collect();
+        let judged =
+            last.into_values().filter(|last| state == LaneState::Up || last.check == change.check);
+        let outvoted = judged.filter(|last| last.state != state).map(|last| StateMark {
+            at_ms: at_ms.max(last.at_ms),
+            check: last.check.clone(),
+            state: LaneState::Unknown,
         });
-        add_votes(one, &change.check, &change.evidence);
-        // A region that was outvoted may follow a moment later, and nothing records that. Its next vote says since when it holds.
-        for marks in one.regions.values_mut() {
-            let last = marks.iter().rfind(|mark| mark.check == change.check);
-            if let Some(last) = last.filter(|last| last.state != judged(change.after())) {
-                let (at_ms, check) = (at_ms.max(last.at_ms), change.check.clone());
-                marks.push(StateMark { at_ms, check, state: LaneState::Unknown });
-            }
-        }
+        let outvoted: Vec<StateMark> = outvoted.collect();
+        marks.extend(outvoted);
     }
 }
 
@@ -309,5 +320,26 @@ mod tests {
             marks("us"),
             [(1, LaneState::Up), (20, LaneState::Unknown), (50, LaneState::Up)]
         );
+    }
+
+    #[test]
+    fn an_endpoint_that_one_check_took_down_and_another_brought_back_is_not_down_for_ever() {
+        let change = |check: &str, after: pb::Verdict, state: pb::ObserverState, since_ms| {
+            let (region, state) = ("eu".to_owned(), state.into());
+            pb::VerdictChanged {
+                check: check.to_owned(),
+                after: after.into(),
+                evidence: vec![pb::Evidence { region, state, since_ms, ..Default::default() }],
+                ..Default::default()
+            }
+        };
+        let mut endpoints = [EndpointFacts::default()];
+        add_verdict(&change("b", pb::Verdict::Down, Down, 9), 10, &mut endpoints);
+        add_verdict(&change("a", pb::Verdict::Up, Up, 19), 20, &mut endpoints);
+        let mark = |at_ms, check: &str, state| StateMark { at_ms, check: check.to_owned(), state };
+        let verdicts = [mark(10, "", LaneState::Down), mark(20, "", LaneState::Up)];
+        assert_eq!(endpoints[0].verdicts, verdicts);
+        let votes = [mark(19, "a", LaneState::Up), mark(20, "b", LaneState::Unknown)];
+        assert_eq!(endpoints[0].regions["eu"][1..], votes);
     }
 }

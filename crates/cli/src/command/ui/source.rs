@@ -3,12 +3,14 @@
 //! The console calls from threads that may block, so a command runs as it does on the main thread. Whom it asks, and with
 //! which certificate, is decided by the options of `holdfast ui` alone.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 use futures_util::FutureExt as _;
-use holdfast_console::{ClusterPulse, ClusterSummary, ConsoleSource, Printed, ServiceFacts};
+use holdfast_console::{
+    ClusterPulse, ClusterSummary, ConsoleSource, Grafana, Printed, ServiceFacts,
+};
 use holdfast_wire::pb::v1 as pb;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -18,6 +20,7 @@ use super::facts::facts;
 use crate::cli::{Cli, Command};
 use crate::client::{Client, resources};
 use crate::clock;
+use crate::command::audit::recent::Searches;
 use crate::command::{
     alert, audit, cluster, dns, events, freeze, incident, maintenance, overrides, pause, service,
     silence, slo, status,
@@ -45,6 +48,8 @@ pub(super) struct Source {
     known: Mutex<Known>,
     /// Parser of all commands. Making it takes longer than most of them do.
     parser: Mutex<clap::Command>,
+    searches: Arc<Searches>,
+    grafana: Option<Grafana>,
 }
 
 #[derive(Debug)]
@@ -59,12 +64,17 @@ struct Known {
 
 impl Source {
     /// Errors: the options name no cluster.
-    pub(super) fn new(options: &Options, stop: CancellationToken) -> Result<Self, Failure> {
+    pub(super) fn new(
+        options: &Options,
+        grafana: Option<Grafana>,
+        stop: CancellationToken,
+    ) -> Result<Self, Failure> {
         let options = Options { output: Format::Table, request_id: None, ..options.clone() };
         let client = Session::new(options.clone()).client()?;
         let known = Known { client, connected_at: Instant::now(), operator: None, cut_off: None };
         let (known, parser) = (Mutex::new(known), Mutex::new(Cli::command()));
-        Ok(Self { options, runtime: Handle::current(), stop, known, parser })
+        let (runtime, searches) = (Handle::current(), Arc::default());
+        Ok(Self { options, runtime, stop, known, parser, searches, grafana })
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -94,7 +104,8 @@ impl Source {
         &self,
         work: impl Future<Output = Result<T, Failure>>,
     ) -> Result<(T, Printed), String> {
-        let done = self.runtime.block_on(self.stop.run_until_cancelled(captured(Box::pin(work))));
+        let work = captured(self.searches.around(Box::pin(work)));
+        let done = self.runtime.block_on(self.stop.run_until_cancelled(work));
         let (result, printed) = done.ok_or("the console is ending")?;
         Ok((result.map_err(|failure| told(&failure))?, printed))
     }
@@ -130,8 +141,12 @@ impl ConsoleSource for Source {
         Ok(self.wait(self.look())?.0)
     }
 
-    fn summary(&self) -> Result<ClusterSummary, String> {
-        Ok(self.wait(async { status::summary(&self.session(None).client()?).await })?.0)
+    fn summary(&self, matchers: &[&str]) -> Result<ClusterSummary, String> {
+        Ok(self.wait(async { status::summary(&self.session(None).client()?, matchers).await })?.0)
+    }
+
+    fn grafana(&self) -> Option<&Grafana> {
+        self.grafana.as_ref()
     }
 
     fn service(&self, id: &str, history: bool) -> Result<ServiceFacts, String> {

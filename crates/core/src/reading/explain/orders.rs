@@ -52,9 +52,20 @@ fn orders_on<'a>(view: &'a View, id: &'a ServiceId) -> impl Iterator<Item = &'a 
 }
 
 /// Returns the endpoints whose verdicts an order replaces, each with the verdict that it forces.
-pub fn forced<'a>(view: &View, status: &'a ServiceStatus) -> BTreeMap<&'a EndpointName, Verdict> {
+pub(super) fn forced<'a>(
+    view: &View,
+    status: &'a ServiceStatus,
+) -> BTreeMap<&'a EndpointName, Verdict> {
+    forced_by(orders_on(view, &status.spec.id), status)
+}
+
+/// Returns the same for a caller that has the orders on the service, the oldest first.
+pub fn forced_by<'a, 'b>(
+    orders: impl IntoIterator<Item = &'b Override>,
+    status: &'a ServiceStatus,
+) -> BTreeMap<&'a EndpointName, Verdict> {
     let mut forced = BTreeMap::new();
-    for order in orders_on(view, &status.spec.id) {
+    for order in orders {
         let (scope, verdict) = match &order.order {
             Order::ForceUp(scope) => (scope, Verdict::Up),
             Order::ForceDown(scope) => (scope, Verdict::Down),
