@@ -57,7 +57,7 @@ pub(crate) struct Convergences {
     pub(crate) group: Group,
     /// Who looks.
     pub(crate) outside: Arc<dyn Outside>,
-    /// Wall time, by which changes are dated.
+    /// The group's time, by which changes are dated.
     pub(crate) clock: Arc<dyn Clock>,
 }
 
@@ -202,7 +202,7 @@ struct Following {
 #[derive(Debug, Clone, Copy)]
 struct Stopwatch {
     begun: Instant,
-    /// How long ago it was when it was seen, by wall time.
+    /// How long ago it was when it was seen, by the group's time.
     already: Duration,
 }
 

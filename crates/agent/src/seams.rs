@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use holdfast_consensus::Group;
 use holdfast_core::Timestamp;
 use holdfast_core::seam::{Clock, Entropy};
 
@@ -17,6 +18,15 @@ impl Clock for SystemClock {
     fn now(&self) -> Timestamp {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+}
+
+/// The group's time, for whatever is measured against entries. It stands still while this agent hears no quorum.
+pub(crate) struct KnownTime(pub(crate) Group);
+
+impl Clock for KnownTime {
+    fn now(&self) -> Timestamp {
+        self.0.known_until()
     }
 }
 

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::Telemetry;
-pub(crate) use exposition::{Exposition, KnownTime};
+pub(crate) use exposition::Exposition;
 
 /// hickory logs every query at INFO; under a flood its log would be the outage.
 const ALWAYS: &str =

@@ -101,7 +101,6 @@ struct Failovers {
     tap: Tap,
     group: Group,
     answers: AnswersSource,
-    clock: Arc<dyn Clock>,
     cluster: String,
     agent: String,
     outlet: Option<Arc<dyn Outlet>>,
@@ -115,12 +114,11 @@ pub(crate) fn begin(
     policy: &AddressPolicy,
 ) {
     describe();
-    let collector = Collector::of(config, policy, clock.clone());
+    let collector = Collector::of(config, policy, clock);
     let failovers = Failovers {
         tap: agent.bridge.tap().clone(),
         group: agent.group.clone(),
         answers: agent.answers.clone(),
-        clock,
         cluster: config.cluster.id.clone(),
         agent: config.node.name.to_string(),
         outlet: collector.map(|collector| Arc::new(collector) as Arc<dyn Outlet>),
@@ -164,7 +162,7 @@ impl Failovers {
             let served = self.served(batch.last().map_or(0, |last| last.content.index)).await;
             let view = self.group.view().borrow().clone();
             let leads = self.group.status().borrow().role == RaftRole::Leader;
-            let now = (Instant::now(), self.clock.now());
+            let now = (Instant::now(), self.group.time());
             for decided in batch.drain(..) {
                 let Some(failover) = Failover::of(&self.cluster, decided, &view, served, now)
                 else {

@@ -65,7 +65,7 @@ impl Failover {
         let status = view.services.get(&service).filter(|_| cause == Cause::Failed);
         let verdict = status.and_then(|status| verdict_of(status, &from, content.at));
         let verdict = since_1970(verdict.unwrap_or(content.at));
-        // Three clocks meet here: an observer's, the group's and this agent's.
+        // Three clocks meet here: an observer's, the group's, and the group's as this agent heard it.
         let by_wall = since_1970(now.1).saturating_sub(now.0.saturating_duration_since(applied));
         let applied_at = by_wall.max(since_1970(content.at));
         Some(Self {

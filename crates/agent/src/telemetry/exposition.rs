@@ -6,9 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_consensus::Group;
+use holdfast_core::View;
 use holdfast_core::seam::Clock;
-use holdfast_core::{Timestamp, View};
 use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
@@ -18,15 +17,6 @@ use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
 pub(super) const SERIES_DROPPED: &str = "holdfast_series_dropped_total";
-
-/// The time at which figures end: the group's, which stands still while this agent hears no quorum.
-pub(crate) struct KnownTime(pub(crate) Group);
-
-impl Clock for KnownTime {
-    fn now(&self) -> Timestamp {
-        self.0.known_until()
-    }
-}
 
 /// Makes the page for each scrape.
 pub(crate) struct Exposition {
