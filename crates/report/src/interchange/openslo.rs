@@ -235,8 +235,9 @@ impl<'a> Reader<'a> {
         };
         let mut keys = details.iter().filter_map(Value::as_object).flat_map(Map::keys);
         if keys.any(|key| key != "url") {
-            self.warnings
-                .push("of connectionDetails only url is taken; add a token yourself".into());
+            self.warnings.push(
+                "of connectionDetails only url is taken; add a token or login yourself".into(),
+            );
         }
         let url = details.iter().chain([&source["spec"]]).find_map(|one| text(one, "/url"));
         Ok(Metric::Prometheus { url: source::url(url, self.hints)?, query })

@@ -1,5 +1,6 @@
 //! Reads Sloth's `prometheus/v1`, and the same as a resource of Kubernetes, whose keys differ in case.
 
+use holdfast_core::ResourceName;
 use holdfast_core::resource::{Slo, SloWindow};
 use serde_json::Value;
 
@@ -16,7 +17,15 @@ pub(super) fn read(spec: &Value, hints: &ImportHints) -> Result<Drafts, String> 
         let slo = objective(spec, one, hints, &mut drafts.warnings);
         let slo = slo.map_err(|problem| format!("{name}: {problem}"))?;
         let prefix = text(spec, "/service").unwrap_or(slo.service.name());
-        let name = format!("{prefix}-{name}").to_ascii_lowercase().replace(['_', '.'], "-");
+        let plain = |name: &str| name.to_ascii_lowercase().replace(['_', '.'], "-");
+        let (long, short) = (plain(&format!("{prefix}-{name}")), plain(name));
+        let is_name = |name: &str| name.parse::<ResourceName>().is_ok();
+        let name = if !is_name(&long) && is_name(&short) {
+            drafts.warnings.push(format!("{long:?} cannot be a name, so it is called {short}"));
+            short
+        } else {
+            long
+        };
         drafts.objectives.push((name, slo));
     }
     match drafts.objectives.is_empty() {
@@ -49,6 +58,10 @@ fn objective(
             source::average(&mut slo, source::url(None, hints)?, (Side::Bad, ratio));
         }
         _ => return Err("sli: write both queries of events, or raw; plugins are not run".into()),
+    }
+    let chains = [&spec["slo_plugins"], &spec["sloPlugins"], &one["plugins"]];
+    if chains.into_iter().any(|plugins| !list(plugins, "/chain").is_empty()) {
+        warnings.push("its chain of plugins is not run, so figures may differ from Sloth's".into());
     }
     let is_off = |keys: [&str; 2]| keys.iter().any(|key| one["alerting"][key]["disable"] == true);
     match (is_off(["page_alert", "pageAlert"]), is_off(["ticket_alert", "ticketAlert"])) {

@@ -1,6 +1,6 @@
 //! Queries of other programs as queries for the events of one slice.
 //!
-//! Queries are wrapped and never edited, so their ratio stays what it was.
+//! Queries are wrapped, and only the spelling of their window changes. So their ratio stays what it was.
 
 use holdfast_core::resource::{BudgetMethod, Indicator, Period, PrometheusSource, Slo};
 
@@ -24,8 +24,8 @@ pub(super) fn url(named: Option<&str>, hints: &ImportHints) -> Result<String, St
 
 /// Lets an objective count the events of two queries.
 pub(super) fn count(slo: &mut Slo, url: String, (side, part): (Side, &str), total: &str) {
-    let part = |wanted| (side == wanted).then(|| part.trim().to_owned());
-    let (good, bad, total) = (part(Side::Good), part(Side::Bad), total.trim().to_owned());
+    let part = |wanted| (side == wanted).then(|| with_plain_windows(part));
+    let (good, bad, total) = (part(Side::Good), part(Side::Bad), with_plain_windows(total));
     slo.indicator = Indicator::Prometheus;
     slo.prometheus = Some(PrometheusSource { url, total, good, bad, ..Default::default() });
 }
@@ -69,6 +69,18 @@ pub(super) fn follow_slices(slo: &mut Slo) {
 /// Returns `true` if a query calls a function whose name ends like this.
 pub(super) fn calls(query: &str, function: &str) -> bool {
     query.split(function).skip(1).any(|rest| rest.trim_start().starts_with('('))
+}
+
+/// Returns a query in which each window is spelled as agents know it. Go's templates allow more.
+fn with_plain_windows(query: &str) -> String {
+    let mut parts = query.trim().split("{{");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |plain, part| match part.split_once("}}") {
+        Some((inner, rest)) if inner.trim_matches([' ', '-']) == ".window" => {
+            plain + PrometheusSource::WINDOW + rest
+        }
+        _ => plain + "{{" + part,
+    })
 }
 
 fn enclosed(query: &str) -> String {

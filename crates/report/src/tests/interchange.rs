@@ -96,6 +96,22 @@ fn sloth_counts_events_and_not_their_rate() {
 }
 
 #[test]
+fn other_windows_long_names_and_chains_of_sloth_are_taken() {
+    let plain = import(SLOTH).expect("it is right");
+    let spelled = import(&SLOTH.replace("{{.window}}", "{{- .window}}")).expect("it is right");
+    assert_eq!(spelled.objectives, plain.objectives);
+
+    let long = "s".repeat(60);
+    let text = SLOTH.replace("name: search", &format!("name: {long}"));
+    let imported = import(&format!("slo_plugins: {{ chain: [{{ id: a }}] }}\n{text}"));
+    let ImportedSlos { objectives, warnings } = imported.expect("it is right");
+    assert_eq!(objectives[1].0.as_str(), long);
+    for said in ["cannot be a name", "plugins is not run"] {
+        assert_eq!(warnings.join("\n").matches(said).count(), 1, "{warnings:?}");
+    }
+}
+
+#[test]
 fn an_export_is_imported_as_it_was() {
     let mut objectives = import(OPENSLO).expect("it is right").objectives;
     objectives.extend(import(SLOTH).expect("it is right").objectives.into_iter().take(1));
