@@ -66,6 +66,11 @@ fn queries() -> Result<Vec<String>> {
             let to = link.split(['?', '"']).next().unwrap_or_default();
             ensure!(folder.join(format!("{to}.json")).is_file(), "{name} links to {to}");
         }
+        // Grafana gives "No data" the first colour of the thresholds.
+        let is_green = |panel: &Value| {
+            panel["fieldConfig"]["defaults"]["thresholds"]["steps"][0]["color"] == "green"
+        };
+        ensure!(!items(&dashboard["panels"]).any(is_green), "{name} is green without data");
         for target in items(&dashboard["panels"]).flat_map(|panel| items(&panel["targets"])) {
             queries.push(target["expr"].as_str().context("a query")?.to_owned());
         }
