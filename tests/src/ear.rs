@@ -93,7 +93,7 @@ struct Listening {
 impl Ear {
     /// Starts an ear.
     pub fn start(lab: &mut Lab, address: Ipv4Addr) -> Result<Self> {
-        let host = lab.host("ear", address)?;
+        let host = lab.host(&format!("ear-{}", address.octets()[3]), address)?;
         let mut ear = Self { host, memory: Arc::default(), listening: None };
         ear.open()?;
         Ok(ear)

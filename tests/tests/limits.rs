@@ -139,6 +139,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("time for an answer to a query", &[("notify/src/http.rs", "LIMIT", "")]),
     ("failovers that wait for DNS to serve them", &[(FAILOVERS, "mod.rs/MOST_WAITING", "")]),
     ("spans that wait for the collector", &[(FAILOVERS, "export.rs/MOST_SPANS", "")]),
+    ("data points of one request with metrics", &[("agent/src/telemetry/otlp.rs", "BATCH", "")]),
     ("spans of one request", &[(FAILOVERS, "export.rs/BATCH", "")]),
     ("time for which a request is sent again", &[(FAILOVERS, "export.rs/PATIENCE", "")]),
     ("bytes of a call", &[(CALLS, "MOST_BYTES", "")]),

@@ -60,9 +60,7 @@ pub(crate) async fn serve(
     let render = |page: Exposition| {
         let render = move || {
             measure();
-            for HealthPart { part, ready, .. } in parts() {
-                metrics::gauge!("holdfast_ready", "part" => part).set(f64::from(u8::from(ready)));
-            }
+            measure_parts(&parts());
             page.render()
         };
         Arc::new(render) as Arc<dyn Fn() -> String + Send + Sync>
@@ -72,6 +70,13 @@ pub(crate) async fn serve(
     let served = axum::serve(entrance, routes(shared));
     if let Err(error) = served.with_graceful_shutdown(cancel.cancelled_owned()).await {
         tracing::error!(%error, "the HTTP listener failed");
+    }
+}
+
+/// Records for the metrics which parts are ready.
+pub(crate) fn measure_parts(parts: &[HealthPart]) {
+    for HealthPart { part, ready, .. } in parts {
+        metrics::gauge!("holdfast_ready", "part" => *part).set(f64::from(u8::from(*ready)));
     }
 }
 

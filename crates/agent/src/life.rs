@@ -338,6 +338,7 @@ impl Inside<'_> {
             indicators,
         });
         troubles::begin(&agent.tasks, &facts, self.clock.clone());
+        crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();
         let tls = tls.as_deref();

@@ -3,6 +3,9 @@
 mod exposition;
 mod help;
 mod objectives;
+mod otlp;
+pub(crate) mod push;
+mod samples;
 mod services;
 
 use std::cell::Cell;

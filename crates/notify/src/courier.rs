@@ -10,7 +10,7 @@ use crate::delivery::{Delivery, MessageRef};
 use crate::dial::Dialer;
 use crate::http::{Http, Post};
 use crate::notification::Notification;
-use crate::otlp::{self, SpanAttributes, SpansTaken, TraceCollector, TraceSpan};
+use crate::otlp::{self, OtlpAttributes, OtlpBatch, OtlpCollector, OtlpTaken};
 use crate::prometheus::{PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
 use crate::published_page::PublishedPage;
 use crate::receiver::{Instance, OpenReceiver};
@@ -146,17 +146,18 @@ impl Courier {
         Ok(Instance::judge(&to, &answer))
     }
 
-    /// Sends the spans of one process once. Errors: why the collector did not take them.
+    /// Sends spans or metrics of one process once. Errors: why the collector did not take them.
     pub async fn export(
         &self,
-        resource: &SpanAttributes,
-        spans: &[TraceSpan],
-        to: &TraceCollector,
+        resource: &OtlpAttributes,
+        batch: OtlpBatch<'_>,
+        to: &OtlpCollector,
         at: Timestamp,
-    ) -> Result<SpansTaken, Delivery> {
-        let post = to.post(resource, spans, at).map_err(Delivery::Broken)?;
-        let judged = self.http.send(&post).await.and_then(|answer| otlp::judge(&answer));
-        judged.map_err(|failed| failed.without(&Vec::from_iter(&to.authorization)))
+    ) -> Result<OtlpTaken, Delivery> {
+        let post = to.post(resource, batch, at).map_err(Delivery::Broken)?;
+        let secrets = Vec::from_iter(&to.authorization);
+        let judged = self.http.send(&post).await.and_then(|answer| otlp::judge(&answer, &secrets));
+        judged.map_err(|failed| failed.without(&secrets))
     }
 
     /// Edits the alert's message, and answers in its thread, which calls the people who follow it.

@@ -41,7 +41,7 @@ pub use alertmanager::{Alertmanager, RepeatedAlert};
 pub use courier::Courier;
 pub use delivery::{Delivery, MessageRef};
 pub use notification::{FurtherAlert, Notification, NotificationSeverity, NotificationStatus};
-pub use otlp::{SpanAttributes, SpansTaken, TraceCollector, TraceSpan};
+pub use otlp::{OtlpAttributes, OtlpBatch, OtlpCollector, OtlpTaken, TraceSpan};
 pub use pace::Pace;
 pub use pagerduty::PagerDuty;
 pub use prometheus::{PrometheusLogin, PrometheusServer, QueryFailure, QueryMoments, QuerySeries};

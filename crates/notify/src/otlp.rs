@@ -1,4 +1,4 @@
-//! Spans for a collector of traces: the JSON encoding of OTLP over HTTP, and what its answers mean.
+//! Spans and metrics for a collector: the JSON encoding of OTLP over HTTP, and what its answers mean.
 //!
 //! The specification is <https://opentelemetry.io/docs/specs/otlp>. Its JSON is that of protobuf,
 //! except that ids are hexadecimal and enumerations are numbers.
@@ -9,7 +9,7 @@ use data_encoding::HEXLOWER;
 use holdfast_core::Timestamp;
 use serde_json::{Value, json};
 
-use crate::delivery::Delivery;
+use crate::delivery::{Delivery, cleaned};
 use crate::http::{Answer, Post};
 use crate::secret::Secret;
 use crate::tls::authorities_in;
@@ -17,10 +17,10 @@ use crate::tls::authorities_in;
 /// `SPAN_KIND_INTERNAL`: work that is neither side of a request.
 const INTERNAL: u8 = 1;
 
-/// A server that takes traces.
+/// A server that takes traces or metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TraceCollector {
-    /// The whole URL, usually with the path `/v1/traces`.
+pub struct OtlpCollector {
+    /// The whole URL, usually with the path `/v1/traces` or `/v1/metrics`.
     pub url: String,
     /// The value of the header `Authorization`.
     pub authorization: Option<Secret>,
@@ -29,7 +29,7 @@ pub struct TraceCollector {
 }
 
 /// Names and values that describe a span, or the process that made it.
-pub type SpanAttributes = Vec<(&'static str, String)>;
+pub type OtlpAttributes = Vec<(&'static str, String)>;
 
 /// One timed step of a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,34 +47,53 @@ pub struct TraceSpan {
     /// Its end, as the time since 1970.
     pub end: Duration,
     /// What else is known of it.
-    pub attributes: SpanAttributes,
+    pub attributes: OtlpAttributes,
+}
+
+/// The content of one request.
+#[derive(Debug, Clone, Copy)]
+pub enum OtlpBatch<'a> {
+    /// Spans of traces.
+    Spans(&'a [TraceSpan]),
+    /// Messages of the type `Metric`, in JSON.
+    Metrics(&'a [Value]),
 }
 
 /// The answer of a collector that took a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct SpansTaken {
-    /// Number of spans that it rejected. They must not be sent again.
+pub struct OtlpTaken {
+    /// Number of spans or data points that it rejected. They must not be sent again.
     pub rejected: u64,
+    /// Its reason for that, if it gives one.
+    pub reason: String,
 }
 
-impl TraceCollector {
+impl OtlpCollector {
     /// Checks what can be known without a connection. Errors: what is wrong.
     pub fn check(&self) -> Result<(), String> {
-        self.post(&Vec::new(), &[], Timestamp(0))?.request().map(drop)
+        self.post(&Vec::new(), OtlpBatch::Spans(&[]), Timestamp(0))?.request().map(drop)
     }
 
-    /// Makes the request for the spans of one process. Errors: see [`TraceCollector::check`].
+    /// Makes the request for a batch of one process. Errors: see [`OtlpCollector::check`].
     pub(crate) fn post(
         &self,
-        resource: &SpanAttributes,
-        spans: &[TraceSpan],
+        resource: &OtlpAttributes,
+        batch: OtlpBatch<'_>,
         at: Timestamp,
     ) -> Result<Post, String> {
-        let spans: Vec<Value> = spans.iter().map(span_of).collect();
-        let body = json!({ "resourceSpans": [{
-            "resource": { "attributes": attributes_of(resource) },
-            "scopeSpans": [{ "scope": { "name": "holdfast" }, "spans": spans }],
-        }] });
+        let resource = json!({ "attributes": attributes_of(resource) });
+        let scope = json!({ "name": "holdfast" });
+        let body = match batch {
+            OtlpBatch::Spans(spans) => {
+                let spans: Vec<Value> = spans.iter().map(span_of).collect();
+                let scopes = json!([{ "scope": scope, "spans": spans }]);
+                json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": scopes }] })
+            }
+            OtlpBatch::Metrics(metrics) => {
+                let scopes = json!([{ "scope": scope, "metrics": metrics }]);
+                json!({ "resourceMetrics": [{ "resource": resource, "scopeMetrics": scopes }] })
+            }
+        };
         let header = |secret: &Secret| ("authorization", secret.reveal().to_owned());
         Ok(Post {
             headers: self.authorization.iter().map(header).collect(),
@@ -97,7 +116,7 @@ fn span_of(span: &TraceSpan) -> Value {
     })
 }
 
-fn attributes_of(attributes: &SpanAttributes) -> Value {
+fn attributes_of(attributes: &OtlpAttributes) -> Value {
     attributes
         .iter()
         .map(|(key, text)| json!({ "key": key, "value": { "stringValue": text } }))
@@ -105,17 +124,25 @@ fn attributes_of(attributes: &SpanAttributes) -> Value {
 }
 
 /// Reads the answer of a collector. OTLP allows another attempt after four statuses only.
-pub(crate) fn judge(answer: &Answer) -> Result<SpansTaken, Delivery> {
+pub(crate) fn judge(answer: &Answer, secrets: &[&Secret]) -> Result<OtlpTaken, Delivery> {
     match answer.status {
-        200..=299 => Ok(SpansTaken { rejected: rejected_in(&answer.body).unwrap_or(0) }),
+        // A web page in front of the collector, such as a login, takes every request.
+        200..=299 if answer.body.trim_ascii_start().starts_with(b"<") => {
+            Err(answer.unconfirmed("an answer of OTLP"))
+        }
+        200..=299 => Ok(taken(&answer.body, secrets)),
         429 | 502..=504 => Err(answer.later()),
         _ => Err(answer.refused()),
     }
 }
 
-/// Protobuf's JSON has numbers of 64 bits as texts or as numbers.
-fn rejected_in(body: &[u8]) -> Option<u64> {
-    let said: Value = serde_json::from_slice(body).ok()?;
-    let count = said.pointer("/partialSuccess/rejectedSpans")?;
-    count.as_u64().or_else(|| count.as_str()?.parse().ok())
+fn taken(body: &[u8], secrets: &[&Secret]) -> OtlpTaken {
+    let said: Value = serde_json::from_slice(body).unwrap_or_default();
+    let said = &said["partialSuccess"];
+    // Protobuf's JSON has numbers of 64 bits as texts or as numbers.
+    let count = |key: &str| said[key].as_u64().or_else(|| said[key].as_str()?.parse().ok());
+    OtlpTaken {
+        rejected: count("rejectedSpans").or(count("rejectedDataPoints")).unwrap_or(0),
+        reason: cleaned(said["errorMessage"].as_str().unwrap_or_default().to_owned(), secrets),
+    }
 }

@@ -1,4 +1,5 @@
 //! The spans of three agents make one trace of a failover, whatever the collector does, and a restart repeats none.
+//! Their metrics reach a collector too.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -13,9 +14,10 @@ use holdfast_tests::{Scene, poll, scenario, workspace};
 use serde_json::Value;
 
 const COLLECTOR: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 40);
+const OF_METRICS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 41);
 
-/// Starts each agent again, with traces.
-fn turn_on(scene: &mut Scene, ear: &Ear) -> Result<()> {
+/// Starts each agent again, with both collectors.
+fn turn_on(scene: &mut Scene, ear: &Ear, of_metrics: &Ear) -> Result<()> {
     let token = scene.dir().join("otel.token");
     std::fs::write(&token, "\u{feff}Bearer of-the-test\r\n")?;
     for place in scene.cluster.running() {
@@ -23,6 +25,7 @@ fn turn_on(scene: &mut Scene, ear: &Ear) -> Result<()> {
         let mut file = std::fs::File::options().append(true).open(config)?;
         writeln!(file, "[traces]\nurl = \"{}\"", ear.url())?;
         writeln!(file, "authorization = \"file:{}\"", token.display())?;
+        writeln!(file, "[otlp_metrics]\nurl = \"{}\"", of_metrics.url())?;
         scene.cluster.terminate(place)?;
         scene.cluster.start_node(place)?;
         scene.cluster.await_ready()?;
@@ -30,13 +33,24 @@ fn turn_on(scene: &mut Scene, ear: &Ear) -> Result<()> {
     Ok(())
 }
 
-/// Reads requests with OpenTelemetry's own protobuf. Returns each span as `TRACE SPAN PARENT NAME AGENT CAUSE`.
+/// Reads requests with OpenTelemetry's own protobuf. Returns each span as `TRACE SPAN PARENT NAME AGENT CAUSE`,
+/// and each metric as `NAME AGENT`.
 fn decoded(scene: &Scene, bodies: Vec<Value>) -> Result<Vec<Vec<String>>> {
     let file = scene.dir().join("requests.json");
     std::fs::write(&file, Value::from(bodies).to_string())?;
     let mut python = Command::new(workspace().join("target/venv/bin/python"));
     let said = run(python.arg(workspace().join("tests/fixtures/otlp.py")).arg(file))?.ok()?;
     Ok(said.lines().map(|line| line.split(' ').map(str::to_owned).collect()).collect())
+}
+
+/// Errors: an agent has not sent its metrics, which it does at its start.
+fn check_metrics(scene: &Scene, ear: &Ear) -> Result<()> {
+    let heard = ear.await_heard(3, LIMIT)?;
+    ensure!(heard.iter().all(|request| request.path == "/v1/metrics"), "{heard:?}");
+    let metrics = decoded(scene, heard.into_iter().map(|one| one.body).collect())?;
+    let ready = metrics.iter().filter(|metric| metric[0] == "holdfast_ready");
+    ensure!(BTreeSet::from_iter(ready.map(|metric| &metric[1])).len() == 3, "{metrics:?}");
+    Ok(())
 }
 
 fn total(scene: &Scene, name: &str) -> Result<f64> {
@@ -53,7 +67,9 @@ fn a_failover_is_one_trace_from_the_first_failed_probe_to_the_dns_of_each_agent(
         scene.await_failover(&scene.answer_eu())?;
         let ear = Ear::start(&mut scene.lab, COLLECTOR)?;
         ear.answer([Answer::Refuse(503), Answer::Cut]);
-        turn_on(scene, &ear)?;
+        let of_metrics = Ear::start(&mut scene.lab, OF_METRICS)?;
+        turn_on(scene, &ear, &of_metrics)?;
+        check_metrics(scene, &of_metrics)?;
 
         scene.eu.kill()?;
         scene.await_failover(&scene.answer_us())?;

@@ -5,6 +5,7 @@
 //! the log.
 
 mod calls;
+mod collectors;
 mod dns;
 mod duration;
 mod encrypted;
@@ -15,7 +16,6 @@ mod raw;
 pub mod saved;
 mod series;
 mod sockets;
-mod traces;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,10 +27,10 @@ use holdfast_dns::{GeoConfig, QueryLogConfig};
 use holdfast_probe::AddressPolicy;
 
 pub use calls::Calls;
+pub use collectors::CollectorConfig;
 pub use dns::DnsGuard;
 pub use duration::{format_duration, parse_duration};
 pub use series::SeriesLimits;
-pub use traces::Traces;
 
 /// A checked configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -58,7 +58,9 @@ pub struct AgentConfig {
     /// Which series it shows.
     pub metrics: SeriesLimits,
     /// Where it sends traces, if it does.
-    pub traces: Option<Traces>,
+    pub traces: Option<CollectorConfig>,
+    /// Where it sends metrics, if it does.
+    pub otlp_metrics: Option<CollectorConfig>,
 }
 
 /// Who an agent is.

@@ -11,11 +11,11 @@ use holdfast_probe::{AddressPolicy, Cidr, CidrError};
 use serde::Deserialize;
 
 use super::calls::RawCalls;
+use super::collectors::RawCollector;
 use super::dns::RawDnsGuard;
 use super::encrypted::RawDnsTls;
 use super::propagation::RawPropagation;
 use super::sockets;
-use super::traces::RawTraces;
 use super::{
     AgentConfig, Cluster, Dns, InitialMember, Listen, Node, Probe, Raft, Secrets, SeriesLimits,
     Telemetry, Tls, parse_duration,
@@ -50,7 +50,9 @@ pub(super) struct Raw {
     #[serde(default)]
     metrics: SeriesLimits,
     #[serde(default)]
-    traces: RawTraces,
+    traces: RawCollector,
+    #[serde(default)]
+    otlp_metrics: RawCollector,
 }
 
 #[derive(Debug, Deserialize)]
@@ -244,7 +246,8 @@ impl Raw {
             probe: self.probe.check()?,
             telemetry: self.telemetry.check()?,
             metrics: self.metrics.check()?,
-            traces: self.traces.check(base)?,
+            traces: self.traces.check(base, "traces", "traces")?,
+            otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
             dns: Dns {
                 version: self.dns.version,
                 hostname: self.dns.hostname,

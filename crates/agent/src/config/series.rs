@@ -7,7 +7,7 @@ use super::raw::{Problem, problem};
 
 /// The highest value of both limits.
 const HIGHEST: usize = 1_000_000;
-/// The most patterns of services.
+/// The most patterns of services, and labels.
 const MOST_PATTERNS: usize = 1000;
 
 /// Which series an agent shows.
@@ -22,6 +22,8 @@ pub struct SeriesLimits {
     pub services: Vec<String>,
     /// Whether each endpoint of these services has a series.
     pub endpoints: bool,
+    /// The labels that counters and histograms keep; `*` stands for all.
+    pub labels: Vec<String>,
 }
 
 impl Default for SeriesLimits {
@@ -32,6 +34,7 @@ impl Default for SeriesLimits {
             max_services: 1000,
             services: vec!["*".into()],
             endpoints: false,
+            labels: vec!["*".into()],
         }
     }
 }
@@ -46,6 +49,11 @@ impl SeriesLimits {
         })
     }
 
+    /// Tells whether counters and histograms keep this label.
+    pub(crate) fn keeps(&self, label: &str) -> bool {
+        self.labels.iter().any(|kept| kept == "*" || kept == label)
+    }
+
     pub(super) fn check(self) -> Result<Self, Problem> {
         for (key, value) in
             [("metrics.max_series", self.max_series), ("metrics.max_services", self.max_services)]
@@ -54,8 +62,18 @@ impl SeriesLimits {
                 return Err(problem(key, format!("{value} is outside 1 to {HIGHEST}")));
             }
         }
-        if self.services.len() > MOST_PATTERNS {
-            return Err(problem("metrics.services", format!("at most {MOST_PATTERNS}")));
+        for (key, list) in [("metrics.services", &self.services), ("metrics.labels", &self.labels)]
+        {
+            if list.len() > MOST_PATTERNS {
+                return Err(problem(key, format!("at most {MOST_PATTERNS}")));
+            }
+        }
+        let is_name = |text: &str| {
+            !text.is_empty() && text.bytes().all(|it| matches!(it, b'a'..=b'z' | b'_'))
+        };
+        if let Some(odd) = self.labels.iter().find(|text| *text != "*" && !is_name(text)) {
+            let why = "is no label; write one of docs/metrics.md, like \"rcode\", or \"*\" for all";
+            return Err(problem("metrics.labels", format!("{odd:?} {why}")));
         }
         let services = self.services.iter().map(|text| pattern(text)).collect::<Result<_, _>>()?;
         Ok(Self { services, ..self })

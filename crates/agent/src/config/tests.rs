@@ -70,6 +70,8 @@ fn says_what_is_wrong_with_a_value() {
         ("[tls]", "[telemetry]\nlog = \"xml\"\n[tls]", "neither json nor pretty"),
         ("[tls]", "[metrics]\nservices = [\"*/shop\"]\n[tls]", "matches no service"),
         ("[tls]", "[traces]\nurl = \"otel:4318\"\n[tls]", "traces.url: it is no URL of HTTP"),
+        ("[tls]", "[otlp_metrics]\nca = \"ca.pem\"\n[tls]", "otlp_metrics.url: is needed"),
+        ("[tls]", "[metrics]\nlabels = [\"zone,rcode\"]\n[tls]", "is no label"),
         ("[tls]", "[traces]\nca = \"ca.pem\"\n[tls]", "traces.url: is needed"),
         ("[listen]", "group = \"holdfast\"\n[listen]", "name the user too"),
         ("[tls]", "[dns.tls]\ncert = \"c\"\nkey = \"k\"\n[tls]", "has no address"),

@@ -2,23 +2,18 @@
 //!
 //! Each span ends in one of two counters, as sent or as dropped. Spans are never stored on disk.
 
-use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use holdfast_core::seam::{Clock, Entropy as _};
+use holdfast_core::seam::Entropy as _;
 use holdfast_core::time::millis;
-use holdfast_notify::{
-    Courier, Delivery, Secret, SpanAttributes, SpansTaken, TraceCollector, TraceSpan,
-};
-use holdfast_probe::AddressPolicy;
+use holdfast_notify::{Delivery, OtlpBatch, OtlpTaken, TraceSpan};
 use metrics::counter;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{AgentConfig, Traces, saved};
+use crate::collector::Collector;
 use crate::seams::SystemEntropy;
 
 const SPANS_SENT: &str = "holdfast_trace_spans_sent_total";
@@ -41,72 +36,14 @@ const CLOSING: Duration = Duration::from_millis(500);
 #[async_trait]
 pub(super) trait Outlet: Send + Sync {
     /// Sends spans once. Errors: why they were not taken.
-    async fn send(&self, spans: &[TraceSpan]) -> Result<SpansTaken, Delivery>;
-}
-
-/// The collector of the configuration.
-pub(super) struct Collector {
-    traces: Traces,
-    courier: Courier,
-    clock: Arc<dyn Clock>,
-    resource: SpanAttributes,
-}
-
-impl Collector {
-    /// Returns the collector; `None` if traces are off.
-    pub(super) fn of(
-        config: &AgentConfig,
-        policy: &AddressPolicy,
-        clock: Arc<dyn Clock>,
-    ) -> Option<Self> {
-        let (traces, policy) = (config.traces.clone()?, policy.clone());
-        let courier = Courier::new(move |ip| policy.check(ip).map_err(|why| why.to_string()));
-        let resource = vec![
-            ("service.name", "holdfast".to_owned()),
-            ("service.namespace", config.cluster.id.clone()),
-            ("service.instance.id", config.node.name.to_string()),
-            ("service.version", env!("CARGO_PKG_VERSION").to_owned()),
-            ("holdfast.region", config.node.region.to_string()),
-        ];
-        Some(Self { traces, courier, clock, resource })
-    }
+    async fn send(&self, spans: &[TraceSpan]) -> Result<OtlpTaken, Delivery>;
 }
 
 #[async_trait]
 impl Outlet for Collector {
-    async fn send(&self, spans: &[TraceSpan]) -> Result<SpansTaken, Delivery> {
-        let traces = self.traces.clone();
-        let opened = tokio::task::spawn_blocking(move || open(&traces)).await;
-        let to = opened.map_err(|error| Delivery::later(error.to_string()))?;
-        // A file may be missing for a moment while a program replaces it.
-        let to = to.map_err(Delivery::later)?;
-        self.courier.export(&self.resource, spans, &to, self.clock.now()).await
+    async fn send(&self, spans: &[TraceSpan]) -> Result<OtlpTaken, Delivery> {
+        self.export(OtlpBatch::Spans(spans)).await
     }
-}
-
-/// Checks the files that traces need, if the agent sends any. Errors: the key, and what is wrong with its file.
-pub fn check_traces(config: &AgentConfig) -> Result<(), String> {
-    let Some(traces) = &config.traces else { return Ok(()) };
-    open(traces)?.check().map_err(|why| format!("traces: {}", why.replace("ca_pem", "ca")))
-}
-
-fn open(traces: &Traces) -> Result<TraceCollector, String> {
-    let read = |key: &str, file: Option<&Path>| {
-        let Some(file) = file else { return Ok(None) };
-        match saved::read(file) {
-            Ok(text) if text.trim().is_empty() => {
-                Err(format!("{key}: {} is empty", file.display()))
-            }
-            Ok(text) => Ok(Some(text.trim().to_owned())),
-            Err(error) => Err(format!("{key}: cannot read {}: {error}", file.display())),
-        }
-    };
-    let authorization = read("traces.authorization", traces.authorization.as_deref())?;
-    Ok(TraceCollector {
-        url: traces.url.clone(),
-        authorization: authorization.map(Secret::new),
-        ca_pem: read("traces.ca", traces.ca.as_deref())?,
-    })
 }
 
 pub(super) fn describe() {
@@ -159,7 +96,7 @@ async fn deliver(outlet: &dyn Outlet, batch: &[TraceSpan]) {
     let mut backoff = FIRST_PAUSE;
     while began.elapsed() < PATIENCE {
         let (asked, reason) = match outlet.send(batch).await {
-            Ok(taken) => return count_taken(spans, taken.rejected.min(spans)),
+            Ok(taken) => return count_taken(spans, &taken),
             Err(Delivery::Later { pause, reason, .. }) => (pause, reason),
             Err(failed) => {
                 tracing::warn!(spans, why = ?failed, "spans are dropped; check traces.url");
@@ -176,9 +113,10 @@ async fn deliver(outlet: &dyn Outlet, batch: &[TraceSpan]) {
     count_dropped("expired", spans);
 }
 
-fn count_taken(spans: u64, rejected: u64) {
+fn count_taken(spans: u64, taken: &OtlpTaken) {
+    let (rejected, reason) = (taken.rejected.min(spans), taken.reason.as_str());
     if rejected > 0 {
-        tracing::warn!(rejected, "the collector of traces rejected spans; its log may say why");
+        tracing::warn!(rejected, reason, "the collector of traces rejected spans");
     }
     counter!(SPANS_SENT).increment(spans - rejected);
     count_dropped("refused", rejected);

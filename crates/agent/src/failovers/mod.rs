@@ -36,9 +36,9 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::RunningAgent;
+use crate::collector::Collector;
 use crate::config::AgentConfig;
-pub use export::check_traces;
-use export::{Collector, Outlet, count_dropped};
+use export::{Outlet, count_dropped};
 use spans::Failover;
 
 const FAILOVERS: &str = "holdfast_failovers_total";
@@ -114,7 +114,7 @@ pub(crate) fn begin(
     policy: &AddressPolicy,
 ) {
     describe();
-    let collector = Collector::of(config, policy, clock);
+    let collector = config.traces.clone().map(|to| Collector::new(to, config, policy, clock));
     let failovers = Failovers {
         tap: agent.bridge.tap().clone(),
         group: agent.group.clone(),

@@ -6,7 +6,7 @@ use holdfast_core::decision::{Selection, Served};
 use holdfast_core::quorum::Verdict;
 use holdfast_core::spec::Address;
 use holdfast_core::{Actor, Epoch, Timestamp, View};
-use holdfast_notify::{Delivery, SpansTaken};
+use holdfast_notify::{Delivery, OtlpTaken};
 use metrics_exporter_prometheus::PrometheusBuilder;
 
 use super::*;
@@ -115,13 +115,13 @@ fn the_tap_passes_failovers_only_and_only_once_it_is_open() {
 
 /// A collector that answers from a script, and with the last answer ever after.
 struct Scripted {
-    answers: Vec<Result<SpansTaken, Delivery>>,
+    answers: Vec<Result<OtlpTaken, Delivery>>,
     heard: Mutex<Vec<(Instant, usize)>>,
 }
 
 #[async_trait]
 impl Outlet for Scripted {
-    async fn send(&self, spans: &[TraceSpan]) -> Result<SpansTaken, Delivery> {
+    async fn send(&self, spans: &[TraceSpan]) -> Result<OtlpTaken, Delivery> {
         let mut heard = self.heard.lock().expect("nobody panics");
         heard.push((Instant::now(), spans.len()));
         self.answers[heard.len().min(self.answers.len()) - 1].clone()
@@ -132,7 +132,7 @@ impl Outlet for Scripted {
 /// dropped for the queue, as refused and as expired.
 async fn exported(
     spans: usize,
-    answers: Vec<Result<SpansTaken, Delivery>>,
+    answers: Vec<Result<OtlpTaken, Delivery>>,
     cancel: &CancellationToken,
 ) -> (Vec<(u64, usize)>, [usize; 4]) {
     let recorder = PrometheusBuilder::new().build_recorder();
@@ -157,7 +157,7 @@ async fn exported(
 
 #[tokio::test(start_paused = true)]
 async fn spans_leave_in_batches_and_those_beyond_the_queue_are_counted() {
-    let (accepts, spans) = (vec![Ok(SpansTaken::default())], export::MOST_SPANS + 7);
+    let (accepts, spans) = (vec![Ok(OtlpTaken::default())], export::MOST_SPANS + 7);
     let (heard, counts) = exported(spans, accepts, &CancellationToken::new()).await;
     assert_eq!(heard.iter().map(|(_, spans)| *spans).max(), Some(512));
     assert_eq!(counts, [export::MOST_SPANS, 7, 0, 0]);
@@ -167,8 +167,11 @@ async fn spans_leave_in_batches_and_those_beyond_the_queue_are_counted() {
 async fn a_collector_gets_the_pause_that_it_asks_for_and_no_span_that_it_refused() {
     let pause = Duration::from_secs(90);
     let busy = Delivery::Later { pause, perhaps_done: false, is_down: true, reason: String::new() };
-    let answers =
-        vec![Err(busy), Ok(SpansTaken { rejected: 2 }), Err(Delivery::Refused("400".into()))];
+    let answers = vec![
+        Err(busy),
+        Ok(OtlpTaken { rejected: 2, reason: String::new() }),
+        Err(Delivery::Refused("400".into())),
+    ];
     let (heard, counts) = exported(520, answers, &CancellationToken::new()).await;
     assert_eq!(heard, [(0, 512), (90_000, 512), (90_000, 8)]);
     assert_eq!(counts, [510, 0, 10, 0]);

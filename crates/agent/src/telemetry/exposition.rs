@@ -12,7 +12,7 @@ use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{objectives, services};
+use super::{objectives, samples, services};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
@@ -65,6 +65,8 @@ pub(super) fn count_dropped(metric: &str, series: usize) {
 
 /// Returns a page without the series that the limits exclude. An empty line ends each metric.
 fn limited(page: &str, limits: &SeriesLimits) -> String {
+    let shorter = (!limits.keeps("*")).then(|| samples::added_up(page, |it| limits.keeps(it)));
+    let page = shorter.as_deref().unwrap_or(page);
     let mut limited = String::with_capacity(page.len());
     for metric in page.split_terminator("\n\n") {
         let (head, samples): (Vec<&str>, Vec<&str>) =
@@ -190,6 +192,29 @@ mod tests {
         let page = scraped(SeriesLimits { max_services: 1, ..limits }, &[view(13, 1)], record);
         assert_eq!(Vec::from_iter(services(&page)), ["s1"]);
         assert!(page.contains("\nholdfast_services_without_series 3\n"), "{page}");
+    }
+
+    #[test]
+    fn counters_and_histograms_are_added_up_over_labels_that_are_not_listed() {
+        let record = || {
+            for (zone, rcode, count) in
+                [("a", "NOERROR", 1), ("b", "NOERROR", 2), ("b", "REFUSED", 4)]
+            {
+                metrics::counter!("asked_total", "zone" => zone, "rcode" => rcode).increment(count);
+            }
+            for (zone, took) in [("a", 0.25), ("b", 2.0)] {
+                metrics::histogram!("took_seconds", "zone" => zone).record(took);
+                metrics::gauge!("ready", "zone" => zone).set(1);
+            }
+        };
+        let limits = SeriesLimits { labels: vec!["rcode".into()], ..SeriesLimits::default() };
+        let page = scraped(limits, &[view(0, 1)], record);
+        let asked = ["asked_total{rcode=\"NOERROR\"} 3", "asked_total{rcode=\"REFUSED\"} 4"];
+        assert_eq!(series(&page, "asked_total"), BTreeSet::from(asked));
+        let buckets = "took_seconds_bucket{le=\"1\"} 1\ntook_seconds_bucket{le=\"2.5\"} 2\n";
+        let end = "{le=\"+Inf\"} 2\ntook_seconds_sum 2.25\ntook_seconds_count 2\n\n";
+        assert!(page.contains(buckets) && page.contains(end), "{page}");
+        assert_eq!(series(&page, "ready{zone=").len(), 2);
     }
 
     #[test]

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use holdfast_core::Timestamp;
-use holdfast_notify::{Courier, Delivery, Secret, SpansTaken, TraceCollector, TraceSpan};
+use holdfast_notify::{Courier, Delivery, OtlpBatch, OtlpCollector, OtlpTaken, Secret, TraceSpan};
 use serde_json::{Value, json};
 
 use crate::server::{Heard, Server, Turn, answer};
 
-async fn export(turn: Turn) -> (Result<SpansTaken, Delivery>, Heard) {
+async fn export(turn: Turn) -> (Result<OtlpTaken, Delivery>, Heard) {
     let mut server = Server::start([turn]).await;
-    let to = TraceCollector {
+    let to = OtlpCollector {
         url: format!("{}/v1/traces", server.url),
         authorization: Some(Secret::new("Bearer hunter2")),
         ca_pem: None,
@@ -25,14 +25,17 @@ async fn export(turn: Turn) -> (Result<SpansTaken, Delivery>, Heard) {
         attributes: vec![("holdfast.service", "a \"shop\"".into())],
     };
     let resource = vec![("service.name", "holdfast".to_owned())];
-    let taken = Courier::new(|_| Ok(())).export(&resource, &[span], &to, Timestamp(0)).await;
+    let spans = [span];
+    let taken = Courier::new(|_| Ok(()))
+        .export(&resource, OtlpBatch::Spans(&spans), &to, Timestamp(0))
+        .await;
     (taken, server.heard().await)
 }
 
 #[tokio::test]
 async fn ids_are_hexadecimal_and_times_are_texts() {
     let (taken, heard) = export(answer(200, "{}")).await;
-    assert_eq!(taken, Ok(SpansTaken::default()));
+    assert_eq!(taken, Ok(OtlpTaken::default()));
     for line in
         ["POST /v1/traces ", "content-type: application/json", "authorization: Bearer hunter2"]
     {
@@ -55,9 +58,17 @@ async fn ids_are_hexadecimal_and_times_are_texts() {
 #[tokio::test]
 async fn rejected_spans_are_counted_in_both_forms_of_a_number() {
     for count in ["3", "\"3\""] {
-        let body = format!(r#"{{"partialSuccess":{{"rejectedSpans":{count}}}}}"#);
-        assert_eq!(export(answer(200, &body)).await.0, Ok(SpansTaken { rejected: 3 }));
+        let said = format!(r#""rejectedSpans":{count},"errorMessage":"hunter2 has no quota""#);
+        let body = format!(r#"{{"partialSuccess":{{{said}}}}}"#);
+        let expected = OtlpTaken { rejected: 3, reason: "… has no quota".to_owned() };
+        assert_eq!(export(answer(200, &body)).await.0, Ok(expected));
     }
+}
+
+#[tokio::test]
+async fn a_web_page_is_no_collector() {
+    let taken = export(answer(200, "\n<html>Sign in")).await.0;
+    assert!(matches!(taken, Err(Delivery::Refused(why)) if why.contains("check the url")));
 }
 
 #[tokio::test]

@@ -23,6 +23,7 @@ database = "places.mmdb"
 file = "queries.jsonl"
 [metrics]
 [traces]
+[otlp_metrics]
 "#;
 
 /// What the page says in words of a default, as the value that it has in the sample.

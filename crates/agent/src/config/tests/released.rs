@@ -111,6 +111,7 @@ fn meant(base: &Path) -> AgentConfig {
         telemetry: Telemetry { json: true, filter: "info,holdfast_dns=debug".to_owned() },
         metrics: SeriesLimits::default(),
         traces: None,
+        otlp_metrics: None,
     }
 }
 
