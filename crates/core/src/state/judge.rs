@@ -51,8 +51,8 @@ impl State {
                 }
                 endpoint.verdict = after;
                 endpoint.since = *data.at;
-                let probed_at =
-                    probed_at(&service.spec, endpoint).filter(|_| logic_version >= DATES_VERDICTS);
+                let probed_at = probed_at(&service.spec, endpoint, logic_version);
+                let probed_at = probed_at.filter(|_| logic_version >= DATES_VERDICTS);
                 endpoint.probed_at = probed_at;
                 let Some(check) = bench.decisive(after) else { continue };
                 let evidence = evidence_of(&endpoint.checks[&check], observers.agents);
@@ -165,15 +165,25 @@ impl<'a> Observers<'a> {
 
 /// Returns the time of the first probe that showed the verdict that an endpoint has just got.
 ///
-/// An endpoint is down from its first failing check on, and up from its last passing one.
-pub(super) fn probed_at(spec: &Service, endpoint: &EndpointState) -> Option<Timestamp> {
+/// An endpoint is down from its first failing check on, and up from its last passing one. An
+/// observer whose clock is ahead of its own report counts only if no other one does.
+pub(super) fn probed_at(
+    spec: &Service,
+    endpoint: &EndpointState,
+    logic_version: u32,
+) -> Option<Timestamp> {
     let (verdict, now) = (endpoint.verdict, endpoint.since);
     let state = if verdict == Verdict::Up { ObserverState::Up } else { ObserverState::Down };
     let agreeing = endpoint.checks.iter().filter(|(_, check)| check.verdict == verdict);
     let probes = agreeing.map(|(name, check)| {
         let declared = spec.checks.iter().find(|declared| declared.name == *name)?;
-        let times = check.opinions.values().filter(|one| one.state == state).map(|one| one.since);
-        quorum::first_probe(times, declared.interval.saturating_add(declared.timeout))
+        let round = declared.interval.saturating_add(declared.timeout);
+        let all = check.opinions.values().filter(|one| one.state == state);
+        let trusted = all
+            .clone()
+            .filter(|one| logic_version < DATES_VERDICTS || one.since <= one.recorded_at);
+        quorum::first_probe(trusted.map(|one| one.since), round)
+            .or_else(|| quorum::first_probe(all.map(|one| one.since), round))
     });
     let probed_at = match verdict {
         Verdict::Down => probes.flatten().min(),

@@ -2,21 +2,15 @@
 //!
 //! A share is cut off and never rounded up, so 100% means that nothing was bad.
 
+use holdfast_core::objective::percent_text;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::output::{Cell, Tone};
 use crate::words;
 
-/// The shown steps of a share: a thousandth of a percent.
-const STEPS: f64 = 100_000.0;
-/// The part of a step by which a binary fraction may miss the decimal one that it stands for.
-const SLACK: f64 = 1e-9;
-
-/// A share of 1 in percent: `99.95%`.
+/// A share of 1 in percent, to three decimals at most: `99.95%`.
 pub(crate) fn percent(share: f64) -> String {
-    let steps = (share * STEPS + SLACK).floor();
-    let steps = if share < 1.0 { steps.min(STEPS - 1.0) } else { steps };
-    format!("{}%", steps / (STEPS / 100.0))
+    format!("{}%", percent_text(share, 3).trim_end_matches('0').trim_end_matches('.'))
 }
 
 /// A share that is absent without data.

@@ -11,7 +11,10 @@ use alloc::sync::Arc;
 use super::{Declared, check_revision, not_found};
 use crate::command::{Actor, Rejection, Reply};
 use crate::event::Event;
-use crate::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Role};
+use crate::id::ResourceName;
+use crate::resource::{
+    Resource, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Role, Slo,
+};
 use crate::revision::{Declaration, DeclarationKey};
 use crate::spec::spec_error;
 use crate::state::{State, Work};
@@ -21,6 +24,8 @@ use crate::time::Timestamp;
 ///
 /// So the first use after the change is recorded at once, and not a day later.
 const RECORDS_ONLY_USES: u32 = 8;
+/// Logic version from which an objective cannot move to another service.
+const OBJECTIVES_STAY: u32 = 12;
 
 impl State {
     pub(in crate::state) fn apply_resource(
@@ -69,6 +74,7 @@ impl State {
             && let Some(service) = self.data.services.get(&slo.service)
         {
             slo.validate_for(&service.spec).map_err(Rejection::InvalidSpec)?;
+            self.check_same_service(&resource.name, slo)?;
         }
         let of_kind = || self.data.resources.keys().filter(|known| known.kind == key.kind).count();
         if stored.is_none() && of_kind() >= ResourceKind::LIMIT {
@@ -92,6 +98,19 @@ impl State {
         self.keep_an_admin(key, None)?;
         self.drop_resource(work, key);
         Ok(Reply::Done)
+    }
+
+    /// Checks that an objective takes its name from no other service, whose ledger would be lost.
+    fn check_same_service(&self, name: &ResourceName, slo: &Slo) -> Result<(), Rejection> {
+        let other = Slo::named(&self.data.resources, name).filter(|one| one.service != slo.service);
+        let Some(other) = other.filter(|_| self.data.logic_version >= OBJECTIVES_STAY) else {
+            return Ok(());
+        };
+        let problem = format!(
+            "objective {name} measures {}; choose another name, or delete that objective first",
+            other.service
+        );
+        Err(Rejection::InvalidSpec(spec_error("service", problem)))
     }
 
     fn is_declared(&self, key: &DeclarationKey) -> bool {

@@ -80,8 +80,8 @@ fn fitness_of(
         _ => return (Fitness::Unknown, data.at),
     };
     // Only a new verdict says something about the past.
-    let began = if endpoint.since == data.at { probed_at(spec, endpoint) } else { None };
-    (fitness, began.unwrap_or(data.at))
+    let began = (endpoint.since == data.at).then(|| probed_at(spec, endpoint, data.logic_version));
+    (fitness, began.flatten().unwrap_or(data.at))
 }
 
 /// Returns `true` if most observers that measure a check's latency have it above a threshold.

@@ -104,7 +104,7 @@ impl Group {
         agent: u64,
         what: &str,
         (state, latency): (ObserverState, Duration),
-        ago: u64,
+        ago: i64,
     ) {
         let (service, endpoint) = what.split_once('/').expect("it has both");
         let target = Target {
@@ -114,7 +114,8 @@ impl Group {
         };
         let stored = self.state.data.services.get(&target.service).expect("it is declared");
         let fingerprint = stored.endpoints[&target.endpoint].checks[&target.check].fingerprint;
-        let (since, failure, abstention) = (Timestamp(self.now.0 - ago), None, None);
+        let (since, failure, abstention) =
+            (Timestamp(self.now.0.saturating_add_signed(-ago)), None, None);
         let seen = Observation { target, fingerprint, state, failure, latency, since, abstention };
         self.must(Command::RecordObservations(Report {
             agent: AgentId(agent),
@@ -126,6 +127,7 @@ impl Group {
     }
 
     fn see(&mut self, what: &str, state: ObserverState, ago: u64) {
+        let ago = ago.cast_signed();
         (1..=3).for_each(|agent| self.say(agent, what, (state, FAST), ago));
     }
 
@@ -183,6 +185,27 @@ fn an_observer_that_failed_alone_for_long_adds_no_downtime() {
     group.pass(600_000);
     group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
     assert_eq!(group.bad(), 2000);
+}
+
+#[test]
+fn an_observer_whose_clock_is_ahead_hides_no_downtime() {
+    let mut group = Group::with(service(), json!({}));
+    group.say(1, "shop/e1", (ObserverState::Down, FAST), -20_000);
+    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
+    assert_eq!(group.bad(), 2000);
+}
+
+#[test]
+fn an_objective_does_not_move_to_another_service() {
+    let (mut group, mut other) = (Group::with(service(), json!({})), service());
+    other.id = "pay".parse().expect("an id");
+    other.dns.name = "pay.example.test".parse().expect("a name");
+    group.serve(other);
+    let spec = ResourceSpec::read(ResourceKind::Slo, json!({ "service": "pay", "target": 99.9 }));
+    let resource = Resource { name: name("up"), spec: spec.expect("it can be read") };
+    let command = Command::ApplyResource { resource, if_revision: None };
+    let refused = group.apply(Actor::system(), command, None).expect_err("shop has it");
+    assert!(refused.contains("objective up measures shop; choose another name"), "{refused}");
 }
 
 #[test]
@@ -248,7 +271,7 @@ fn a_threshold_acts_exactly_and_under_older_rules_at_the_end_of_its_band() {
         group.slo("up", "shop", json!({ "indicator": "latency", "threshold": "300ms" }));
         for micros in [300_000, 300_001, 300_000, 363_000, 299_000] {
             let opinion = (ObserverState::Up, Duration::from_micros(micros));
-            let ago = group.now.0 - START.0;
+            let ago = (group.now.0 - START.0).cast_signed();
             (1..=2).for_each(|agent| group.say(agent, "shop/e1", opinion, ago));
             group.pass(7000);
         }
