@@ -180,8 +180,8 @@ async fn an_unknown_zone_and_a_query_without_its_window_are_refused() {
 async fn the_http_gate_tells_nothing_to_a_caller_without_a_role() {
     let (called, _) = start().await;
     for (subject, status) in [("workload:other", 403), ("workload:prometheus", 200)] {
-        let binding = json!({ "role": "admin", "subjects": ["user:ann", subject] });
-        declare(&called.node, ResourceKind::Binding, "people", binding);
+        let binding = json!({ "role": "deployer", "subjects": [subject] });
+        declare(&called.node, ResourceKind::Binding, "programs", binding);
         let (got, body) = called.ask("GET /gate?service=web", TOKEN, "").await;
         assert_eq!(got, status, "{subject}: {body}");
     }
