@@ -30,7 +30,7 @@ pub use gate::{GateDecision, GateFinding, GateRequest, GateVerdict, gate};
 pub use ledger::Ledger;
 pub use partial::{PartialWindow, PartialWindows};
 pub use replay::{BurnEpisode, Replayed, replay};
-pub use text::{clock_text, percent_text};
+pub use text::percent_text;
 pub(crate) use trails::Sight;
 pub use trails::{Fitness, Trail, TrailTurn, Trails};
 

@@ -2,7 +2,6 @@
 
 use alloc::format;
 use alloc::string::String;
-use core::time::Duration;
 
 /// Most decimals of a percentage.
 const MOST_DECIMALS: usize = 6;
@@ -28,14 +27,6 @@ pub fn percent_text(share: f64, decimals: usize) -> String {
     }
 }
 
-/// Returns a duration as hours, minutes and seconds, such as `0:43:12`.
-///
-/// A begun second counts, so no downtime shows as none.
-pub fn clock_text(duration: Duration) -> String {
-    let seconds = duration.as_millis().div_ceil(1000);
-    format!("{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,15 +43,6 @@ mod tests {
             (-0.000_01, 1, "-0.1"),
         ] {
             assert_eq!(percent_text(share, decimals), text);
-        }
-    }
-
-    #[test]
-    fn downtime_has_hours_minutes_and_seconds() {
-        for (ms, text) in
-            [(0, "0:00:00"), (1, "0:00:01"), (2_592_000, "0:43:12"), (90_000_000, "25:00:00")]
-        {
-            assert_eq!(clock_text(Duration::from_millis(ms)), text);
         }
     }
 }

@@ -315,8 +315,6 @@ pub struct OpinionState {
     pub since: Timestamp,
     /// Latency band of the endpoint ([`crate::latency::band`]).
     pub band: u8,
-    /// The same latency in microseconds; absent in opinions from before logic version 12.
-    pub latency_us: Option<u32>,
     /// Number of the report that brought the opinion.
     pub sequence: u64,
     /// Boot of the observer at that report.
@@ -325,6 +323,8 @@ pub struct OpinionState {
     pub recorded_at: Timestamp,
     /// Reason why the observer cannot judge; present if it tried without result.
     pub abstention: Option<Abstention>,
+    /// Latency in microseconds; absent in opinions from before logic version 12.
+    pub latency_us: Option<u32>,
 }
 
 impl Snapshot {
