@@ -82,7 +82,9 @@ fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
         code == Some(0) && text.contains("unchanged, it replays exactly as it moved"),
         "{text}"
     );
-    assert!(text.contains("failed  us[e2]    us[e2]"), "{text}");
+    // On a slow machine e2 has fallen silent by now, and its row widens the columns.
+    let words: Vec<&str> = text.split_whitespace().collect();
+    assert!(words.join(" ").contains("failed us[e2] us[e2]"), "{text}");
     let (_, text) = said(&sandbox, "policy replay -f cart.yaml --lose us");
     let loss =
         "without region us (1 endpoint, 0 observers): after an hour, clients are STILL SENT THERE";
