@@ -549,10 +549,10 @@ async fn each_member_tells_the_time_of_the_group_whatever_its_own_clock_shows() 
     let mut cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
     cluster.declare(leader, 1).await;
-    let (second, minute) = (Duration::from_secs(1), Duration::from_secs(60));
+    let second = Duration::from_secs(1);
     for wrong in 1..=3 {
-        cluster.put_clocks_ahead(&[wrong], 10_000 * minute);
-        tokio::time::sleep(minute).await;
+        cluster.put_clocks_ahead(&[wrong], 86_400 * second);
+        tokio::time::sleep(second).await;
         let (group, right) = (cluster.group(wrong), cluster.group(leader).wall_time());
         for time in [group.time(), group.known_until()] {
             assert!(time.since(right).max(right.since(time)) < second, "{wrong}: {time} {right}");
@@ -562,9 +562,9 @@ async fn each_member_tells_the_time_of_the_group_whatever_its_own_clock_shows() 
     }
     let (cut_off, contact) = (others(leader)[0], cluster.group(leader).time());
     cluster.net.isolate(&[cut_off]);
-    tokio::time::sleep(10 * minute).await;
+    tokio::time::sleep(6 * second).await;
     let known = cluster.group(cut_off).known_until();
-    assert!(known.since(contact).max(contact.since(known)) < 10 * second, "{known} {contact}");
+    assert!(known.since(contact).max(contact.since(known)) < 3 * second, "{known} {contact}");
 }
 
 #[tokio::test(start_paused = true)]
