@@ -100,7 +100,7 @@ pub(super) mod tests {
         let page = sample();
         for line in [
             r#"target_ratio{slo="up",service="shop"} 0.5"#,
-            r#"burn_rate{slo="up",service="shop",over="1h"} 0.5"#,
+            r#"burn_rate{slo="up",service="shop",over="5m"} 0.1"#,
             r#"coverage_ratio{slo="up",service="shop",window="28d"} 1"#,
             r#"availability_ratio{slo="up",service="shop",window="28d",figure="raw"} 0.75"#,
             r#"availability_ratio{slo="idle",service="shop",window="28d",figure="raw"} NaN"#,
