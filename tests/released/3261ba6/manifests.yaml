@@ -728,10 +728,6 @@ spec:
   pools: [{ name: eu, endpoints: [{ name: eu-1, address: "192.0.2.1:443" }] }]
   checks: [{ name: port, type: tcp }]
   redundancy: { policy: 2N }
-  slos:
-    - { name: up, target: 99, owner: pay, description: Up., labels: { vendor: acme }, windows: [7d], partial: binary, weights: { eu: 2 }, unknown: up, exclusions: neutral, min_bad: 3, alerts: false, gate: { risk: low }, waivers: [] }
-    - { name: fast, target: 99, indicator: latency, threshold: 1s }
-    - { name: asked, target: 99, indicator: prometheus, method: timeslices, slice: 2m, slice_target: 90, prometheus: { url: "https://p.example", total: all, bad: lost, counter: true } }
 ---
 apiVersion: holdfast/v1
 kind: Journey

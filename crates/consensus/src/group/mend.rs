@@ -351,8 +351,8 @@ mod tests {
     use crate::config::GroupConfig;
     use crate::error::StartError;
     use crate::log_store::{MemoryDisk, SyncPolicy};
-    use crate::testing::person;
-    use crate::testing_net::{Cluster, declaration, member};
+    use crate::testing_net::{Cluster, member};
+    use crate::types::Blob;
 
     /// A cluster with 30 zones, of which one follower is stopped; it and its disk.
     async fn stopped(mut cluster: Cluster) -> (Cluster, u64, MemoryDisk) {
@@ -470,8 +470,10 @@ mod tests {
         cluster.declare(hurt, 1).await;
         let committed = cluster.status(hurt).last_log_index;
         cluster.net.isolate(&[hurt]);
-        let asks = (100..130).map(|n| cluster.group(hurt).propose(None, person(), declaration(n)));
-        futures_util::future::join_all(asks).await;
+        let raft = cluster.group(hurt).raft().expect("it runs").clone();
+        let lost = vec![Blob(Bytes::from("lost")); 20];
+        drop(raft.client_write_many(lost).await.expect("it runs"));
+        cluster.wait_status(hurt, |status| status.last_log_index >= committed + 20).await;
         // Any message of the leader tells the others how far its log reaches.
         let promised = cluster.group(hurt).0.link.promises.own();
         for other in others {
