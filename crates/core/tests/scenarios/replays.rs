@@ -242,7 +242,7 @@ fn opinions_begin_with_the_last_change_of_a_check_and_outlast_other_changes() {
         assert_eq!(lines(&found.replayed), lines(&found.recorded), "{declared}");
         found.recounted_from.map(trace::moment).expect("there are opinions")
     };
-    assert_eq!(begin(r#"pools="eu(10): e1; us(20): e2 e3" checks="tcp web""#), "[0s]");
+    assert_eq!(begin(r#"pools="eu(10): e1; us(20): e2; ap(30): e3" checks="tcp web""#), "[0s]");
     assert_eq!(begin(r#"pools="eu(10): e1; us(20): e2" checks="tcp dns""#), "[1h5m]");
 }
 
