@@ -5,7 +5,7 @@
 const REFRESH_MS = 5000;
 /** Least pause between two requests. */
 const PAUSE_MS = 50;
-/** What a request takes beyond this is added to the pause, so that a large cluster is not kept busy. */
+/** What two requests in a row take beyond this is added to the pause, so that a large cluster is not kept busy. */
 const QUICK_MS = 500;
 /** A request that takes longer makes the page say that it is stale. */
 const SLOW_MS = 4000;
@@ -76,6 +76,7 @@ async function refresh() {
 let isWanted = false;
 let isBusy = false;
 let askedAt = performance.now();
+let tookBefore = 0;
 
 /** Asks for the page again: one request at a time, and one more for all news that came meanwhile. */
 async function want() {
@@ -87,7 +88,10 @@ async function want() {
     askedAt = performance.now();
     await refresh();
     const took = Math.min(performance.now() - askedAt, SLOW_MS);
-    await new Promise((done) => setTimeout(done, Math.max(PAUSE_MS, took - QUICK_MS)));
+    // One slow request has met an election, and a failover may follow at once.
+    const pause = Math.max(PAUSE_MS, Math.min(took, tookBefore) - QUICK_MS);
+    tookBefore = took;
+    await new Promise((done) => setTimeout(done, pause));
   }
   isBusy = false;
 }
