@@ -12,7 +12,8 @@ use super::{Property, Violation, broken};
 use crate::audit::Record;
 use crate::decision::{Cause, Served};
 use crate::event::Event;
-use crate::id::{EndpointName, ServiceId};
+use crate::id::{EndpointName, OverrideId, ServiceId};
+use crate::overrides::{Order, Override, Scope};
 use crate::quorum::Verdict;
 use crate::state::MOVES_CHANGE_POOLS;
 use crate::time::Timestamp;
@@ -25,6 +26,8 @@ pub struct Budget {
     group: VecDeque<Timestamp>,
     /// Endpoints whose last verdict was down.
     down: BTreeSet<(ServiceId, EndpointName)>,
+    /// Drain orders in force.
+    drains: BTreeMap<OverrideId, (ServiceId, Scope)>,
 }
 
 impl Budget {
@@ -45,14 +48,25 @@ impl Budget {
                         self.down.remove(&one)
                     };
                 }
+                (
+                    Event::OverrideSet(Override {
+                        id, service, order: Order::Drain(scope), ..
+                    }),
+                    _,
+                ) => {
+                    self.drains.insert(*id, (service.clone(), scope.clone()));
+                }
+                (Event::OverrideEnded { order, .. }, _) => {
+                    self.drains.remove(&order.id);
+                }
                 (Event::SettingsChanged { .. }, _) => self.group.clear(),
                 (Event::SelectionChanged { from, to, cause, .. }, Some(service))
                     if cause.is_automatic() && from.changes_pool(to) =>
                 {
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
-                        // What is dead is left whatever the budget says, also where it died first and another pool came up
-                        // later.
-                        let left = (*cause == Cause::Failed || self.is_dead(service, &from.served))
+                        // What is dead or drained is left whatever the budget says, also when another pool comes up later.
+                        let left = (*cause == Cause::Failed
+                            || self.is_unfit(service, &from.served))
                             && view.answers.logic_version >= MOVES_CHANGE_POOLS;
                         self.count_service(view, service, at, left)?;
                     }
@@ -66,10 +80,14 @@ impl Budget {
         Ok(())
     }
 
-    /// Returns `true` if all of these served endpoints are down.
-    fn is_dead(&self, service: &ServiceId, served: &[Served]) -> bool {
-        let known = |one: &Served| self.down.contains(&(service.clone(), one.endpoint.clone()));
-        served.iter().all(known)
+    /// Returns `true` if all of these served endpoints are down or drained.
+    fn is_unfit(&self, service: &ServiceId, served: &[Served]) -> bool {
+        let down = |one: &Served| self.down.contains(&(service.clone(), one.endpoint.clone()));
+        let drained = |one: &Served| {
+            let mut drains = self.drains.values().filter(|(of, _)| of == service);
+            drains.any(|(_, scope)| scope.covers(&one.endpoint, Some(&one.pool)))
+        };
+        served.iter().all(|one| down(one) || drained(one))
     }
 
     fn count_service(
