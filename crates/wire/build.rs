@@ -27,5 +27,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".holdfast.internal.v1.SnapshotFrame")
         .bytes(".holdfast.internal.v1.PeerReply")
         .compile_fds(descriptors)?;
+    // Agents do not serve this package, so reflection lacks it.
+    tonic_prost_build::compile_fds(protox::compile(["holdfast/hook/v1/hook.proto"], [root])?)?;
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod convergence;
 mod sentence;
 
+use holdfast_core::call::CallResult;
 use holdfast_core::explain::too_few_can_judge;
 use holdfast_core::objective::LedgerEntry;
 use holdfast_core::overrides::with_ticket;
@@ -120,6 +121,14 @@ fn detail(event: &Event) -> String {
         Event::PartResumed(e) => {
             let part = words::paused_part(e.part.as_ref());
             with_reason(format!("{part} by {}", e.by), &e.reason)
+        }
+        Event::CallOpened(e) => {
+            format!("{} {} for {}, epoch {} ({})", e.hook, e.action, e.owner, e.epoch, e.key)
+        }
+        Event::CallEnded(e) => {
+            let result = e.result.clone().and_then(|result| CallResult::from_proto(result).ok());
+            let result = result.map(|result| result.to_string()).unwrap_or_default();
+            format!("{} {} {result} ({})", e.hook, e.action, e.key)
         }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
         Event::ObjectiveRecorded(e) => {

@@ -7,6 +7,8 @@
 
 #[path = "scenarios/alerts.rs"]
 mod alerts;
+#[path = "scenarios/calls.rs"]
+mod calls;
 #[path = "scenarios/incidents.rs"]
 mod incidents;
 #[path = "scenarios/keys.rs"]

@@ -18,3 +18,8 @@ pub mod internal {
 
 /// The encoded `FileDescriptorSet` of everything above, for gRPC reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+
+/// What hooks of type `grpc` serve.
+pub mod hook {
+    tonic::include_proto!("holdfast.hook.v1");
+}

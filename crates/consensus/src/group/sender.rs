@@ -104,6 +104,9 @@ fn check_forwarded(
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
+        Command::ChangeCall { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} speaks about a call as agent {agent}; every agent claims its own"
+        ))),
         _ => Ok(()),
     }
 }
@@ -120,6 +123,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::ChangeCall { .. }
                     | Command::ReportAlerts { .. }
                     | Command::RecordEvents { term: None, .. }
             )

@@ -136,6 +136,8 @@ number!(/// Id of an incident: the log index of the entry that opened it.
     IncidentId, u64);
 number!(/// Id of a change from outside: the log index of the entry that reported its begin.
     ChangeId, u64);
+number!(/// Id of a call of a hook; each call has the next number.
+    CallId, u64);
 number!(/// Random number that an agent draws at each process start.
     BootId, u64);
 

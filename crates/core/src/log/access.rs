@@ -139,6 +139,7 @@ impl Ask {
                 Some(service) => Self::of_service(Order, &service),
                 None => Self::new(Order, "cluster", "alerts"),
             },
+            C::TestHook(_) => Self::new(Order, "cluster", "hooks"),
             C::ChangeOutbox { .. } => Self::new(Order, "cluster", "alerts"),
             C::ChangeIncident { change, .. } if change.is_public() => {
                 Self::new(Order, "cluster", "incidents")
@@ -176,6 +177,7 @@ impl Ask {
             | C::BeginTerm { .. }
             | C::AdvanceTime
             | C::KeepWatch
+            | C::ChangeCall { .. }
             | C::ReportConditions { .. }
             | C::RecordPlan { .. }
             | C::RecordEvents { term: Some(_), .. }

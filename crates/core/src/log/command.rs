@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Ask;
 use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, OutsideAlert};
+use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
 use crate::id::{
     AgentId, AgentName, BootId, EndpointName, IncidentId, OverrideId, PoolName, RegionName,
@@ -419,6 +420,17 @@ pub enum Command {
     },
     /// Shows that the group can still record verdicts, for the objectives that these measure.
     KeepWatch,
+    /// Claims a call of a hook for an agent, or records how its attempt ended.
+    ChangeCall {
+        /// Agent that speaks.
+        agent: AgentId,
+        /// Id of the call.
+        id: CallId,
+        /// The change.
+        change: CallChange,
+    },
+    /// Calls a hook once, with an action that only reads.
+    TestHook(HookTest),
 }
 
 impl Command {
@@ -489,6 +501,8 @@ impl Command {
             Self::ReportAlerts { .. } => "report_alerts",
             Self::RecordEvents { .. } => "record_events",
             Self::KeepWatch => "keep_watch",
+            Self::ChangeCall { .. } => "change_call",
+            Self::TestHook(_) => "test_hook",
             Self::SetPause { .. } => "set_pause",
             Self::EndPause { .. } => "end_pause",
         }

@@ -7,6 +7,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::alert::{AlertKey, Severity};
+use crate::call::CallResult;
 use crate::decision::{BlockReason, Cause, Selection};
 use crate::id::{
     AgentId, ChangeId, CheckName, EndpointName, Epoch, IncidentId, ResourceName, ServiceId,
@@ -408,6 +409,34 @@ pub enum Event {
         /// The entry.
         entry: LedgerEntry,
     },
+    /// The group decided to call a hook, with an action that has an effect.
+    CallOpened {
+        /// Idempotency key of the call.
+        key: String,
+        /// Name of the hook.
+        hook: ResourceName,
+        /// What the hook is asked to do.
+        action: String,
+        /// Owner of the call, such as `run/7`.
+        owner: String,
+        /// Epoch of the call.
+        epoch: Epoch,
+    },
+    /// Such a call ended.
+    CallEnded {
+        /// Idempotency key of the call.
+        key: String,
+        /// Name of the hook.
+        hook: ResourceName,
+        /// What the hook was asked to do.
+        action: String,
+        /// Name of the agent that had the call at its end; empty if none had.
+        agent: String,
+        /// Number of attempts that agents claimed.
+        attempts: u32,
+        /// The result.
+        result: CallResult,
+    },
 }
 
 impl Event {
@@ -468,6 +497,8 @@ impl Event {
             Self::PartResumed { .. } => "automation.part_resumed",
             Self::BreakglassUsed { .. } => "access.breakglass",
             Self::ObjectiveRecorded { .. } => "objective.recorded",
+            Self::CallOpened { .. } => "hook.called",
+            Self::CallEnded { .. } => "hook.ended",
         }
     }
 }

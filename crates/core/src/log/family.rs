@@ -51,6 +51,7 @@ impl Command {
             | Self::EndPause { .. }
             | Self::AcknowledgeAlert { .. }
             | Self::OpenIncident(_)
+            | Self::TestHook(_)
             | Self::ChangeIncident { .. }
             | Self::ReportChange(_) => CommandFamily::Order,
             Self::AdmitAgent { .. }
@@ -71,6 +72,7 @@ impl Command {
             | Self::BeginTerm { .. }
             | Self::CheckRight(_)
             | Self::ChangeOutbox { .. }
+            | Self::ChangeCall { .. }
             | Self::RecordPlan { .. }
             | Self::KeepWatch
             | Self::AdvanceTime => CommandFamily::Upkeep,

@@ -22,6 +22,8 @@ mod declaration_key;
 mod dependent;
 mod exclusion;
 mod freeze;
+mod hook;
+mod hook_number;
 mod incident_rule;
 mod journey;
 mod mailbox;
@@ -53,6 +55,8 @@ pub use declaration_key::DeclarationKey;
 pub use dependent::Dependent;
 pub use exclusion::Exclusion;
 pub use freeze::{Freeze, Risk, Waiver};
+pub use hook::{Hook, HookSide, HookType};
+pub use hook_number::HookNumber;
 pub use incident_rule::{IncidentRule, incident_rules};
 pub use journey::{AlertLevel, Journey};
 pub use maintenance::{Effect, Maintenance};
@@ -222,6 +226,8 @@ kinds! {
     "slo" Slo(Slo);
     /// An exclusion, which takes a time out of the adjusted figures of objectives.
     "exclusion" Exclusion(Exclusion);
+    /// A hook, which plans, drills and exclusive services call.
+    "hook" Hook(Hook);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }

@@ -183,7 +183,8 @@ impl ReceiverType {
 }
 
 /// Next step for a webhook without a valid secret.
-const NEW_SECRET: &str = "a list with whsec_ and the output of `openssl rand -base64 32`";
+pub(super) const NEW_SECRET: &str =
+    "a list with whsec_ and the output of `openssl rand -base64 32`";
 
 impl Receiver {
     /// Port at which mail servers take mail from programs, if none is declared.
@@ -336,7 +337,7 @@ impl Plain for Receiver {
 }
 
 /// Returns `true` for a secret of Standard Webhooks: `whsec_` and 24 to 64 bytes in base64.
-fn is_signing_secret(secret: &str) -> bool {
+pub(super) fn is_signing_secret(secret: &str) -> bool {
     let key = BASE64.decode(secret.strip_prefix("whsec_").unwrap_or(secret).as_bytes());
     key.is_ok_and(|key| (24..=64).contains(&key.len()))
 }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::Rights;
 use crate::alert::{AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
+use crate::call::HookCalls;
 use crate::copied::Copied;
 use crate::decision::{BlockReason, Selection, Step};
 use crate::id::{
@@ -282,6 +283,8 @@ pub struct View {
     pub journeys: SharedMap<ResourceName, Arc<Outages>>,
     /// Objectives with their ledgers.
     pub objectives: Objectives,
+    /// Open calls of hooks, and the latest tests.
+    pub calls: HookCalls,
 }
 
 impl View {

@@ -321,8 +321,7 @@ mod tests {
             settled,
         };
         let (index, entry) = (state.index() + 1, entry(Command::AdvanceTime));
-        let (happenings, touched) = (Vec::new(), BTreeMap::new());
-        let mut work = Work { index, entry: &entry, happenings, touched };
+        let mut work = Work::new(index, &entry);
         state.take(&mut work, &id, Touch::Observed, decision);
         state.chain(work).into_iter().map(|record| record.content.event).collect()
     }

@@ -16,6 +16,7 @@ mod alerts;
 mod announcing;
 mod apply;
 mod breakglass;
+mod calls;
 mod causes;
 mod change_notices;
 mod conditions;
@@ -68,6 +69,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::audit::{Content, Hash, Head, Record};
+use crate::call::EndedCall;
 use crate::command::{Actor, ActorKind, Command, Entry, Outcome, Rejection, Reply};
 use crate::event::{Event, Happening};
 use crate::id::{GroupId, ServiceId};
@@ -120,6 +122,8 @@ struct Work<'a> {
     entry: &'a Entry,
     happenings: Vec<(By, Happening)>,
     touched: BTreeMap<ServiceId, Touch>,
+    /// Calls of hooks that ended, until their owners take them.
+    calls: Vec<EndedCall>,
 }
 
 /// Actor to which an event is attributed.
@@ -142,7 +146,11 @@ enum Touch {
     Declared,
 }
 
-impl Work<'_> {
+impl<'a> Work<'a> {
+    fn new(index: u64, entry: &'a Entry) -> Self {
+        Self { index, entry, happenings: Vec::new(), touched: BTreeMap::new(), calls: Vec::new() }
+    }
+
     fn say(&mut self, service: Option<&ServiceId>, event: Event) {
         self.happenings.push((By::Sender, Happening { service: service.cloned(), event }));
     }
@@ -206,6 +214,9 @@ impl State {
         let pause = pauses.map(|p| Deadline { at: p.expires_at, reason: "the pause expires" });
         let end = self.index.ends.first();
         let end = end.map(|(at, _)| Deadline { at: *at, reason: "a declaration ends" });
+        let call = self.index.call_dues.first();
+        let call = call.map(|(at, _)| Deadline { at: *at, reason: "a call of a hook is due" });
+        let end = end.into_iter().chain(call);
         let pending = self.first_pending();
         let pending = pending.map(|at| Deadline { at, reason: "nobody has confirmed a change" });
         let warning = self.next_warning();
@@ -263,7 +274,7 @@ impl State {
         if let Some(known) = entry.request_id.and_then(|id| self.data.replies.get(&id)) {
             return Applied { outcome: known.clone(), records: Vec::new(), opinions: Vec::new() };
         }
-        let mut work = Work { index, entry, happenings: Vec::new(), touched: BTreeMap::new() };
+        let mut work = Work::new(index, entry);
         self.expire(&mut work);
         let result = self.execute(&mut work);
         if let Err(rejection) = &result
@@ -271,6 +282,7 @@ impl State {
         {
             note_refusal(&mut work, rejection);
         }
+        self.settle_calls(&mut work);
         self.evaluate_touched(&mut work);
         if self.published.take_zone_marked() {
             self.touch_led_away(index);
@@ -374,6 +386,10 @@ impl State {
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
             Command::AdvanceTime => Ok(Reply::Done),
             Command::KeepWatch => Ok(self.keep_watch()),
+            Command::ChangeCall { agent, id, change } => {
+                self.change_call(work, (*agent, *id), change)
+            }
+            Command::TestHook(test) => self.test_hook(work, test),
             Command::RaiseLogicVersion { version } => self.raise_logic_version(work, *version),
             Command::AcknowledgeAlert { key, comment, withdraw } => {
                 self.acknowledge_alert(work, key, (comment, *withdraw))

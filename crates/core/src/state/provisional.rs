@@ -336,7 +336,7 @@ impl State {
         let command = Command::AdvanceTime.noted(Note { reason: why.into(), ..Note::default() });
         let entry = Entry { at: self.data.at, request_id: None, actor, command };
         let (index, touched) = (work.index, take(&mut work.touched));
-        let mut own = Work { index, entry: &entry, happenings: Vec::new(), touched };
+        let mut own = Work { touched, ..Work::new(index, &entry) };
         act(self, &mut own);
         work.touched = own.touched;
         let happenings = own.happenings.into_iter();

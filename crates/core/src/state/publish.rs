@@ -204,6 +204,7 @@ impl Published {
             pauses: data.pauses.clone(),
             journeys: data.journeys.clone(),
             objectives: data.objectives.clone(),
+            calls: data.calls.clone(),
         });
         self.view.clone()
     }

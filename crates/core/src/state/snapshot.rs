@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alert::{AgentConditions, AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
+use crate::call::HookCalls;
 use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
 use crate::decision::{Selection, Step};
@@ -131,6 +132,8 @@ pub struct Snapshot {
     pub objectives: Objectives,
     /// `true` once a leader has kept watch; from then on, a silent log means that nobody watched.
     pub watched: bool,
+    /// Open calls of hooks, and the latest tests.
+    pub calls: HookCalls,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -372,6 +375,7 @@ impl Snapshot {
             journeys: SharedMap::new(),
             objectives: Objectives::new(),
             watched: false,
+            calls: HookCalls::default(),
         }
     }
 }

@@ -134,6 +134,8 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             let actor = &record.content.actor.name;
             format!("{actor} breaks the glass by binding {binding}: {command}")
         }
+        Event::CallOpened { hook, action, .. } => format!("calls {hook} {action}"),
+        Event::CallEnded { hook, action, result, .. } => format!("call {hook} {action} {result}"),
         Event::ObjectiveRecorded { slo, entry } => format!("objective {slo} {entry}"),
         Event::ObserverSilenced { agent } => format!("silent {}", agent_name(view, *agent)),
         Event::ObserverHeard { agent } => format!("heard {}", agent_name(view, *agent)),

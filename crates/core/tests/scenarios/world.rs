@@ -25,7 +25,7 @@ use holdfast_core::{
 use crate::keys;
 use crate::parse::{self, Words};
 use crate::trace;
-use crate::{alerts, incidents, plans, resources, revisions};
+use crate::{alerts, calls, incidents, plans, resources, revisions};
 
 /// More deadlines than this within one step of the clock are a ticker that runs in place.
 const MOST_TICKS: usize = 1000;
@@ -134,13 +134,18 @@ impl World {
             "declare" | "forget" => self.apply_as_person(resources::command(words)),
             "note" => self.note = revisions::note(words),
             "confirm" | "undo" => self.apply_as_person(revisions::settle(words)),
-            "history" | "alerts" | "incidents" | "advice" | "outages" | "outbox" => {
+            "history" | "alerts" | "incidents" | "advice" | "outages" | "outbox" | "calls" => {
                 self.show(words)
             }
             "acknowledge" | "withdraw" => self.apply_as_person(alerts::acknowledge(words)),
             "outside" => self.apply_as_person(alerts::outside(words, self.now)),
             "incident" | "remark" | "approve" | "begins" | "ends" => {
                 self.apply_as_person(incidents::command(words))
+            }
+            "test_hook" => self.apply_as_person(calls::test(words)),
+            "call" => {
+                let commands = calls::answers(&self.state, words);
+                commands.into_iter().for_each(|command| self.apply(Actor::system(), command));
             }
             "send" => {
                 let commands = alerts::attempts(&self.state, words, self.now);
@@ -185,6 +190,7 @@ impl World {
             "incidents" => incidents::shown(&view),
             "advice" => alerts::advised(&view, words),
             "outages" => alerts::outages(&view, words, self.now),
+            "calls" => calls::shown(&view),
             _ => alerts::posted(&view),
         };
         self.trace.extend(lines);

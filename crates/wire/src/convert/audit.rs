@@ -303,6 +303,23 @@ fn to_kind(event: &Event) -> Kind {
             let (part, by, reason) = (Some(part.to_proto()), by.clone(), reason.clone());
             Kind::PartResumed(pb::PartResumed { part, by, reason })
         }
+        Event::CallOpened { key, hook, action, owner, epoch } => Kind::CallOpened(pb::CallOpened {
+            key: key.clone(),
+            hook: hook.to_string(),
+            action: action.clone(),
+            owner: owner.clone(),
+            epoch: epoch.0,
+        }),
+        Event::CallEnded { key, hook, action, agent, attempts, result } => {
+            Kind::CallEnded(pb::CallEnded {
+                key: key.clone(),
+                hook: hook.to_string(),
+                action: action.clone(),
+                agent: agent.clone(),
+                attempts: *attempts,
+                result: Some(result.to_proto()),
+            })
+        }
         Event::ObjectiveRecorded { slo, entry } => {
             let (slo, entry) = (slo.to_string(), Some(entry.to_proto()));
             Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry })
@@ -476,6 +493,14 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         }
         Kind::PartResumed(pb::PartResumed { part, by, reason }) => {
             Ok(Event::PartResumed { part: required("part", part)?, by, reason })
+        }
+        Kind::CallOpened(pb::CallOpened { key, hook, action, owner, epoch }) => {
+            let (hook, epoch) = (parse("hook", &hook)?, Epoch(epoch));
+            Ok(Event::CallOpened { key, hook, action, owner, epoch })
+        }
+        Kind::CallEnded(pb::CallEnded { key, hook, action, agent, attempts, result }) => {
+            let (hook, result) = (parse("hook", &hook)?, required("result", result)?);
+            Ok(Event::CallEnded { key, hook, action, agent, attempts, result })
         }
         Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry }) => {
             let (slo, entry) = (parse("slo", &slo)?, required("entry", entry)?);

@@ -1,6 +1,7 @@
 //! Commands: one alternative each, in the order of the core's enumeration.
 
 use holdfast_core::access::Ask;
+use holdfast_core::call::HookTest;
 use holdfast_core::command::{Command, Entry};
 use holdfast_core::id::IncidentId;
 use holdfast_core::incident::{ChangeReport, NewIncident};
@@ -16,7 +17,7 @@ use super::primitive::{
     from_list, from_ms, from_request_id_bytes, list, ms, optional, parse, request_id_bytes,
     required,
 };
-use super::{Convert, outbox, tsig};
+use super::{Convert, call, outbox, tsig};
 use crate::codec::ENTRY_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -186,6 +187,10 @@ fn to_kind(command: &Command) -> Kind {
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
         Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
+        Command::ChangeCall { agent, id, change } => {
+            Kind::ChangeCall(call::change(*agent, *id, change))
+        }
+        Command::TestHook(test) => Kind::TestHook(test.to_proto()),
         Command::RaiseLogicVersion { version } => {
             Kind::RaiseLogicVersion(pb::RaiseLogicVersion { version: *version })
         }
@@ -384,6 +389,8 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         }
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
+        Kind::ChangeCall(proto) => call::from_change(proto),
+        Kind::TestHook(proto) => HookTest::from_proto(proto).map(Command::TestHook),
         Kind::RaiseLogicVersion(proto) => Ok(Command::RaiseLogicVersion { version: proto.version }),
         Kind::RecoverGroup(proto) => Ok(Command::RecoverGroup {
             generation: proto.generation,
@@ -464,6 +471,8 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeSettings(_) => "change_settings",
         Kind::AdvanceTime(_) => "advance_time",
         Kind::KeepWatch(_) => "keep_watch",
+        Kind::ChangeCall(_) => "change_call",
+        Kind::TestHook(_) => "test_hook",
         Kind::RaiseLogicVersion(_) => "raise_logic_version",
         Kind::RecoverGroup(_) => "recover_group",
         Kind::AcknowledgeAlert(_) => "acknowledge_alert",

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_core::alert::Outbox;
+use holdfast_core::call::HookCalls;
 use holdfast_core::command::Outcome;
 use holdfast_core::copied::Copied;
 use holdfast_core::observation::Target;
@@ -25,7 +26,7 @@ use super::primitive::{
     request_id_bytes, required, stamps,
 };
 use super::revision::{from_pending, pending};
-use super::{Convert, objective, outages, outbox, plan, tsig};
+use super::{Convert, call, objective, outages, outbox, plan, tsig};
 use crate::codec::SNAPSHOT_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -86,6 +87,7 @@ impl Convert for Snapshot {
             pauses: self.pauses.iter().map(part_pause).collect(),
             warned_at_ms: self.warned_at.0,
             watched: self.watched,
+            calls: call::state(&self.calls),
             journeys: self.journeys.iter().map(outages::outages).collect(),
             objectives: self.objectives.iter().map(objective::state).collect(),
         }
@@ -141,6 +143,7 @@ impl Convert for Snapshot {
             pauses: each("pauses", proto.pauses, from_part_pause)?,
             warned_at: Timestamp(proto.warned_at_ms),
             watched: proto.watched,
+            calls: optional::<HookCalls>("calls", proto.calls)?.unwrap_or_default(),
             journeys: each("journeys", proto.journeys, outages::from_outages)?,
             objectives: each("objectives", proto.objectives, objective::from_state)?,
         })

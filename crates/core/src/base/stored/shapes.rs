@@ -165,6 +165,13 @@ const SHAPES: &[Shape] = shapes! {
     BudgetMethod [ occurrences timeslices ratio_timeslices ]
     BurnState [ Quiet Firing Recovering ]
     Burning { rules unmeasured due }
+    Call { id owner hook action service from to epoch parameters timeout attempts opened_at phase due claims failures }
+    CallChange [ Claim { claim } Report { claim result } Release { claim } ]
+    CallOwner [ Test Run Fence Drill Readiness ]
+    CallPhase [ Waiting Claimed Resting ]
+    CallResult { status value output }
+    CallSide { pool region addresses }
+    CallStatus [ Succeeded Failed Refused TimedOut Unclaimed Cancelled ]
     Candidate { key weight }
     Cause [ Declared Ordered Failed Recovered Judged ]
     Change { name action }
@@ -188,7 +195,8 @@ const SHAPES: &[Shape] = shapes! {
         AcknowledgeAlert @9 { key comment withdraw } ReportConditions @9 { agent reported }
         ChangeOutbox @9 { to change } RecordPlan @9 { term key plan } OpenIncident @9 ChangeIncident @9 { id change } ReportChange @9 ReportAlerts @9 { alerts }
         SetPause @9 { part reason ticket lasting } EndPause @9 { part reason }
-        RecordEvents @11 { slo term slices } KeepWatch @12 ]
+        RecordEvents @11 { slo term slices } KeepWatch @12
+        ChangeCall @13 { agent id change } TestHook @13 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -205,6 +213,7 @@ const SHAPES: &[Shape] = shapes! {
     Dnssec { algorithm denial validity delays }
     Ds { tag algorithm digest_type digest }
     Effect [ mute hold_failback exclude_from_objectives drain ]
+    EndedCall { id owner hook action service epoch opened_at attempts agent result }
     Ending [ Converged Superseded NotWithin ]
     Endpoint { name address port weight }
     EndpointState { verdict since checks probed_at @12 }
@@ -226,7 +235,8 @@ const SHAPES: &[Shape] = shapes! {
         NoticeDropped @9 { receiver group }
         IncidentChanged @9 { incident change } OutsideChangeBegan @9 { author text link }
         OutsideChangeEnded @9 { change text } PartPaused @9 { part pause } PartResumed @9 { part by reason }
-        BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry } ]
+        BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry }
+        CallOpened @13 { key hook action owner epoch } CallEnded @13 { key hook action agent attempts result } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -257,6 +267,12 @@ const SHAPES: &[Shape] = shapes! {
     Head { length hash }
     HeartbeatCheck { ttl }
     Hole { start low to owed }
+    Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
+        parameters answers_ping }
+    HookCalls { last open tests }
+    HookSide [ from to ]
+    HookTest { hook action service from to }
+    HookType [ webhook grpc command prometheus ]
     HttpCheck { tls version method path host headers port expect_status expect_body max_latency follow_redirects }
     HttpVersion [ Http11 Http2 ]
     Incident { title severity status by rule services alerts began_at opened_at closed_at roles notes follow_ups
@@ -350,9 +366,9 @@ const SHAPES: &[Shape] = shapes! {
     Resource { name spec }
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 ]
+        Slo @11 Exclusion @11 Hook @13 ]
     ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 ]
+        Slo @11 Exclusion @11 Hook @13 ]
     ResourceState { spec revision }
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
@@ -386,7 +402,7 @@ const SHAPES: &[Shape] = shapes! {
         zones deleted_zones tsig_keys services overrides moves replies reply_order update_order
         resources @5 bindings_used @5 revisions @6 owners @6 pending @6 deleted_serials @7
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
-        warned_at @10 journeys @10 objectives @11 watched @12 }
+        warned_at @10 journeys @10 objectives @11 watched @12 calls @13 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

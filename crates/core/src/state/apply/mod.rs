@@ -3,6 +3,7 @@
 mod acknowledge_alert;
 mod admit_agent;
 mod begin_term;
+mod change_call;
 mod change_incident;
 mod change_outbox;
 mod change_settings;

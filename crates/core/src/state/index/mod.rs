@@ -45,6 +45,7 @@ use self::zone_records::ZoneRecords;
 use self::zones::IndexedZone;
 use super::Snapshot;
 use crate::access::Rights;
+use crate::call::CallId;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::resource::{ResourceKey, ResourceState, Resources};
@@ -74,6 +75,8 @@ pub(super) struct Index {
     pub(super) orders: OrderIndex,
     /// Time at which each resource expires, if it does.
     pub(super) ends: BTreeSet<(Timestamp, ResourceKey)>,
+    /// Time at which the phase of each open call is over.
+    pub(super) call_dues: BTreeSet<(Timestamp, CallId)>,
     /// Revisions in the order in which they are dropped.
     pub(super) revisions: RevisionIndex,
     /// Rights that follow from roles and bindings.
@@ -112,6 +115,7 @@ impl Index {
             index.revisions.changed(name, &[], revisions);
         }
         index.rights_changed(&data.resources);
+        index.call_dues.extend(data.calls.open.values().map(|call| (call.due, call.id)));
         for (key, alert) in &data.alerts {
             index.alerts.changed(key, None, Some(alert));
         }

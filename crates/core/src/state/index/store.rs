@@ -13,12 +13,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Deref;
 
-use super::Index;
 use super::objectives::indexed_objective;
 use super::services::IndexedService;
 use super::zones::IndexedZone;
+use super::{Index, reschedule};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState, Outbox};
 use crate::audit::Head;
+use crate::call::{Call, CallId, EndedCall, HookCalls};
 use crate::command::Outcome;
 use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
 use crate::incident::{Incidents, OutsideChanges};
@@ -78,7 +79,7 @@ macro_rules! split_snapshot {
 
 // A new field of the snapshot must be in one of the lists.
 split_snapshot! {
-    indexed: group zones overrides resources revisions alerts groups plans turned_at objectives;
+    indexed: group zones overrides resources revisions alerts groups plans turned_at objectives calls;
     unindexed:
     generation: u64,
     index: u64,
@@ -148,6 +149,29 @@ impl State {
         let after = IndexedService::of(service);
         self.index_service(Some(&before), Some(&after));
         Some(result)
+    }
+
+    /// Stores an open call.
+    pub(in crate::state) fn put_call(&mut self, call: Call) {
+        let (calls, id, due) = (&mut self.data.0.calls, call.id, call.due);
+        calls.last = calls.last.max(id);
+        let before = calls.open.insert(id, Arc::new(call)).map(|before| before.due);
+        reschedule(&mut self.index.0.call_dues, &id, [before, Some(due)]);
+    }
+
+    /// Removes an open call.
+    pub(in crate::state) fn remove_call(&mut self, id: CallId) {
+        let before = self.data.0.calls.open.remove(&id).map(|before| before.due);
+        reschedule(&mut self.index.0.call_dues, &id, [before, None]);
+    }
+
+    /// Remembers the test of a hook, in the place of the oldest if there are many.
+    pub(in crate::state) fn remember_test(&mut self, test: EndedCall) {
+        let tests = Arc::make_mut(&mut self.data.0.calls.tests);
+        if tests.len() >= HookCalls::MOST_TESTS {
+            tests.pop_front();
+        }
+        tests.push_back(test);
     }
 
     /// Removes a service.

@@ -386,7 +386,11 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         any::<(u64, u64)>()
             .prop_map(|(term, leader)| Command::BeginTerm { term, leader: AgentId(leader) }),
         settings_change().prop_map(Command::ChangeSettings),
-        prop_oneof![Just(Command::AdvanceTime), Just(Command::KeepWatch)],
+        prop_oneof![
+            Just(Command::AdvanceTime),
+            Just(Command::KeepWatch),
+            call::call_command().boxed()
+        ],
         any::<u32>().prop_map(|version| Command::RaiseLogicVersion { version }),
         (any::<u64>(), agent_conditions()).prop_map(|(agent, reported)| {
             Command::ReportConditions { agent: AgentId(agent), reported }
