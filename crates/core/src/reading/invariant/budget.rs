@@ -13,7 +13,7 @@ use crate::audit::Record;
 use crate::decision::{Cause, Served};
 use crate::event::Event;
 use crate::id::{EndpointName, OverrideId, ServiceId};
-use crate::overrides::{Order, Override, Scope};
+use crate::overrides::{Order, Override};
 use crate::quorum::Verdict;
 use crate::state::MOVES_CHANGE_POOLS;
 use crate::time::Timestamp;
@@ -26,8 +26,8 @@ pub struct Budget {
     group: VecDeque<Timestamp>,
     /// Endpoints whose last verdict was down.
     down: BTreeSet<(ServiceId, EndpointName)>,
-    /// Drain orders in force.
-    drains: BTreeMap<OverrideId, (ServiceId, Scope)>,
+    /// Orders in force.
+    orders: BTreeMap<OverrideId, Override>,
 }
 
 impl Budget {
@@ -48,16 +48,11 @@ impl Budget {
                         self.down.remove(&one)
                     };
                 }
-                (
-                    Event::OverrideSet(Override {
-                        id, service, order: Order::Drain(scope), ..
-                    }),
-                    _,
-                ) => {
-                    self.drains.insert(*id, (service.clone(), scope.clone()));
+                (Event::OverrideSet(order), _) => {
+                    self.orders.insert(order.id, order.clone());
                 }
                 (Event::OverrideEnded { order, .. }, _) => {
-                    self.drains.remove(&order.id);
+                    self.orders.remove(&order.id);
                 }
                 (Event::SettingsChanged { .. }, _) => self.group.clear(),
                 (Event::SelectionChanged { from, to, cause, .. }, Some(service))
@@ -66,7 +61,7 @@ impl Budget {
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
-                            || self.is_unfit(service, &from.served))
+                            || self.is_unfit(view, service, &from.served))
                             && view.answers.logic_version >= MOVES_CHANGE_POOLS;
                         self.count_service(view, service, at, left)?;
                     }
@@ -81,11 +76,21 @@ impl Budget {
     }
 
     /// Returns `true` if all of these served endpoints are down or drained.
-    fn is_unfit(&self, service: &ServiceId, served: &[Served]) -> bool {
-        let down = |one: &Served| self.down.contains(&(service.clone(), one.endpoint.clone()));
+    ///
+    /// Records that follow a snapshot lack earlier verdicts and orders, so the view counts too.
+    fn is_unfit(&self, view: &View, service: &ServiceId, served: &[Served]) -> bool {
+        let endpoints = view.services.get(service).map_or(&[][..], |status| &status.endpoints);
+        let down = |one: &Served| {
+            self.down.contains(&(service.clone(), one.endpoint.clone()))
+                || endpoints
+                    .iter()
+                    .any(|e| e.endpoint == one.endpoint && e.verdict == Verdict::Down)
+        };
         let drained = |one: &Served| {
-            let mut drains = self.drains.values().filter(|(of, _)| of == service);
-            drains.any(|(_, scope)| scope.covers(&one.endpoint, Some(&one.pool)))
+            let orders = self.orders.values().chain(view.overrides.values());
+            orders.filter(|order| order.service == *service).any(|order| {
+                matches!(&order.order, Order::Drain(scope) if scope.covers(&one.endpoint, Some(&one.pool)))
+            })
         };
         served.iter().all(|one| down(one) || drained(one))
     }
