@@ -244,6 +244,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         endpoints: Vec::new(),
         ttl: Ttl::from_proto(ttl)?,
         convergence: None,
+        guidance: Default::default(),
     })
 }
 

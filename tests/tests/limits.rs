@@ -87,6 +87,10 @@ const ROWS: &[(&str, &[Value])] = &[
         "bytes of the reason of an order or a change",
         &[("core/src/health/overrides.rs", "LONGEST_REASON", "")],
     ),
+    (
+        "safety rules that one request overrides",
+        &[("api/src/services/overrides.rs", "MOST_OVERRIDDEN", "")],
+    ),
     ("bytes of the ticket of an order", &[("core/src/log/revision.rs", "LONGEST_NAME", "")]),
     ("records on a page of the audit log", &[("api/src/services/mod.rs", "MAX_PAGE", "")]),
     ("bytes on a page of the audit log", &[(AUDIT, "PAGE_BYTES", "")]),

@@ -75,6 +75,8 @@ const NEEDS: [(&str, Need); 74] = {
         ("OverrideService/SetPause", Change(Order, "pause", &[])),
         ("OverrideService/EndPause", Change(Order, "pause", &[])),
         ("OverrideService/PreviewOverride", May(Read)),
+        ("OverrideService/ApproveMove", Change(Order, "service", &[2])),
+        ("OverrideService/EndPlacement", Change(Order, "service", &[2])),
         ("RegistryService/ApplyService", Change(Declare, "service", &[2, 1])),
         ("RegistryService/GetService", May(Read)),
         ("RegistryService/ListServices", May(Read)),

@@ -11,8 +11,8 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use crate::command::{
     agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
     demo, dns, doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance,
-    man, overrides, page, pause, policy, report, resources, secret, service, settings, silence,
-    slo, status, tsig, zone,
+    man, overrides, page, pause, policy, report, resources, safety, secret, service, settings,
+    silence, slo, status, tsig, zone,
 };
 use crate::manifest;
 use crate::options::Options;
@@ -80,6 +80,9 @@ pub(crate) enum Command {
     /// Set, show and clear orders that outrank automatic decisions.
     #[command(subcommand)]
     Override(overrides::Args),
+    /// Turn the switches of safety rules on and off.
+    #[command(subcommand)]
+    Switch(safety::SwitchArgs),
     /// Show and acknowledge alerts, and show who is told of them.
     #[command(subcommand)]
     Alert(alert::Args),
@@ -265,6 +268,10 @@ mod tests {
         "override set shop --force-down endpoint/e1 --for 30m --reason broken",
         "override set shop --drain pool/eu --for 30m --reason racks --ticket OPS-7 --dry-run",
         "override clear 77 --reason done",
+        "override set shop --drain pool/eu --for 30m --reason racks --override-rule two-on",
+        "service approve shop --to us --reason checked --override-rule master",
+        "service unplace shop --reason rebuilt",
+        "switch off failovers --reason migration",
         "alert list --all --label service=shop --label severity=critical",
         "alert show ServiceDown/eu/shop",
         "alert ack ServiceDown/eu/shop --comment mine",

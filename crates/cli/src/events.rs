@@ -5,6 +5,7 @@ mod sentence;
 
 use holdfast_core::call::CallResult;
 use holdfast_core::explain::too_few_can_judge;
+use holdfast_core::guidance::GuidanceChange;
 use holdfast_core::objective::LedgerEntry;
 use holdfast_core::overrides::with_ticket;
 use holdfast_core::spec::Settings;
@@ -52,6 +53,11 @@ pub(crate) fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> Stri
 pub(crate) fn detail_of(record: &pb::AuditRecord) -> String {
     let event = record.event.as_ref().and_then(|event| event.event.as_ref());
     event.map_or_else(String::new, detail)
+}
+
+/// What a plan, a drill or a safety rule did; nothing if this version does not know it.
+fn guided(change: &pb::GuidanceChange) -> Option<String> {
+    GuidanceChange::from_proto(change.clone()).ok().map(|change| change.to_string())
 }
 
 /// Who did it, where it was not the cluster itself and the fact does not say so already.
@@ -112,6 +118,7 @@ fn detail(event: &Event) -> String {
             let what = words::order(order.and_then(|order| order.order.as_ref()));
             with_reason(format!("{what} ended by {} (override {number})", e.by), &e.reason)
         }
+        Event::Guided(change) => guided(change).unwrap_or_default(),
         Event::AutomationPaused(pause) => paused(pause),
         Event::AutomationResumed(e) => with_reason(format!("by {}", e.by), &e.reason),
         Event::PartPaused(e) => {

@@ -9,6 +9,8 @@ mod intent;
 mod lower;
 #[path = "properties/objectives.rs"]
 mod objectives;
+#[path = "properties/safety.rs"]
+mod safety;
 #[path = "properties/secondary.rs"]
 mod secondary;
 
@@ -164,7 +166,7 @@ fn makes_sense(status: &ServiceStatus) -> bool {
             let up_in = |pool: &Pool| pool.endpoints.iter().filter(|e| up(&e.name)).count();
             !status.spec.pools.iter().any(|pool| up_in(pool) >= usize::from(pool.min_up))
         }
-        Basis::Ordered => false,
+        Basis::Ordered | Basis::Split => false,
     }
 }
 
@@ -207,9 +209,13 @@ fn tick(at: Timestamp) -> Entry {
     Entry { at, request_id: None, actor: Actor::system(), command: Command::AdvanceTime }
 }
 
-/// Logs of which half have objectives.
+/// Logs of which a third have objectives, and a third safety rules and approvals.
 fn any_intents() -> impl Strategy<Value = Vec<Intent>> {
-    prop_oneof![intents(ENTRIES).boxed(), intents_with_objectives(ENTRIES).boxed()]
+    prop_oneof![
+        intents(ENTRIES).boxed(),
+        intents_with_objectives(ENTRIES).boxed(),
+        safety::intents_with_rules(ENTRIES).boxed()
+    ]
 }
 
 proptest! {
@@ -471,8 +477,10 @@ fn the_logs_reach_what_they_are_for() {
     }
     let all = [Cause::Declared, Cause::Ordered, Cause::Failed, Cause::Recovered, Cause::Judged];
     assert!(all.iter().all(|cause| causes.contains_key(cause)), "{causes:?}");
-    // The logs have no maintenance windows; a scenario reaches that brake.
-    let mut brakes = BlockReason::ALL.iter().filter(|reason| **reason != BlockReason::Maintenance);
+    // The logs have no maintenance windows and no declared holds; scenarios reach these brakes.
+    let is_reached =
+        |reason: &&BlockReason| **reason != BlockReason::Maintenance && !reason.is_declared_hold();
+    let mut brakes = BlockReason::ALL.iter().filter(is_reached);
     assert!(brakes.all(|reason| reasons.contains_key(reason)), "{reasons:?}");
     assert_eq!(copies.len(), 4, "{copies:?}");
     let wanted = [

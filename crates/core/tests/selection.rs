@@ -10,7 +10,7 @@ use std::time::Duration;
 use holdfast_core::decision::{Basis, Footing, Selection};
 use holdfast_core::quorum::Verdict;
 use holdfast_core::selection::{
-    Admission, Automatic, Brakes, Decision, Departures, Inputs, decide,
+    Admission, Automatic, Brakes, Decision, Departures, Guide, Inputs, decide,
 };
 use holdfast_core::spec::{
     Address, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, Service, ServiceContext,
@@ -289,6 +289,7 @@ impl<'a, const N: usize> Case<'a, N> {
                 group_full_until: brake(Brake::GroupFull).then_some(NOW + HOUR),
                 held_pools: &BTreeMap::new(),
             },
+            guide: Guide::default(),
         })
     }
 

@@ -209,6 +209,7 @@ fn check_typed_statuses(cluster: &Cluster, revision: u64) -> Result<()> {
         reason: reason.into(),
         lasting_ms,
         ticket: String::new(),
+        override_rules: Vec::new(),
     };
     let stale = pb::ApplyServiceRequest {
         request_id: id(1),

@@ -56,6 +56,8 @@ to_group! {
     PreviewStatusPageRequest
     SetPauseRequest
     EndPauseRequest
+    ApproveMoveRequest
+    EndPlacementRequest
     PreviewOverrideRequest
 }
 

@@ -1,11 +1,12 @@
-//! OverrideService: orders of operators, and the pause.
+//! OverrideService: orders of operators, the pause, approvals of moves, and the end of placements.
 
+use holdfast_core::guidance::SteerRequest;
 use holdfast_core::overrides::Order;
 use holdfast_core::pauses::PausedPart;
-use holdfast_core::state::AnswerChange;
+use holdfast_core::state::{AnswerChange, check_order_rules};
 use holdfast_core::time::millis;
 use holdfast_core::view::NameAnswers;
-use holdfast_core::{Command, OverrideId, Reply};
+use holdfast_core::{Command, OverrideId, Reply, ResourceName};
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::part_pause;
 use holdfast_wire::pb::v1 as pb;
@@ -21,6 +22,8 @@ use crate::refusal::Refusal;
 
 /// Pauses that a refusal names.
 const MOST_NAMED: usize = 3;
+/// Safety rules that one request can override.
+const MOST_OVERRIDDEN: usize = 16;
 
 /// OverrideService.
 #[derive(Debug)]
@@ -28,13 +31,39 @@ pub(crate) struct Overrides(pub(crate) Context);
 
 fn ordered(body: &pb::SetOverrideRequest) -> Result<Command, Refusal> {
     let proto = body.order.clone().ok_or_else(|| Refusal::field("order", "it is missing"))?;
-    Ok(Command::SetOverride {
+    let service = service_id(&body.service)?;
+    let order = Order::from_proto(proto).map_err(inside("order"))?;
+    let (reason, lasting) = (reasoned(&body.reason)?, lasting(body.lasting_ms)?);
+    let (ticket, overriding) = (body.ticket.clone(), rule_names(&body.override_rules)?);
+    if overriding.is_empty() {
+        return Ok(Command::SetOverride { service, order, reason, lasting, ticket });
+    }
+    let request = SteerRequest::Order { order, lasting, ticket };
+    Ok(Command::Steer { service, request, reason, overriding })
+}
+
+fn approved(body: &pb::ApproveMoveRequest) -> Result<Command, Refusal> {
+    let pool = body.pool.parse().map_err(|error| Refusal::field("pool", format!("{error}")))?;
+    Ok(Command::Steer {
         service: service_id(&body.service)?,
-        order: Order::from_proto(proto).map_err(inside("order"))?,
+        request: SteerRequest::Approve(pool),
         reason: reasoned(&body.reason)?,
-        lasting: lasting(body.lasting_ms)?,
-        ticket: body.ticket.clone(),
+        overriding: rule_names(&body.override_rules)?,
     })
+}
+
+fn unplaced(body: &pb::EndPlacementRequest) -> Result<Command, Refusal> {
+    let (service, reason) = (service_id(&body.service)?, reasoned(&body.reason)?);
+    Ok(Command::Steer { service, request: SteerRequest::Unplace, reason, overriding: Vec::new() })
+}
+
+/// The safety rules that a request overrides.
+pub(super) fn rule_names(names: &[String]) -> Result<Vec<ResourceName>, Refusal> {
+    let wrong = |problem: String| Refusal::field("override_rules", problem);
+    if names.len() > MOST_OVERRIDDEN {
+        return Err(wrong(format!("a request overrides at most {MOST_OVERRIDDEN} rules")));
+    }
+    names.iter().map(|name| name.parse().map_err(|error| wrong(format!("{error}")))).collect()
 }
 
 /// The part of a request about a pause.
@@ -217,6 +246,24 @@ impl OverrideService for Overrides {
         Ok(at(changed.index, pb::EndPauseResponse { index: changed.index }))
     }
 
+    async fn approve_move(
+        &self,
+        request: Request<pb::ApproveMoveRequest>,
+    ) -> Result<Response<pb::ApproveMoveResponse>, Status> {
+        let call = self.0.call(request)?;
+        let changed = self.0.change(&call, &call.body.request_id, approved(&call.body)).await?;
+        Ok(at(changed.index, pb::ApproveMoveResponse { index: changed.index }))
+    }
+
+    async fn end_placement(
+        &self,
+        request: Request<pb::EndPlacementRequest>,
+    ) -> Result<Response<pb::EndPlacementResponse>, Status> {
+        let call = self.0.call(request)?;
+        let changed = self.0.change(&call, &call.body.request_id, unplaced(&call.body)).await?;
+        Ok(at(changed.index, pb::EndPlacementResponse { index: changed.index }))
+    }
+
     async fn preview_override(
         &self,
         request: Request<pb::PreviewOverrideRequest>,
@@ -235,6 +282,8 @@ impl OverrideService for Overrides {
             then: Some(answer(&one.then)),
         };
         let changes = changes.map_err(Refusal::from)?.into_iter().map(change).collect();
+        let (overriding, now) = (rule_names(&call.body.override_rules)?, self.0.deps.clock.now());
+        check_order_rules(&view, (&service, &order), &overriding, now).map_err(Refusal::from)?;
         Ok(at(index, pb::PreviewOverrideResponse { changes, index, group }))
     }
 }

@@ -125,6 +125,8 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
                 .count(),
         ),
         counted: Some(counted(status, orders)),
+        placement: status.guidance.placement.as_ref().map(holdfast_wire::Convert::to_proto),
+        fault: status.guidance.fault.as_ref().map(holdfast_wire::Convert::to_proto),
         ..Default::default()
     }
 }

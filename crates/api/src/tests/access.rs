@@ -148,6 +148,8 @@ OverrideService/ResumeAutomation    .      .         .        x        x        
 OverrideService/SetPause            .      .         .        x        x          .       x       x     .        x
 OverrideService/EndPause            .      .         .        x        x          .       x       x     .        x
 OverrideService/PreviewOverride     x      x         x        x        x          x       x       x     x        x
+OverrideService/ApproveMove         .      .         .        x        x          .       x       x     .        x
+OverrideService/EndPlacement        .      .         .        x        x          .       x       x     .        x
 RegistryService/ApplyService        .      .         x        .        x          .       x       x     .        .
 RegistryService/GetService          x      x         x        x        x          x       x       x     x        x
 RegistryService/ListServices        x      x         x        x        x          x       x       x     x        x

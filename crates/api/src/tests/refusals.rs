@@ -150,6 +150,7 @@ async fn bad_names_and_orders_are_refused() {
         reason: reason.to_owned(),
         lasting_ms,
         ticket: String::new(),
+        override_rules: Vec::new(),
     };
     for (request, text) in [
         (order(" ", 60_000), "reason"),

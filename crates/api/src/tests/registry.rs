@@ -10,6 +10,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use tonic::transport::Channel;
 
+use super::calls::declare;
 use super::fixture::{Node, UNASKABLE, apply, apply_zone, id, registry, service};
 use crate::agreement::Consensus as _;
 use crate::{INDEX_METADATA, MAX_REQUEST_BYTES};
@@ -200,6 +201,7 @@ async fn orders_are_listed_until_they_are_cleared() {
         reason: "maintenance".to_owned(),
         lasting_ms: 60_000,
         ticket: "OPS-7".to_owned(),
+        override_rules: Vec::new(),
     };
     let set = client.set_override(order).await.expect("it is possible").into_inner();
     assert!(set.expires_at_ms > super::fixture::NOW.0);
@@ -278,6 +280,41 @@ async fn an_order_is_previewed_and_a_service_paused_by_itself() {
     let end =
         pb::EndPauseRequest { request_id: id(), part, reason: String::new(), ..Default::default() };
     client.end_pause(end).await.expect("it is paused");
+}
+
+#[tokio::test]
+async fn a_safety_rule_refuses_an_order_and_its_preview_until_it_is_named() {
+    use holdfast_core::resource::ResourceKind;
+    let node = Node::start().await;
+    registry(&node).await.apply_service(apply(service("shop"))).await.expect("it is possible");
+    declare(&node, ResourceKind::Switch, "master", serde_json::json!({ "enabled": false }));
+    declare(&node, ResourceKind::SafetyRule, "careful", serde_json::json!({ "switch": "master" }));
+    let mut client = pb::override_service_client::OverrideServiceClient::new(node.channel().await);
+    let scope = pb::Scope { scope: Some(pb::scope::Scope::Endpoint("blue-1".to_owned())) };
+    let order = Some(pb::Order { order: Some(pb::order::Order::Drain(scope)) });
+    for (override_rules, is_refused) in [(vec![], true), (vec!["careful".to_owned()], false)] {
+        let preview = pb::PreviewOverrideRequest {
+            service: "shop".to_owned(),
+            order: order.clone(),
+            lasting_ms: 60_000,
+            override_rules: override_rules.clone(),
+            ..Default::default()
+        };
+        let set = pb::SetOverrideRequest {
+            request_id: id(),
+            service: "shop".to_owned(),
+            order: order.clone(),
+            reason: "new disk".to_owned(),
+            lasting_ms: 60_000,
+            override_rules,
+            ..Default::default()
+        };
+        let previewed = client.preview_override(preview).await.err();
+        for refused in [previewed, client.set_override(set).await.err()] {
+            let named = refused.map(|it| it.message().contains("--override-rule careful"));
+            assert_eq!(named, is_refused.then_some(true));
+        }
+    }
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ fn sources(folder: &Path) -> Vec<String> {
 }
 
 /// A refusal by the group's rules of every kind.
-fn rejections() -> [Rejection; 15] {
+fn rejections() -> [Rejection; 16] {
     let text = || "x".to_owned();
     let stale = |expected| Rejection::StaleRevision { name: text(), expected, stored: 7 };
     [
@@ -50,6 +50,7 @@ fn rejections() -> [Rejection; 15] {
         Rejection::Membership { problem: text(), next_step: text() },
         Rejection::Denied { problem: text(), next_step: text() },
         Rejection::Frozen { problem: text(), next_step: text() },
+        Rejection::Unsafe { problem: text(), next_step: text() },
     ]
 }
 

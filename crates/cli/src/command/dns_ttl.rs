@@ -158,6 +158,7 @@ async fn set(
         reason: args.reason.clone(),
         lasting_ms: millis(args.lasting),
         ticket: String::new(),
+        override_rules: Vec::new(),
     };
     let answer = client.call(format!("lower the TTL of service {service}"), async |channel| {
         overrides(channel).set_override(client.request(message.clone())).await

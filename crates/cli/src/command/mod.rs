@@ -42,6 +42,7 @@ pub(crate) mod policy;
 mod records;
 pub(crate) mod report;
 pub(crate) mod resources;
+pub(crate) mod safety;
 pub(crate) mod schema;
 pub(crate) mod secret;
 pub(crate) mod service;
@@ -84,6 +85,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Endpoint(args) => endpoint::run(args, &session).await,
         Command::Check(args) => check::run(args, &session).await,
         Command::Override(args) => overrides::run(args, &session).await,
+        Command::Switch(args) => safety::switch(args, &session).await,
         Command::Alert(args) => alert::run(args, &session).await,
         Command::Silence(args) => silence::run(args, &session).await,
         Command::Maintenance(args) => maintenance::run(args, &session).await,

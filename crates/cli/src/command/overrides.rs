@@ -12,6 +12,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::overrides;
 use crate::clock;
+use crate::command::safety::Overriding;
 use crate::exit::Exit;
 use crate::number;
 use crate::output::{Cell, Column, Page, Table, json, note};
@@ -55,6 +56,8 @@ pub(crate) struct SetArgs {
     /// Print which answers would change, and order nothing.
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    overriding: Overriding,
 }
 
 /// What is ordered: one of these.
@@ -161,7 +164,15 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     let order = args.order.to_proto();
     let told = words::order(Some(&order));
     let asked = (&args.service, &order);
-    let changes = match preview::fetch(&session.client()?, asked, millis(args.lasting)).await {
+    let override_rules = args.overriding.names();
+    let changes = match preview::fetch(
+        &session.client()?,
+        asked,
+        millis(args.lasting),
+        &override_rules,
+    )
+    .await
+    {
         Ok(changes) => changes,
         Err(failure) if args.dry_run || failure.exit() == Exit::Unavailable => return Err(failure),
         // The order itself says what is wrong with it, and older agents know no previews.
@@ -189,6 +200,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         reason: args.reason,
         lasting_ms: millis(args.lasting),
         ticket: args.ticket,
+        override_rules,
     };
     let answer = client
         .call(format!("order {told} for service {}", args.service), async |channel| {

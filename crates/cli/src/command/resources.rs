@@ -266,7 +266,7 @@ fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failu
     }
     let page = Page::new(json!({ "kind": kind.label(), "entries": data }));
     Ok(match table.is_empty() {
-        true => page.text(format!("no {}s; `holdfast apply` declares them", kind.noun())),
+        true => page.text(format!("no {}; `holdfast apply` declares them", kind.plural())),
         false => page.table(table),
     })
 }

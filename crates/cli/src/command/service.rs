@@ -12,7 +12,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, explain as explaining, registry};
 use crate::command::history::{self, trial::Trial};
-use crate::command::{apply, export};
+use crate::command::{apply, export, safety};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Format, Page, Table, json, tree};
@@ -42,6 +42,10 @@ pub(crate) enum Args {
     Impact(impact::Args),
     /// Show who keeps each service running.
     Owners(owners::Args),
+    /// Let one move happen that waits for an approval, or that a safety rule holds.
+    Approve(safety::ApproveArgs),
+    /// End what a recovery plan has laid on a service.
+    Unplace(safety::UnplaceArgs),
 }
 
 /// Arguments of `service get`.
@@ -126,6 +130,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Explain(args) => explain(args, session).await,
         Args::Impact(args) => impact::run(&args, session).await,
         Args::Owners(args) => owners::run(&args, session).await,
+        Args::Approve(args) => safety::approve(args, session).await,
+        Args::Unplace(args) => safety::unplace(args, session).await,
     }
 }
 

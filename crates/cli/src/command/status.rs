@@ -310,7 +310,7 @@ pub(crate) fn state(line: &pb::ServiceLine) -> &'static str {
         pb::Basis::AllDown if counted.up == 0 => "down",
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
         _ if counted.down > 0 || line.stale || line.partial => "degraded",
-        pb::Basis::Healthy | pb::Basis::Ordered | pb::Basis::AllDown => "up",
+        pb::Basis::Healthy | pb::Basis::Ordered | pb::Basis::AllDown | pb::Basis::Split => "up",
     }
 }
 
@@ -329,6 +329,8 @@ fn notes(line: &pb::ServiceLine, now: u64) -> String {
     if line.overrides > 0 {
         notes.push(words::count(line.overrides as usize, "override"));
     }
+    notes.extend(line.placement.iter().map(|placed| format!("placed by plan {}", placed.plan)));
+    notes.extend(line.fault.iter().map(|fault| format!("fault of drill {}", fault.drill)));
     notes.extend(line.windows.iter().take(MAX_WINDOWS).map(|name| format!("maintenance {name}")));
     if line.windows.len() > MAX_WINDOWS {
         let more = words::count(line.windows.len() - MAX_WINDOWS, "more window");

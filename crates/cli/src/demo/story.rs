@@ -340,6 +340,7 @@ impl Story {
             reason: "the demo's operator wants eu".into(),
             lasting_ms: 60_000,
             ticket: String::new(),
+            override_rules: Vec::new(),
         };
         let call = |channel| {
             let request = request.clone();

@@ -50,6 +50,7 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
             let what = words::order(order);
             with_reason(format!("{} ended the order {what} for {service}", e.by), &e.reason)
         }
+        Event::Guided(change) => format!("{service}: {}", super::guided(change)?),
         Event::AutomationPaused(pause) => paused("automatic moves", pause),
         Event::PartPaused(e) => {
             let pause = e.pause.as_ref()?;
@@ -139,6 +140,10 @@ fn brake(reason: pb::BlockReason) -> &'static str {
         B::GroupBudget => "the cluster has used up its budget of moves",
         B::ObserveMode => "it is in observe mode",
         B::Maintenance => "a maintenance window holds returns back",
+        B::Approval => "the move waits for an approval",
+        B::ManualMode => "only people move it",
+        B::AwaitsPlan => "only its plan moves it",
+        B::SafetyRule => "a safety rule refuses the move",
         B::Unspecified => "of a brake that this version does not know",
     }
 }

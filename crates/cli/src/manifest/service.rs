@@ -147,6 +147,8 @@ struct FailoverForm {
 enum ModeWord {
     Enforce,
     Observe,
+    Approve,
+    Manual,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -259,6 +261,8 @@ impl From<FailoverForm> for FailoverRules {
             mode: match form.mode {
                 ModeWord::Enforce => Mode::Enforce,
                 ModeWord::Observe => Mode::Observe,
+                ModeWord::Approve => Mode::Approve,
+                ModeWord::Manual => Mode::Manual,
             },
             failback: match form.failback {
                 FailbackWord::Auto => Failback::Auto,
@@ -341,6 +345,8 @@ impl From<&FailoverRules> for FailoverForm {
             mode: match rules.mode {
                 Mode::Enforce => ModeWord::Enforce,
                 Mode::Observe => ModeWord::Observe,
+                Mode::Approve => ModeWord::Approve,
+                Mode::Manual => ModeWord::Manual,
             },
             failback: match rules.failback {
                 Failback::Auto => FailbackWord::Auto,

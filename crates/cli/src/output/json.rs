@@ -72,6 +72,8 @@ named!(
     ListServicesResponse,
     ListZonesResponse,
     EndPauseResponse,
+    ApproveMoveResponse,
+    EndPlacementResponse,
     PauseAutomationResponse,
     PreviewOverrideResponse,
     SetPauseResponse,

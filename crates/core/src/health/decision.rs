@@ -42,9 +42,13 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Returns `true` if clients get the same answer; the basis does not matter.
+    /// Returns `true` if clients get the same answer; of the basis, only a split matters.
     pub fn same_answer(&self, other: &Self) -> bool {
-        self.active == other.active && self.served == other.served && self.refused == other.refused
+        let is_split = |one: &Self| one.basis == Basis::Split;
+        self.active == other.active
+            && self.served == other.served
+            && self.refused == other.refused
+            && is_split(self) == is_split(other)
     }
 
     /// Returns `true` if the change leads clients to another pool.
@@ -68,16 +72,19 @@ pub enum Basis {
     Ordered,
     /// Nothing is up, so the all-down policy decides.
     AllDown,
+    /// A plan gives one pool a share, so each answer has one endpoint, by weight.
+    Split,
 }
 
 impl Basis {
-    /// Name of the basis: `unjudged`, `healthy`, `ordered` or `all_down`.
+    /// Name of the basis: `unjudged`, `healthy`, `ordered`, `all_down` or `split`.
     pub fn label(self) -> &'static str {
         match self {
             Self::Unjudged => "unjudged",
             Self::Healthy => "healthy",
             Self::Ordered => "ordered",
             Self::AllDown => "all_down",
+            Self::Split => "split",
         }
     }
 }
@@ -138,11 +145,19 @@ pub enum BlockReason {
     ObserveMode,
     /// A maintenance window holds returns to the pool back.
     Maintenance,
+    /// The move waits for an operator's approval.
+    Approval,
+    /// Only orders and plans move the service between pools.
+    ManualMode,
+    /// A plan with a trigger moves the service between pools.
+    AwaitsPlan,
+    /// A safety rule refuses the move.
+    SafetyRule,
 }
 
 impl BlockReason {
     /// All brakes.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 13] = [
         Self::Paused,
         Self::WarmUp,
         Self::Cooldown,
@@ -152,6 +167,10 @@ impl BlockReason {
         Self::GroupBudget,
         Self::ObserveMode,
         Self::Maintenance,
+        Self::Approval,
+        Self::ManualMode,
+        Self::AwaitsPlan,
+        Self::SafetyRule,
     ];
 
     /// Name of the brake in metrics and in the CLI's output.
@@ -166,7 +185,16 @@ impl BlockReason {
             Self::GroupBudget => "group_budget",
             Self::ObserveMode => "observe_mode",
             Self::Maintenance => "maintenance",
+            Self::Approval => "approval",
+            Self::ManualMode => "manual_mode",
+            Self::AwaitsPlan => "awaits_plan",
+            Self::SafetyRule => "safety_rule",
         }
+    }
+
+    /// Returns `true` if a mode, a plan or a safety rule sets the brake.
+    pub fn is_declared_hold(self) -> bool {
+        matches!(self, Self::Approval | Self::ManualMode | Self::AwaitsPlan | Self::SafetyRule)
     }
 
     /// Returns what an operator can do about the brake.
@@ -184,6 +212,12 @@ impl BlockReason {
             }
             Self::ObserveMode => "set failover.mode: enforce in the manifest",
             Self::Maintenance => "holdfast maintenance list, then holdfast maintenance end NAME",
+            Self::Approval => "holdfast service approve SERVICE --to POOL --reason …",
+            Self::ManualMode => "holdfast override set SERVICE --pin POOL --for 5m --reason …",
+            Self::AwaitsPlan => "holdfast plan status",
+            Self::SafetyRule => {
+                "holdfast service approve SERVICE --to POOL --override-rule RULE --reason …"
+            }
         }
     }
 }

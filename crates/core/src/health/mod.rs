@@ -3,6 +3,7 @@
 
 pub mod call;
 pub mod decision;
+pub mod guidance;
 pub mod latency;
 pub mod observation;
 pub mod outages;
@@ -11,6 +12,7 @@ pub mod pauses;
 pub mod propagation;
 pub mod quorum;
 pub mod recovery;
+pub mod safety;
 pub mod sample;
 pub mod sampler;
 pub mod selection;

@@ -78,7 +78,7 @@ impl Ask {
             "role" | "binding" | "cluster" => Verb::Administer,
             "tsig" => Verb::Keys,
             // Whoever deploys must not lift the freeze that refuses it.
-            "maintenance" | "freeze" | SILENCE => Verb::Order,
+            "maintenance" | "freeze" | "switch" | SILENCE => Verb::Order,
             _ => Verb::Declare,
         };
         Self::new(verb, kind, name)
@@ -128,7 +128,9 @@ impl Ask {
             C::RegisterEndpoint { service, .. } | C::DeregisterEndpoint { service, .. } => {
                 Self::of_service(Report, service)
             }
-            C::SetOverride { service, .. } => Self::of_service(Order, service),
+            C::SetOverride { service, .. } | C::Steer { service, .. } => {
+                Self::of_service(Order, service)
+            }
             C::ClearOverride { id, .. } => Self::of_service(Order, &service_of(*id)?),
             C::SetPause { part: Some(PausedPart::Service(id)), .. }
             | C::EndPause { part: PausedPart::Service(id), .. } => Self::of_service(Order, id),

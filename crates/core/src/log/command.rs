@@ -15,6 +15,7 @@ use crate::access::Ask;
 use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, OutsideAlert};
 use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
+use crate::guidance::SteerRequest;
 use crate::id::{
     AgentId, AgentName, BootId, EndpointName, IncidentId, OverrideId, PoolName, RegionName,
     RequestId, ResourceName, ServiceId,
@@ -431,6 +432,17 @@ pub enum Command {
     },
     /// Calls a hook once, with an action that only reads.
     TestHook(HookTest),
+    /// Approves a held move, ends a placement, or gives an order against named safety rules.
+    Steer {
+        /// Id of the service.
+        service: ServiceId,
+        /// What is asked.
+        request: SteerRequest,
+        /// Reason for it; not empty.
+        reason: String,
+        /// Safety rules that may not refuse it.
+        overriding: Vec<ResourceName>,
+    },
 }
 
 impl Command {
@@ -505,6 +517,7 @@ impl Command {
             Self::TestHook(_) => "test_hook",
             Self::SetPause { .. } => "set_pause",
             Self::EndPause { .. } => "end_pause",
+            Self::Steer { request, .. } => request.label(),
         }
     }
 }
@@ -595,6 +608,14 @@ pub enum Rejection {
         /// People who can waive the freeze.
         next_step: String,
     },
+    /// A safety rule or a brake refuses the move.
+    #[error("{problem}")]
+    Unsafe {
+        /// The rule or brake, and what it has against the move.
+        problem: String,
+        /// Command that shows more, or overrides the rule.
+        next_step: String,
+    },
     /// The change of a zone's keys is invalid, or not safe yet.
     #[error("{problem}")]
     Signing {
@@ -631,6 +652,7 @@ impl Rejection {
             Self::LimitReached { .. } => "LIMIT_REACHED",
             Self::Denied { .. } => "PERMISSION_DENIED",
             Self::Frozen { .. } => "FROZEN",
+            Self::Unsafe { .. } => "UNSAFE",
             Self::Signing { .. } => "SIGNING",
             Self::Update(_) => "UPDATE",
             Self::Membership { .. } => "MEMBERSHIP",

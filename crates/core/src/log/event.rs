@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::alert::{AlertKey, Severity};
 use crate::call::CallResult;
 use crate::decision::{BlockReason, Cause, Selection};
+use crate::guidance::GuidanceChange;
 use crate::id::{
     AgentId, ChangeId, CheckName, EndpointName, Epoch, IncidentId, ResourceName, ServiceId,
 };
@@ -437,6 +438,8 @@ pub enum Event {
         /// The result.
         result: CallResult,
     },
+    /// A plan, a drill, an approval or a safety rule did something to a service.
+    Guided(GuidanceChange),
 }
 
 impl Event {
@@ -499,6 +502,7 @@ impl Event {
             Self::ObjectiveRecorded { .. } => "objective.recorded",
             Self::CallOpened { .. } => "hook.called",
             Self::CallEnded { .. } => "hook.ended",
+            Self::Guided(change) => change.kind(),
         }
     }
 }

@@ -49,6 +49,7 @@ impl Command {
             | Self::Resume { .. }
             | Self::SetPause { .. }
             | Self::EndPause { .. }
+            | Self::Steer { .. }
             | Self::AcknowledgeAlert { .. }
             | Self::OpenIncident(_)
             | Self::TestHook(_)

@@ -157,7 +157,12 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ServiceDegraded) => {
             format!("{service} is served, but most of the endpoints are down")
         }
-        Some(F::ServiceDown) => format!("clients of {service} get no endpoint that is up"),
+        Some(F::ServiceDown) => {
+            let why = key.service().filter(|id| is_held(view, id));
+            let why =
+                why.and_then(|id| who_blocks(view, &id)).map(|why| format!(", because {why}"));
+            format!("clients of {service} get no endpoint that is up{}", why.unwrap_or_default())
+        }
         Some(F::SilenceEnds) => {
             let name = view.alerts.get(key).map_or("", |alert| alert.labels.get("silence"));
             format!("silence {name} ends soon, and {subject} still fires")
@@ -187,6 +192,14 @@ fn who_paused(view: &View, subject: &str) -> String {
     )
 }
 
+/// Returns `true` if a mode, a plan or a safety rule holds a move of the service.
+///
+/// People hear only of `ServiceDown` then, so that alert has to say what they can do.
+fn is_held(view: &View, id: &ServiceId) -> bool {
+    let blocked = view.services.get(id).and_then(|status| status.blocked.as_ref());
+    blocked.is_some_and(|blocked| blocked.reason.is_declared_hold())
+}
+
 /// Returns the reason for which a service does not move, with the person who can change it.
 fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
     let blocked = view.services.get(id)?.blocked.as_ref()?;
@@ -195,6 +208,9 @@ fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
             let what = part.map_or_else(|| "automatic moves".into(), ToString::to_string);
             format!("{} paused {what} until {}", pause.actor, pause.expires_at)
         }
+        (BlockReason::Approval, _) => "the move waits for an approval".into(),
+        (BlockReason::ManualMode, _) => "only people move it".into(),
+        (BlockReason::AwaitsPlan, _) => "only its plan moves it".into(),
         (reason, _) => format!("the brake {} holds the move back", reason.label()),
     })
 }
@@ -207,7 +223,9 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
     let service = key.service();
     let status = service.as_ref().and_then(|id| view.services.get(id));
     let blocked = status.and_then(|status| status.blocked.as_ref());
-    if let (Some(F::FailoverBlocked), Some(id), Some(blocked)) = (key.family(), &service, blocked) {
+    if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
+        && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
+    {
         return view.lifts(id, blocked.reason).replace("SERVICE", &id.to_string());
     }
     match (key.family(), service) {

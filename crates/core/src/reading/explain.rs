@@ -9,6 +9,7 @@ mod abstentions;
 mod acknowledged;
 mod changes;
 mod convergence;
+mod guidance;
 mod orders;
 mod recovery;
 mod steering;
@@ -90,6 +91,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(abstentions::reasons(status))
         .with(orders::reasons(view, id, now))
         .with(windows::reasons(view, status, now))
+        .with(guidance::reasons(view, status, now))
         .with(acknowledged::reasons(view, id, now))
         .with(changes::reasons(view, id))
         .with(status.steps.iter().map(|step| step_reason((view, status), step, now)))
@@ -111,6 +113,7 @@ pub fn describe(selection: &Selection) -> String {
         Basis::Healthy => "",
         Basis::Ordered => ", under an operator's order",
         Basis::AllDown => ", by its all-down policy",
+        Basis::Split => ", in the shares of a plan",
     };
     describe_with(selection, basis)
 }
@@ -118,7 +121,9 @@ pub fn describe(selection: &Selection) -> String {
 /// Describes a selection by the present orders and verdicts, which say more than its stored basis.
 fn describe_present(present: (&View, &ServiceStatus), selection: &Selection) -> String {
     let (_, status) = present;
-    match orders::although_drained(present, selection) {
+    match orders::although_drained(present, selection)
+        .or_else(|| guidance::leader(present, selection))
+    {
         Some(basis) => describe_with(selection, basis),
         None if outlasts_outage(selection, &status.endpoints) => {
             describe_with(selection, ", as chosen when nothing was up")
@@ -195,7 +200,13 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
         ),
         Step::Pool { pool, priority, up, held, out, min_up, standing } => {
             let ordered = *standing == Standing::Down && orders::empties(present, pool, *min_up);
-            let is = if ordered { "taken out by an operator's order" } else { standing.label() };
+            let guided =
+                guidance::takes_out(present.1, pool).filter(|_| *standing == Standing::Down);
+            let is = if ordered {
+                "taken out by an operator's order"
+            } else {
+                guided.unwrap_or(standing.label())
+            };
             let counts = describe_counts(*up, *held, *out, *min_up);
             let text = format!("pool {pool} is {is}: {counts}");
             let meaning = match standing {

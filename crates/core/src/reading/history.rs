@@ -69,6 +69,7 @@ fn orders(records: &[Record]) -> Option<String> {
             let Override { actor, order, .. } = order;
             Some(format!("{by} ended the order of {actor} to {order}{}", in_brackets(reason)))
         }
+        Event::Guided(change) => Some(change.to_string()),
         _ => None,
     });
     let mut told: Vec<String> = told.collect();

@@ -11,7 +11,8 @@
 //! on it counts the opinions by the declared quorum, without the checks that the declaration lacks.
 //!
 //! Nothing records single probes, and other thresholds would have sent other probes. So the replay
-//! cannot judge new or changed checks. It also lacks the times of maintenance windows.
+//! cannot judge new or changed checks. It also lacks the times of maintenance windows, safety
+//! rules and the triggers of plans. It repeats placements, faults and approvals.
 //!
 //! Records come one by one, so a long log needs no memory. Nothing outside the replay changes.
 
@@ -28,6 +29,7 @@ use core::time::Duration;
 use crate::audit::Content;
 use crate::command::{Command, Rejection, Reply};
 use crate::event::Event;
+use crate::guidance::{GuidanceChange, SteerRequest};
 use crate::id::{EndpointName, OverrideId, RegionName, ResourceName};
 use crate::overrides::Pause;
 use crate::pauses::PausedPart;
@@ -288,6 +290,12 @@ impl PolicyReplay {
                 Command::BeginTerm { term: self.group.next_term(), leader: *leader }
             }
             Event::SettingsChanged { to, .. } => set(to),
+            Event::Guided(GuidanceChange::MoveApproved { pool, .. }) => {
+                let request = SteerRequest::Approve(pool.clone());
+                let service = self.service.id.clone();
+                Command::Steer { service, request, reason, overriding: Vec::new() }
+            }
+            Event::Guided(change) => return self.group.guide(change),
             Event::ResourceApplied { resource } if steers(&resource.spec) => {
                 return named(&mut self.found.windows, &resource.name);
             }

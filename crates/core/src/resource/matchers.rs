@@ -65,6 +65,18 @@ pub(super) fn of_freeze<'de, D: Deserializer<'de>>(
     )
 }
 
+/// Reads the matchers of a safety rule.
+///
+/// A key without a value is an error, because it would mean every service.
+pub(super) fn of_safety_rule<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<String>, D::Error> {
+    given(
+        deserializer,
+        "`matchers` has no value; write what is meant, or leave the key out for all services",
+    )
+}
+
 /// Reads a list that people wrote. Errors: the key has no value.
 fn given<'de, D: Deserializer<'de>>(
     deserializer: D,

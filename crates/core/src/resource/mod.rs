@@ -33,6 +33,7 @@ mod percent;
 mod period;
 mod receiver;
 mod role;
+mod safety_rule;
 mod sealed_text;
 mod silence;
 mod slo;
@@ -64,6 +65,7 @@ pub use percent::Percent;
 pub use period::Period;
 pub use receiver::{Receiver, ReceiverType};
 pub use role::{Role, Verb};
+pub use safety_rule::{SafetyRule, SafetySwitch};
 pub use silence::Silence;
 pub use slo::{BurnRule, GatePolicy, GateWaiver, PrometheusSource, Slo, SloTerms};
 pub use slo_window::SloWindow;
@@ -228,6 +230,10 @@ kinds! {
     "exclusion" Exclusion(Exclusion);
     /// A hook, which plans, drills and exclusive services call.
     "hook" Hook(Hook);
+    /// A switch, without which safety rules allow no change.
+    "switch" Switch(SafetySwitch);
+    /// A safety rule, which refuses moves of services.
+    "safetyrule" SafetyRule(SafetyRule);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }
@@ -258,6 +264,11 @@ impl ResourceSpec {
 impl ResourceKind {
     /// Most resources of one kind.
     pub const LIMIT: usize = 1000;
+
+    /// Name of several resources of the kind in sentences.
+    pub fn plural(self) -> String {
+        alloc::format!("{}{}", self.noun(), if self == Self::Switch { "es" } else { "s" })
+    }
 }
 
 impl fmt::Display for ResourceKind {
@@ -272,9 +283,7 @@ impl FromStr for ResourceKind {
     /// Accepts the name in either case, and its plural.
     fn from_str(text: &str) -> Result<Self, String> {
         let is_it = |kind: &&Self| {
-            let label = kind.label();
-            let rest = text.get(..label.len()).filter(|start| start.eq_ignore_ascii_case(label));
-            rest.is_some() && matches!(&text[label.len()..], "" | "s" | "S")
+            text.eq_ignore_ascii_case(kind.label()) || text.eq_ignore_ascii_case(&kind.plural())
         };
         Self::ALL.iter().find(is_it).copied().ok_or_else(|| {
             let known: Vec<&str> = Self::ALL.iter().map(|kind| kind.label()).collect();

@@ -19,6 +19,7 @@ use crate::audit::Head;
 use crate::call::HookCalls;
 use crate::copied::Copied;
 use crate::decision::{BlockReason, Selection, Step};
+use crate::guidance::Guidance;
 use crate::id::{
     AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RegionName,
     RequestId, ResourceName, ServiceId,
@@ -34,6 +35,7 @@ use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
+use crate::safety::{RuleBook, Shift, Situation};
 use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
 use crate::signing::Signing;
@@ -194,6 +196,8 @@ pub struct ServiceStatus {
     pub ttl: Ttl,
     /// Result of the last change that was followed at name servers and resolvers.
     pub convergence: Option<Convergence>,
+    /// What plans, drills and safety rules keep of the service.
+    pub guidance: Guidance,
 }
 
 /// An agent that the group has admitted.
@@ -316,7 +320,36 @@ impl View {
             Some((Some(part), _)) if brake == BlockReason::Paused => {
                 alloc::format!("holdfast resume {} --reason …", part.arguments())
             }
+            _ if brake.is_declared_hold() => self.lifts_hold(id, brake),
             _ => brake.next_step().into(),
         }
+    }
+
+    /// Returns the command that lifts a declared hold, with the pool and the rule in it.
+    fn lifts_hold(&self, id: &ServiceId, brake: BlockReason) -> String {
+        let Some(status) = self.services.get(id) else { return brake.next_step().into() };
+        let wanted = status.blocked.as_ref().and_then(|blocked| blocked.wanted.active.as_ref());
+        let step = brake.next_step().replace("POOL", wanted.map_or("POOL", |pool| pool.as_str()));
+        match self.situation(id).and_then(|it| it.allows(Shift::Move, &[]).err()) {
+            Some(refusal) => step.replace("RULE", refusal.rule.as_str()),
+            None => step,
+        }
+    }
+
+    /// Returns what safety rules look at; `None` if there is no such service.
+    pub(crate) fn situation(&self, id: &ServiceId) -> Option<Situation<'_>> {
+        let status = self.services.get(id)?;
+        let orders = self.overrides.values().filter(|order| order.service == *id);
+        let book = RuleBook::of(&self.resources);
+        Some(Situation {
+            spec: &status.spec,
+            selection: &status.selection,
+            guidance: &status.guidance,
+            verdicts: status.endpoints.iter().map(|one| (&one.endpoint, one.verdict)).collect(),
+            orders: orders.map(|order| &order.order).collect(),
+            rules: book.covering(&status.spec, (&self.resources, &self.owners)),
+            paused_until: self.pause_of(id).map(|(_, pause)| pause.expires_at),
+            at: self.answers.at,
+        })
     }
 }

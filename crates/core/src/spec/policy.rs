@@ -103,13 +103,17 @@ pub enum Failback {
     Manual,
 }
 
-/// Mode of a service: decisions move its answer, or they are only recorded.
+/// Mode of a service: decisions move its answer, wait for people, or are only recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Mode {
     /// Decisions move the answer.
     Enforce,
     /// Decisions are explained and recorded, and the answer stays.
     Observe,
+    /// A move between pools waits for an operator's approval.
+    Approve,
+    /// Only orders and plans move the answer between pools.
+    Manual,
 }
 
 /// Rules for automatic moves of a service's answer.

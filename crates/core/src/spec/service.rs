@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bounds::{LONGEST_RULE, LONGEST_TTL, within};
 use super::{
-    Address, AllDown, Check, Endpoint, FailoverRules, Policy, Pool, Quorum, RegionRule,
+    Address, AllDown, Check, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, RegionRule,
     ServiceBinding, ServiceContext, SpecError, Tier, spec_error,
 };
 use crate::id::{EndpointName, ServiceId};
@@ -211,6 +211,11 @@ impl Service {
             && !self.pools.iter().any(|p| p.name == *pool)
         {
             return Err(spec_error("failover.all_down", format!("there is no pool {pool}")));
+        }
+        if matches!(rules.mode, Mode::Approve | Mode::Manual) && self.policy != Policy::Failover {
+            let problem = "approve and manual hold moves between pools, which only the policy \
+                           failover has; use enforce or observe";
+            return Err(spec_error("failover.mode", problem));
         }
         self.validate_policy()
     }

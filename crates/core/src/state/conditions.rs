@@ -260,13 +260,14 @@ impl OfService<'_> {
 
     /// Returns how many endpoints of a pool are up, and how many have failed.
     ///
-    /// An endpoint that an operator drained may go down: the clients left it before.
+    /// An endpoint that an operator or a plan drained may go down: the clients left it before.
     fn count(&self, pool: &Pool, orders: &[&Override]) -> (usize, usize) {
         let is_drained = |name: &EndpointName| {
-            orders.iter().any(|order| match &order.order {
-                Order::Drain(scope) => scope.covers(name, Some(&pool.name)),
-                _ => false,
-            })
+            self.service.guidance.drains(&pool.name)
+                || orders.iter().any(|order| match &order.order {
+                    Order::Drain(scope) => scope.covers(name, Some(&pool.name)),
+                    _ => false,
+                })
         };
         let names = || pool.endpoints.iter().map(|endpoint| &endpoint.name);
         let up = names().filter(|name| self.verdict(name) == Verdict::Up);

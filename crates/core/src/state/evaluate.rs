@@ -5,6 +5,7 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use super::guidance::GUIDES;
 use super::{EndpointState, OpinionState, ServiceState, State, Touch, Work};
 use crate::decision::{Basis, BlockReason, Cause, Footing, Selection};
 use crate::event::Event;
@@ -12,7 +13,7 @@ use crate::id::{EndpointName, Epoch, OverrideId, PoolName, ServiceId};
 use crate::observation::ObserverState;
 use crate::overrides::{Order, Override};
 use crate::quorum::Verdict;
-use crate::selection::{Admission, Blocked, Brakes, Decision, Inputs, decide};
+use crate::selection::{Admission, Blocked, Brakes, Decision, Guide, Inputs, decide};
 use crate::spec::{AllDown, Service, Settings};
 use crate::time::Timestamp;
 
@@ -55,7 +56,16 @@ impl State {
         let version_8 = self.data.logic_version >= 8;
         let version_9 = self.data.logic_version >= 9;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
-        let covered = self.covered(id);
+        let mut covered = self.covered(id);
+        let mut recheck = None;
+        if self.data.logic_version >= GUIDES {
+            recheck = self.admit_window_drains(work, id, &mut covered.drained);
+            self.end_yielding_fault(work, id);
+        }
+        let (stays, faults_move) = (self.leader_of_moves(id).is_some(), self.faults_move(id));
+        let hold = self.hold_of(id).filter(|_| touch != Touch::Approved);
+        // A trigger has to see a pool that failed under a pause or in the warm-up.
+        let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
         let decision = self.change_service(id, |service, data| {
             forget_old_moves(service, at);
@@ -63,12 +73,17 @@ impl State {
             for (name, footing) in &mut footings {
                 footing.drained |= covered.drained.contains(name);
             }
+            let pin = pin_of(&service.spec, &orders);
+            service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), faults_move);
+            if paused_until.is_none() {
+                service.lead_to_placed_pool(&footings);
+            }
             decide(&Inputs {
                 spec: &service.spec,
                 declared: touch == Touch::Declared,
                 automatic: &service.automatic,
                 footings: &footings,
-                pin: pin_of(&service.spec, &orders),
+                pin,
                 current: &service.selection,
                 last_good: service.last_good.as_ref(),
                 departures: pools_only.then_some(&service.departures),
@@ -82,9 +97,12 @@ impl State {
                     group_full_until,
                     held_pools: &covered.held,
                 },
+                guide: Guide { hold, stays, ..service.guide() },
             })
         });
-        if let Some(decision) = decision {
+        if let Some(mut decision) = decision {
+            decision.recheck =
+                [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
             self.take(work, id, touch, decision);
         }
     }
@@ -98,7 +116,7 @@ impl State {
         let cause = cause.unwrap_or(match touch {
             Touch::Declared => Cause::Declared,
             // Without a cause of its own the answer follows only an order, even one that had to wait for a verdict.
-            Touch::Ordered | Touch::Observed => Cause::Ordered,
+            Touch::Ordered | Touch::Approved | Touch::Observed => Cause::Ordered,
         });
         let changed = self.change_service(id, |service, data| {
             if !settled {
@@ -115,6 +133,7 @@ impl State {
             }
             service.steps = steps;
             service.decided_at = at;
+            service.note_reached();
             if is_good(service) {
                 service.last_good = Some(service.selection.clone());
             }
@@ -124,6 +143,10 @@ impl State {
             service.epoch = Epoch(work.index);
             service.selected_at = at;
             let counts = !pools_only || from.changes_pool(&service.selection);
+            let shifts = cause == Cause::Ordered || cause.is_automatic() && counts;
+            if shifts && *data.logic_version >= GUIDES {
+                service.guidance.shifted_at = Some(at);
+            }
             let event = Event::SelectionChanged {
                 epoch: service.epoch,
                 trouble_since: trouble_since(service, &from, cause),

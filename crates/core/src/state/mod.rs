@@ -23,6 +23,7 @@ mod conditions;
 mod evaluate;
 mod follow_ups;
 mod freezes;
+mod guidance;
 mod incident_causes;
 mod incidents;
 mod index;
@@ -40,6 +41,7 @@ mod receivers;
 mod regions;
 mod replies;
 mod revisions;
+mod safety;
 mod silence_ends;
 mod snapshot;
 mod sum;
@@ -58,6 +60,7 @@ pub use opinions::{
 };
 pub use preview::AnswerChange;
 pub use publish::dead_aliases;
+pub use safety::{check_order_rules, check_placement, rule_against_move};
 pub use snapshot::{
     AgentState, CheckState, EndpointState, OpinionState, ServiceState, Snapshot, ZoneState,
 };
@@ -142,6 +145,8 @@ enum Touch {
     Observed,
     /// An order began or ended.
     Ordered,
+    /// An operator approved the held move.
+    Approved,
     /// The service's declaration changed.
     Declared,
 }
@@ -368,7 +373,10 @@ impl State {
                 self.silence_observer(work, *term, *agent, *boot)
             }
             Command::SetOverride { service, order, reason, lasting, ticket } => {
-                self.set_override(work, (service, order), (reason, ticket), *lasting)
+                self.set_override(work, (service, order, &[]), (reason, ticket), *lasting)
+            }
+            Command::Steer { service, request, reason, overriding } => {
+                self.steer(work, (service, request), reason, overriding)
             }
             Command::ClearOverride { id, reason } => self.clear_override(work, *id, reason),
             Command::Pause { reason, lasting } => self.pause(work, None, (reason, ""), *lasting),

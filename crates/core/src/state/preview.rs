@@ -14,11 +14,13 @@ use super::apply::not_found;
 use super::publish::zone_of;
 use super::{Snapshot, State, ZoneState};
 use crate::command::{Actor, Command, Entry, Rejection};
+use crate::decision::BlockReason;
+use crate::guidance::SteerRequest;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::overrides::Order;
 use crate::resource::ResourceKind;
-use crate::spec::RecordData;
+use crate::spec::{Mode, RecordData};
 use crate::view::{Dynamic, NameAnswers};
 
 /// Answers of one name before and after a change.
@@ -56,12 +58,12 @@ impl State {
     ) -> Result<Vec<AnswerChange>, Rejection> {
         let mut alone = Self::restore(self.all_about(service)?);
         let before = alone.view();
-        let command = Command::SetOverride {
+        // Whether a safety rule refuses the order is the caller's question.
+        let command = Command::Steer {
             service: service.clone(),
-            order: order.clone(),
+            request: SteerRequest::Order { order: order.clone(), lasting, ticket: String::new() },
             reason: "a preview".into(),
-            lasting,
-            ticket: String::new(),
+            overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
         };
         let entry = Entry { at: self.data.at, request_id: None, actor: Actor::system(), command };
         alone.apply(self.data.index + 1, &entry).outcome.result?;
@@ -88,8 +90,15 @@ impl State {
             Some((apex, zone))
         });
         let orders = data.overrides.iter().filter(|(_, order)| order.service == *id);
-        let windows =
-            data.resources.iter().filter(|(key, _)| key.kind == ResourceKind::Maintenance);
+        let kinds = [ResourceKind::Maintenance, ResourceKind::SafetyRule, ResourceKind::Switch];
+        let windows = data.resources.iter().filter(|(key, _)| kinds.contains(&key.kind));
+        let mut service = service.clone();
+        // The copy has no plans, and this mode holds the same moves.
+        if self.leader_of_moves(id) == Some(BlockReason::AwaitsPlan)
+            && service.spec.failover.mode != Mode::Observe
+        {
+            Arc::make_mut(&mut Arc::make_mut(&mut service).spec).failover.mode = Mode::Manual;
+        }
         Ok(Snapshot {
             index: data.index,
             at: data.at,
@@ -101,7 +110,7 @@ impl State {
             membership: data.membership.clone(),
             agents: data.agents.clone(),
             zones: zone.into_iter().collect::<BTreeMap<_, _>>(),
-            services: [(id.clone(), service.clone())].into(),
+            services: [(id.clone(), service)].into(),
             overrides: orders.map(|(id, order)| (*id, order.clone())).collect(),
             moves: data.moves.clone(),
             resources: windows.map(|(key, state)| (key.clone(), state.clone())).collect(),

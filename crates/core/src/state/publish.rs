@@ -441,6 +441,7 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         endpoints: endpoints.collect(),
         ttl: state.ttl.clone(),
         convergence: state.convergence.clone(),
+        guidance: state.guidance.clone(),
     }
 }
 

@@ -18,6 +18,7 @@ use crate::call::HookCalls;
 use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
 use crate::decision::{Selection, Step};
+use crate::guidance::Guidance;
 use crate::id::{
     AgentId, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RequestId, ResourceName,
     ServiceId,
@@ -279,6 +280,8 @@ pub struct ServiceState {
     pub recheck: Option<Timestamp>,
     /// Checks that too few observers can judge, as the last event about them says.
     pub unjudged: BTreeSet<CheckName>,
+    /// What plans, drills and safety rules keep of the service.
+    pub guidance: Guidance,
 }
 
 /// Replicated data of one endpoint.

@@ -9,6 +9,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::objectives::{Measured, measured};
+use crate::safety::Careful;
 
 /// How time goes on before an entry.
 #[derive(Debug, Clone, Copy)]
@@ -107,6 +108,7 @@ pub(crate) enum What {
     Tick,
     Logic(u32),
     Objective(Measured),
+    Safety(Careful),
 }
 
 #[derive(Debug, Clone)]

@@ -105,6 +105,7 @@ fn command(what: &What, state: &State, at: Timestamp) -> Command {
         What::Tick => Command::AdvanceTime,
         What::Logic(version) => Command::RaiseLogicVersion { version: *version },
         What::Objective(what) => what.command(&service_id(0), at),
+        What::Safety(what) => what.command(&service_id(0), state),
     }
 }
 

@@ -194,6 +194,8 @@ fn rules(words: &Words) -> FailoverRules {
         mode: match words.key("mode") {
             None | Some("enforce") => Mode::Enforce,
             Some("observe") => Mode::Observe,
+            Some("approve") => Mode::Approve,
+            Some("manual") => Mode::Manual,
             Some(other) => panic!("{other:?} is no mode"),
         },
         failback: match words.key("failback") {

@@ -24,6 +24,9 @@ fn value(text: &str) -> Value {
     if let Ok(number) = text.parse::<u64>() {
         return Value::from(number);
     }
+    if let Ok(truth) = text.parse::<bool>() {
+        return Value::from(truth);
+    }
     if let Some(table) = text.strip_prefix('{').and_then(|text| text.strip_suffix('}')) {
         let fields = table.split(',').filter_map(|field| field.split_once(':'));
         return Value::Object(fields.map(|(key, text)| (key.to_owned(), value(text))).collect());

@@ -50,6 +50,7 @@ pub(crate) fn selection(selection: &Selection) -> String {
         Basis::Unjudged => " on trust",
         Basis::Ordered => " by order",
         Basis::AllDown => " all down",
+        Basis::Split => " split",
     };
     if endpoints.is_empty() {
         "nothing".into()
@@ -136,6 +137,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         }
         Event::CallOpened { hook, action, .. } => format!("calls {hook} {action}"),
         Event::CallEnded { hook, action, result, .. } => format!("call {hook} {action} {result}"),
+        Event::Guided(change) => format!("{service}: {change}"),
         Event::ObjectiveRecorded { slo, entry } => format!("objective {slo} {entry}"),
         Event::ObserverSilenced { agent } => format!("silent {}", agent_name(view, *agent)),
         Event::ObserverHeard { agent } => format!("heard {}", agent_name(view, *agent)),

@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_core::answer::{Kind, answer};
 use holdfast_core::audit::Record;
 use holdfast_core::explain::explain;
+use holdfast_core::guidance::SteerRequest;
 use holdfast_core::invariant::{Checker, Witness};
 use holdfast_core::membership::{Member, MembershipChange};
 use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
@@ -83,6 +84,13 @@ fn paused_part(words: &Words) -> Option<PausedPart> {
     region.or_else(|| Some(PausedPart::Service(parse::parse(words.key("service")?))))
 }
 
+/// `approve_move shop us`, or an order; `against=RULE,RULE` overrides safety rules.
+fn steer(words: &Words, request: SteerRequest) -> Command {
+    let rules = words.key("against").into_iter().flat_map(|names| names.split(','));
+    let (service, overriding) = (parse::parse(words.nth(0)), rules.map(parse::parse).collect());
+    Command::Steer { service, request, reason: "checked".into(), overriding }
+}
+
 /// The state before the first entry, under the rules of a version.
 fn under(logic_version: u32) -> State {
     State::restore(Snapshot { logic_version, ..Snapshot::empty(GroupId(1)) })
@@ -131,6 +139,10 @@ impl World {
             }
             "pin" | "force_up" | "force_down" | "drain" | "lower_ttl" | "clear" | "pause"
             | "resume" => self.order(words),
+            "approve_move" => {
+                let request = SteerRequest::Approve(parse::parse(words.nth(1)));
+                self.apply_as_person(steer(words, request));
+            }
             "declare" | "forget" => self.apply_as_person(resources::command(words)),
             "note" => self.note = revisions::note(words),
             "confirm" | "undo" => self.apply_as_person(revisions::settle(words)),
@@ -344,6 +356,10 @@ impl World {
         let service = parse::parse(words.nth(0));
         if words.plain.iter().any(|word| word == "preview") {
             return self.preview(&service, &order, lasting);
+        }
+        if words.key("against").is_some() {
+            let request = SteerRequest::Order { order, lasting, ticket };
+            return self.apply_as_person(steer(words, request));
         }
         self.apply_as_person(Command::SetOverride { service, order, reason, lasting, ticket });
     }

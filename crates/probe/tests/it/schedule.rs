@@ -276,6 +276,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             endpoints: spec.endpoints().map(|(_, endpoint)| judged(spec, endpoint)).collect(),
             ttl: Ttl::declared(spec.dns.ttl),
             convergence: None,
+            guidance: Default::default(),
         })
     };
     let services = services.iter().map(|spec| (spec.id.clone(), status(spec))).collect();

@@ -299,6 +299,7 @@ fn to_kind(event: &Event) -> Kind {
             let (part, pause) = (Some(part.to_proto()), Some(pause.to_proto()));
             Kind::PartPaused(pb::PartPaused { part, pause })
         }
+        Event::Guided(change) => Kind::Guided(change.to_proto()),
         Event::PartResumed { part, by, reason } => {
             let (part, by, reason) = (Some(part.to_proto()), by.clone(), reason.clone());
             Kind::PartResumed(pb::PartResumed { part, by, reason })
@@ -491,6 +492,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             let (part, pause) = (required("part", part)?, required("pause", pause)?);
             Ok(Event::PartPaused { part, pause })
         }
+        Kind::Guided(change) => Convert::from_proto(change).map(Event::Guided),
         Kind::PartResumed(pb::PartResumed { part, by, reason }) => {
             Ok(Event::PartResumed { part: required("part", part)?, by, reason })
         }

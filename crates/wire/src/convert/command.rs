@@ -229,6 +229,12 @@ fn to_kind(command: &Command) -> Kind {
             ticket: ticket.clone(),
             lasting_ms: ms(*lasting),
         }),
+        Command::Steer { service, request, reason, overriding } => Kind::Steer(pb::Steer {
+            service: service.to_string(),
+            request: Some(request.to_proto()),
+            reason: reason.clone(),
+            overriding: overriding.iter().map(ToString::to_string).collect(),
+        }),
         Command::EndPause { part, reason } => {
             Kind::EndPause(pb::EndPause { part: Some(part.to_proto()), reason: reason.clone() })
         }
@@ -430,6 +436,12 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
             let (part, lasting) = (optional("part", part)?, from_ms(lasting_ms));
             Ok(Command::SetPause { part, reason, ticket, lasting })
         }
+        Kind::Steer(pb::Steer { service, request, reason, overriding }) => Ok(Command::Steer {
+            service: parse("service", &service)?,
+            request: required("request", request)?,
+            reason,
+            overriding: super::primitive::parse_each("overriding", &overriding)?,
+        }),
         Kind::EndPause(pb::EndPause { part, reason }) => {
             Ok(Command::EndPause { part: required("part", part)?, reason })
         }
@@ -484,6 +496,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ReportChange(_) => "report_change",
         Kind::ReportAlerts(_) => "report_alerts",
         Kind::RecordEvents(_) => "record_events",
+        Kind::Steer(_) => "steer",
         Kind::SetPause(_) => "set_pause",
         Kind::EndPause(_) => "end_pause",
     }

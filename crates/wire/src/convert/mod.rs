@@ -11,6 +11,7 @@ mod check;
 mod command;
 mod convergence;
 mod copied;
+mod guidance;
 mod incident;
 mod membership;
 mod objective;

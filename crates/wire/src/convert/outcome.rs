@@ -80,6 +80,9 @@ impl Convert for Rejection {
             Self::Frozen { problem, next_step } => {
                 Refused::Frozen(pb::MembershipRefused { problem, next_step })
             }
+            Self::Unsafe { problem, next_step } => {
+                Refused::UnsafeMove(pb::MembershipRefused { problem, next_step })
+            }
             Self::Update(refusal) => Refused::Update(refusal.to_proto()),
             Self::Membership { problem, next_step } => {
                 Refused::Membership(pb::MembershipRefused { problem, next_step })
@@ -119,6 +122,9 @@ impl Convert for Rejection {
             }
             Refused::Frozen(pb::MembershipRefused { problem, next_step }) => {
                 Self::Frozen { problem, next_step }
+            }
+            Refused::UnsafeMove(pb::MembershipRefused { problem, next_step }) => {
+                Self::Unsafe { problem, next_step }
             }
             Refused::Update(refusal) => Self::Update(UpdateRefusal::from_proto(refusal)?),
             Refused::Membership(pb::MembershipRefused { problem, next_step }) => {

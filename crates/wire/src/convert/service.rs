@@ -15,7 +15,7 @@ use super::primitive::{
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
-enumeration!(Mode, Mode { Enforce, Observe });
+enumeration!(Mode, Mode { Enforce, Observe, Approve, Manual });
 enumeration!(Failback, Failback { Auto, Manual });
 
 impl Convert for Service {

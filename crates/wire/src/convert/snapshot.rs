@@ -7,6 +7,7 @@ use holdfast_core::alert::Outbox;
 use holdfast_core::call::HookCalls;
 use holdfast_core::command::Outcome;
 use holdfast_core::copied::Copied;
+use holdfast_core::guidance::Guidance;
 use holdfast_core::observation::Target;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
 use holdfast_core::revision::Revisions;
@@ -307,6 +308,7 @@ fn service(state: &ServiceState) -> pb::ServiceState {
             .collect(),
         recheck_ms: state.recheck.map(|at| at.0),
         unjudged: state.unjudged.iter().map(ToString::to_string).collect(),
+        guidance: (state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
     }
 }
 
@@ -334,6 +336,7 @@ fn from_service(
         })?,
         recheck: proto.recheck_ms.map(Timestamp),
         unjudged: each("unjudged", proto.unjudged, |check: String| parse("check", &check))?,
+        guidance: optional("guidance", proto.guidance)?.unwrap_or_default(),
         spec: Arc::new(spec),
     };
     Ok((state.spec.id.clone(), Arc::new(state)))

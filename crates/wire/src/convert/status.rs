@@ -16,7 +16,7 @@ use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
 enumeration!(Verdict, Verdict { Unknown, Up, Down });
-enumeration!(Basis, Basis { Unjudged, Healthy, Ordered, AllDown });
+enumeration!(Basis, Basis { Unjudged, Healthy, Ordered, AllDown, Split });
 enumeration!(Cause, Cause { Declared, Ordered, Failed, Recovered, Judged });
 enumeration!(Standing, Standing { Up, Unsure, Down });
 enumeration!(
@@ -31,6 +31,10 @@ enumeration!(
         GroupBudget,
         ObserveMode,
         Maintenance,
+        Approval,
+        ManualMode,
+        AwaitsPlan,
+        SafetyRule,
     }
 );
 

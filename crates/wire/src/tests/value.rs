@@ -3,6 +3,7 @@
 mod call;
 mod command;
 mod event;
+mod guidance;
 mod incident;
 mod lookup;
 mod objective;

@@ -126,6 +126,9 @@ fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Optio
     };
     let told = format!("{when} ({})", words::block(blocked.reason));
     let Some(pool) = pool else { return Some(told) };
+    if blocked.reason() == pb::BlockReason::Approval {
+        return Some(format!("{told}: holdfast service approve {service} --to {pool} --reason …"));
+    }
     // Once a shorter order has ended, the pool would have to wait again.
     let minutes = left.unwrap_or(HOUR_MS).div_ceil(MINUTE_MS).max(1);
     Some(format!(

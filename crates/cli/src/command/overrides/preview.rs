@@ -17,6 +17,7 @@ pub(super) async fn fetch(
     client: &Client,
     (service, order): (&ServiceId, &pb::Order),
     lasting_ms: u64,
+    override_rules: &[String],
 ) -> Result<pb::PreviewOverrideResponse, Failure> {
     let what = format!("preview the order for service {service}");
     let answer = read_in_silence(client, what, false, async |channel, consistency| {
@@ -25,6 +26,7 @@ pub(super) async fn fetch(
             service: service.to_string(),
             order: Some(order.clone()),
             lasting_ms,
+            override_rules: override_rules.to_vec(),
             ..Default::default()
         };
         overrides(channel).preview_override(client.request(message)).await

@@ -198,6 +198,16 @@ spec:
     password: for-tests
 ---
 apiVersion: holdfast/v1
+kind: Switch
+metadata: { name: failovers }
+spec: { enabled: true, reason: the migration is over }
+---
+apiVersion: holdfast/v1
+kind: SafetyRule
+metadata: { name: careful }
+spec: { matchers: ['tier="0"'], min_regions: 2, switch: failovers, wait: 5m }
+---
+apiVersion: holdfast/v1
 kind: Exclusion
 metadata: { name: flood }
 spec:

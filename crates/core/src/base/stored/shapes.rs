@@ -156,10 +156,10 @@ const SHAPES: &[Shape] = shapes! {
     AttemptResult [ Done { message } Later { retry_at perhaps_done reason } Refused
         Incomplete { retry_at missing reason } ]
     Automatic { active detour admission }
-    Basis [ Unjudged Healthy Ordered AllDown ]
+    Basis [ Unjudged Healthy Ordered AllDown Split @13 ]
     Binding { priority target params }
     BlockReason [ Paused WarmUp Cooldown HoldDown ManualFailback ServiceBudget GroupBudget ObserveMode
-        Maintenance @9 ]
+        Maintenance @9 Approval @13 ManualMode @13 AwaitsPlan @13 SafetyRule @13 ]
     Blocked { reason until wanted }
     BodyExpectation [ Contains Matches Pointer { pointer equals } ]
     BudgetMethod [ occurrences timeslices ratio_timeslices ]
@@ -196,7 +196,8 @@ const SHAPES: &[Shape] = shapes! {
         ChangeOutbox @9 { to change } RecordPlan @9 { term key plan } OpenIncident @9 ChangeIncident @9 { id change } ReportChange @9 ReportAlerts @9 { alerts }
         SetPause @9 { part reason ticket lasting } EndPause @9 { part reason }
         RecordEvents @11 { slo term slices } KeepWatch @12
-        ChangeCall @13 { agent id change } TestHook @13 ]
+        ChangeCall @13 { agent id change } TestHook @13
+        Steer @13 { service request reason overriding } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -236,7 +237,8 @@ const SHAPES: &[Shape] = shapes! {
         IncidentChanged @9 { incident change } OutsideChangeBegan @9 { author text link }
         OutsideChangeEnded @9 { change text } PartPaused @9 { part pause } PartResumed @9 { part by reason }
         BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry }
-        CallOpened @13 { key hook action owner epoch } CallEnded @13 { key hook action agent attempts result } ]
+        CallOpened @13 { key hook action owner epoch } CallEnded @13 { key hook action agent attempts result }
+        Guided @13 ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -264,6 +266,10 @@ const SHAPES: &[Shape] = shapes! {
     GroupKey { receiver route labels }
     GroupState { told next }
     GrpcCheck { port service tls }
+    Guidance { placement fault window_drains withheld_by shifted_at }
+    GuidanceChange [ Placed { plan run layout } Unplaced { plan back reason } FaultInjected
+        FaultWithdrawn { drill reason } MoveApproved { pool reason } RuleOverridden { rule problem }
+        DrainWithheld { rule problem } ]
     Head { length hash }
     HeartbeatCheck { ttl }
     Hole { start low to owed }
@@ -284,6 +290,7 @@ const SHAPES: &[Shape] = shapes! {
     IncidentRule { matchers respond_within @10 resolve_within @10 }
     IncidentStatus [ Investigating Identified Monitoring Resolved ]
     Indicator [ time latency events prometheus ]
+    InjectedFault { drill endpoints until }
     Journey { services at_least percent weights alerts }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     LastNotice { at firing acknowledged reached }
@@ -296,7 +303,7 @@ const SHAPES: &[Shape] = shapes! {
     Member { name region peer_address api_address directory }
     Membership { members voters joint retired retired_through requested former @2 }
     MembershipChange [ Add { id member } Promote Remove TransferLeadership Update @2 { id peer_address api_address } ]
-    Mode [ Enforce Observe ]
+    Mode [ Enforce Observe Approve @13 Manual @13 ]
     NameAnswers { service epoch refused sets }
     NameServer { name addresses }
     Nearness { least next }
@@ -333,6 +340,7 @@ const SHAPES: &[Shape] = shapes! {
     Plan { declared rules until spans }
     Policy [ Failover Weighted Multivalue { max } Sticky Steered ]
     Pool { name region priority weight min_up endpoints }
+    PoolLayout { pool share drained }
     Position { base head hole index }
     Postmortem { status owner }
     PostmortemStatus [ Draft InReview Completed ]
@@ -359,22 +367,24 @@ const SHAPES: &[Shape] = shapes! {
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner
         next_step } OutsideZones { name zones } InUse { name user next_step } InvalidOrder Superseded LimitReached
         { what limit } Signing { problem next_step } Update Membership { problem next_step } Denied @5 { problem next_step }
-        Frozen @9 { problem next_step } ]
+        Frozen @9 { problem next_step } Unsafe @13 { problem next_step } ]
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
     Report { agent boot sequence extent observations }
     Requested { index request_id change }
     Resource { name spec }
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 Hook @13 ]
+        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13 ]
     ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 Hook @13 ]
+        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13 ]
     ResourceState { spec revision }
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
     Role { allow }
     RoleBinding { role subjects on until }
     Rules { v4 v6 places sites }
+    SafetyRule { matchers min_regions switch wait }
+    SafetySwitch { enabled reason }
     Scope [ Endpoint Pool ]
     Sealed { key nonce ciphertext }
     Selection { active served refused basis }
@@ -384,8 +394,9 @@ const SHAPES: &[Shape] = shapes! {
     ServiceContext { owner depends_on objectives @11 redundancy @11 }
     ServiceDns { name ttl ttl_min tier txt https }
     ServiceOwner { team escalation runbook chat steward runbook_reviewed @10 }
+    ServicePlacement { plan run layout set_at from reached }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at
-        endpoints ttl convergence departures @2 recheck @2 unjudged @2 }
+        endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13 }
     Settings { warm_up max_moves window ttl_floor upgrade_after @2 }
     SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2 }
     Severity [ Info Warning Error Critical ]
@@ -410,6 +421,7 @@ const SHAPES: &[Shape] = shapes! {
     Standing [ Up Unsure Down ]
     StatusPage { title url time_zone groups receiver }
     StatusRange { from to }
+    SteerRequest [ Order { order lasting ticket } Approve Unplace ]
     Steered { geo nearest then }
     Steering { geo regions by_place pools rows columns groups }
     Step [ Pinned { pool order } Pool { pool priority up held out min_up standing } Wanted { active endpoints }

@@ -80,7 +80,7 @@ impl Selector<'_> {
         }
         let present = present.filter(populated);
         if let Some((pin, _)) = self.pin
-            && present.is_none_or(|present| pin.priority < present.priority)
+            && present.is_none_or(|present| self.is_better(pin, present))
             && self.standing(pin, automatic, Lens::Ordered) == Standing::Up
         {
             return Some(pin.name.clone());
@@ -113,7 +113,7 @@ impl Selector<'_> {
         if active.is_some()
             && let Some(up) = self.first_up(automatic)
         {
-            if awaiting.is_some_and(|pool| pool.priority < up.priority) {
+            if awaiting.is_some_and(|pool| self.is_better(pool, up)) {
                 automatic.detour = Some(up.name.clone());
             } else {
                 automatic.active = Some(up.name.clone());

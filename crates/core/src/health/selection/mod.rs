@@ -22,6 +22,9 @@
 //! can see need no gate at all. Logic version 1 has the gates of a move there as well, and lets a
 //! return skip the hold-down when most of a pool is out.
 //!
+//! A plan can prefer another pool, or give one a share of the answers ([`Guide`]). A mode, a plan
+//! or a safety rule can hold every move between pools, after all other brakes have let it pass.
+//!
 //! A stale verdict moves nothing by itself, in neither direction. Only a departure may choose a
 //! pool whose last verdict was up, rather than treat everything as down. It also removes endpoints
 //! whose last verdict was down.
@@ -37,6 +40,7 @@ mod project;
 mod reasons;
 mod returns;
 mod selector;
+mod shares;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -103,6 +107,21 @@ pub struct Inputs<'a> {
     pub version_9: bool,
     /// Brakes that can block a move.
     pub brakes: Brakes<'a>,
+    /// What plans, modes and safety rules ask for.
+    pub guide: Guide<'a>,
+}
+
+/// What plans, modes and safety rules ask of a decision; nothing by default.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Guide<'a> {
+    /// Pool that ranks before all others, whatever its priority.
+    pub preferred: Option<&'a PoolName>,
+    /// Pool that gets a share of the answers, in percent.
+    pub share: Option<(&'a PoolName, u8)>,
+    /// Brake for every move between pools, with the time at which it ends by itself.
+    pub hold: Option<(BlockReason, Option<Timestamp>)>,
+    /// `true` if `fail_open` serves only the pool in charge, because others choose the next one.
+    pub stays: bool,
 }
 
 /// Brakes for automatic moves at one moment.
@@ -179,7 +198,7 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
             break;
         }
     }
-    let steps = selector.reasoning(&course);
+    let steps = selector.without_share().reasoning(&course);
     let Course { automatic, selection, cause, blocked, recheck, .. } = course;
     Decision { automatic, selection, cause, blocked, steps, recheck, settled }
 }
@@ -238,7 +257,9 @@ impl Selector<'_> {
             }
             _ => cause,
         });
-        match gate(reach) {
+        // After an outage too, which `reach` does not count as a move.
+        let hold = self.inputs.guide.hold.filter(|_| course.selection.active != wanted.active);
+        match gate(reach).or(hold) {
             Some((reason, until)) => {
                 if self.inputs.departures.is_some() {
                     course.recheck = course.recheck.into_iter().chain(until).min();
@@ -259,7 +280,7 @@ impl Selector<'_> {
     /// Under logic version 1 every change counts as a move.
     fn reach(&self, from: &Selection, to: &Selection) -> Reach {
         let is_drained =
-            |one: &Served| self.inputs.version_8 && self.footing(&one.endpoint).drained;
+            |one: &Served| self.inputs.version_8 && self.given_footing(&one.endpoint).drained;
         let dead = |one: &Served| self.is_found_down(one) || is_drained(one);
         if self.inputs.departures.is_none() {
             Reach::Between

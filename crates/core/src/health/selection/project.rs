@@ -14,6 +14,11 @@ use crate::spec::{AllDown, Endpoint, Policy, Pool};
 
 impl<'a> Selector<'a> {
     pub(super) fn project(&self, automatic: &Automatic) -> Selection {
+        self.with_share(self.project_whole(automatic), automatic)
+    }
+
+    /// Returns the selection without the share of a plan.
+    fn project_whole(&self, automatic: &Automatic) -> Selection {
         let serving = self.serving_pool(automatic);
         let pools: Vec<&Pool> = match serving {
             Some(pool) => [pool].into(),
@@ -138,6 +143,10 @@ impl<'a> Selector<'a> {
                 self.spared(endpoints.collect())
             }
             AllDown::LastKnownGood => self.last_known_good(),
+            AllDown::FailOpen if self.inputs.guide.stays => {
+                let own = spec.endpoints().filter(|(pool, _)| Some(&pool.name) == active.as_ref());
+                self.spared(own.collect())
+            }
             AllDown::FailOpen => Vec::new(),
         };
         let served =

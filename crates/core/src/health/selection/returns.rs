@@ -97,9 +97,9 @@ impl Selector<'_> {
         }
         let present = detour.unwrap_or(active);
         let better = self.first_up(&course.automatic);
-        let Some(better) = better.filter(|pool| pool.priority < present.priority) else { return };
+        let Some(better) = better.filter(|pool| self.is_better(pool, present)) else { return };
         let mut next = course.automatic.clone();
-        if better.priority < active.priority {
+        if self.is_better(better, active) {
             (next.active, next.detour) = (Some(better.name.clone()), None);
         } else {
             next.detour = Some(better.name.clone());

@@ -4,6 +4,7 @@
 //! Each question has two views of a pool: the observers' verdicts alone, or with the orders in
 //! force. Nothing is changed here.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::{Admission, Automatic, Inputs};
@@ -39,23 +40,49 @@ pub(super) struct Selector<'a> {
     pub(super) inputs: &'a Inputs<'a>,
     /// Pin in force, if its pool is still declared and has an endpoint.
     pub(super) pin: Option<(&'a Pool, OverrideId)>,
-    /// Pools by priority, the preferred first.
+    /// Pools by rank, the preferred first.
     pub(super) pools: Vec<&'a Pool>,
+    /// Endpoints of the pool that gets a share; they count as drained for the other answers.
+    shared: BTreeSet<&'a EndpointName>,
+}
+
+/// Returns the rank of a pool; the lowest comes first.
+fn rank(inputs: &Inputs<'_>, pool: &Pool) -> (bool, u16) {
+    (inputs.guide.preferred != Some(&pool.name), pool.priority)
 }
 
 impl<'a> Selector<'a> {
     pub(super) fn new(inputs: &'a Inputs<'a>) -> Self {
         let mut pools: Vec<&Pool> = inputs.spec.pools.iter().collect();
-        pools.sort_by_key(|pool| pool.priority);
+        pools.sort_by_key(|pool| rank(inputs, pool));
         let pin = inputs.pin.and_then(|(name, order)| {
             let pool =
                 pools.iter().find(|pool| pool.name == *name && !pool.endpoints.is_empty())?;
             Some((*pool, order))
         });
-        Self { inputs, pin, pools }
+        let shared = inputs.guide.share.filter(|_| pin.is_none());
+        let shared = shared.and_then(|(name, _)| pools.iter().copied().find(|it| it.name == *name));
+        let shared = shared.into_iter().flat_map(|pool| &pool.endpoints);
+        Self { inputs, pin, pools, shared: shared.map(|endpoint| &endpoint.name).collect() }
+    }
+
+    /// Returns a selector for which the pool with a share stands like any other.
+    pub(super) fn without_share(self) -> Self {
+        Self { shared: BTreeSet::new(), ..self }
+    }
+
+    /// Returns `true` if a pool ranks before another.
+    pub(super) fn is_better(&self, pool: &Pool, than: &Pool) -> bool {
+        rank(self.inputs, pool) < rank(self.inputs, than)
     }
 
     pub(super) fn footing(&self, name: &EndpointName) -> Footing {
+        let given = self.given_footing(name);
+        Footing { drained: given.drained || self.shared.contains(name), ..given }
+    }
+
+    /// Returns the footing of an endpoint, regardless of a share.
+    pub(super) fn given_footing(&self, name: &EndpointName) -> Footing {
         self.inputs.footings.get(name).copied().unwrap_or_default()
     }
 

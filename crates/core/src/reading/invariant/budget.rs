@@ -9,12 +9,16 @@ use alloc::format;
 use core::time::Duration;
 
 use super::{Property, Violation, broken};
+use crate::alert::labels_of_endpoint;
 use crate::audit::Record;
 use crate::decision::{Cause, Served};
 use crate::event::Event;
-use crate::id::{EndpointName, OverrideId, ServiceId};
+use crate::guidance::GuidanceChange;
+use crate::id::{EndpointName, OverrideId, PoolName, ServiceId};
 use crate::overrides::{Order, Override};
+use crate::plan::under_way;
 use crate::quorum::Verdict;
+use crate::resource::{Effect, ResourceSpec};
 use crate::state::MOVES_CHANGE_POOLS;
 use crate::time::Timestamp;
 use crate::view::View;
@@ -28,6 +32,10 @@ pub struct Budget {
     down: BTreeSet<(ServiceId, EndpointName)>,
     /// Orders in force.
     orders: BTreeMap<OverrideId, Override>,
+    /// Pools that placements drain.
+    placed: BTreeMap<ServiceId, BTreeSet<PoolName>>,
+    /// Endpoints that faults count as down.
+    faults: BTreeMap<ServiceId, BTreeSet<EndpointName>>,
 }
 
 impl Budget {
@@ -54,6 +62,7 @@ impl Budget {
                 (Event::OverrideEnded { order, .. }, _) => {
                     self.orders.remove(&order.id);
                 }
+                (Event::Guided(change), Some(service)) => self.follow(service, change),
                 (Event::SettingsChanged { .. }, _) => self.group.clear(),
                 (Event::SelectionChanged { from, to, cause, .. }, Some(service))
                     if cause.is_automatic() && from.changes_pool(to) =>
@@ -61,7 +70,7 @@ impl Budget {
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
-                            || self.is_unfit(view, service, &from.served))
+                            || self.is_unfit((view, at), service, &from.served))
                             && view.answers.logic_version >= MOVES_CHANGE_POOLS;
                         self.count_service(view, service, at, left)?;
                     }
@@ -75,10 +84,30 @@ impl Budget {
         Ok(())
     }
 
+    /// Notes what placements and faults take out.
+    fn follow(&mut self, service: &ServiceId, change: &GuidanceChange) {
+        match change {
+            GuidanceChange::Placed { layout, .. } => {
+                self.placed.insert(service.clone(), layout.drained.clone());
+            }
+            GuidanceChange::Unplaced { .. } => drop(self.placed.remove(service)),
+            GuidanceChange::FaultInjected(fault) => {
+                self.faults.insert(service.clone(), fault.endpoints.clone());
+            }
+            GuidanceChange::FaultWithdrawn { .. } => drop(self.faults.remove(service)),
+            _ => {}
+        }
+    }
+
     /// Returns `true` if all of these served endpoints are down or drained.
     ///
     /// Records that follow a snapshot lack earlier verdicts and orders, so the view counts too.
-    fn is_unfit(&self, view: &View, service: &ServiceId, served: &[Served]) -> bool {
+    fn is_unfit(
+        &self,
+        (view, at): (&View, Timestamp),
+        service: &ServiceId,
+        served: &[Served],
+    ) -> bool {
         let endpoints = view.services.get(service).map_or(&[][..], |status| &status.endpoints);
         let down = |one: &Served| {
             self.down.contains(&(service.clone(), one.endpoint.clone()))
@@ -92,7 +121,14 @@ impl Budget {
                 matches!(&order.order, Order::Drain(scope) if scope.covers(&one.endpoint, Some(&one.pool)))
             })
         };
-        served.iter().all(|one| down(one) || drained(one))
+        let present = view.services.get(service).map(|status| &status.guidance);
+        let guided = |one: &Served| {
+            present.is_some_and(|it| it.drains(&one.pool) || it.fails(&one.endpoint))
+                || self.placed.get(service).is_some_and(|pools| pools.contains(&one.pool))
+                || self.faults.get(service).is_some_and(|failed| failed.contains(&one.endpoint))
+        };
+        let in_window = |one: &Served| is_in_window(view, at, service, &one.endpoint);
+        served.iter().all(|one| down(one) || drained(one) || guided(one) || in_window(one))
     }
 
     fn count_service(
@@ -119,6 +155,23 @@ impl Budget {
         }
         Err(broken(Property::S9, format!("the group moved {count} times in {:?}", settings.window)))
     }
+}
+
+/// Returns `true` if a maintenance window drains an endpoint at this time.
+///
+/// No record has the times of windows, so they come from the view.
+fn is_in_window(view: &View, at: Timestamp, id: &ServiceId, name: &EndpointName) -> bool {
+    let Some(spec) = view.services.get(id).map(|status| &status.spec) else { return false };
+    let Some(endpoint) = spec.endpoint(name) else { return false };
+    let labels = labels_of_endpoint(spec, view.owners.get(&format!("service/{id}")), endpoint);
+    let mut present = view.plans.iter().filter(|(_, plan)| under_way(&plan.spans, at).is_some());
+    present.any(|(key, _)| match view.resources.get(key).map(|state| &state.spec) {
+        Some(ResourceSpec::Maintenance(window)) => {
+            window.effects.contains(&Effect::Drain)
+                && window.covers().is_ok_and(|covers| covers.matches(&labels))
+        }
+        _ => false,
+    })
 }
 
 /// Last records of a history that changed a budget; the view shows only the last budgets.

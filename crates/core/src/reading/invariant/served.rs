@@ -11,7 +11,7 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Property, Violation, broken};
-use crate::decision::Selection;
+use crate::decision::{Basis, Selection};
 use crate::id::{AgentId, Epoch, ServiceId};
 use crate::spec::Address;
 use crate::view::View;
@@ -71,7 +71,7 @@ impl Served {
 
 /// Returns `true` if an answer can come from this selection.
 ///
-/// For failover it has all addresses of one family, otherwise a part of them.
+/// For failover without a split it has all addresses of one family, otherwise a part of them.
 fn stems_from(observed: &Observed, selection: &Selection) -> bool {
     if observed.refused || selection.refused {
         return observed.refused && selection.refused;
@@ -83,7 +83,9 @@ fn stems_from(observed: &Observed, selection: &Selection) -> bool {
     let Some(first) = observed.addresses.first() else { return selection.served.is_empty() };
     let of_family = |address: &Address| family(address) == family(first);
     let all = selection.served.iter().map(|one| &one.address).filter(|address| of_family(address));
-    let whole = selection.active.is_some() && !matches!(first, Address::Name(_));
+    let whole = selection.active.is_some()
+        && selection.basis != Basis::Split
+        && !matches!(first, Address::Name(_));
     !whole || all.into_iter().all(|address| observed.addresses.contains(address))
 }
 

@@ -12,6 +12,7 @@ use super::moves::AnswerMoves;
 use super::recount;
 use crate::command::{Actor, Command, Entry, Reply};
 use crate::decision::BlockReason;
+use crate::guidance::GuidanceChange;
 use crate::id::{AgentId, BootId, EndpointName, GroupId};
 use crate::name::DnsName;
 use crate::observation::{Extent, Observation, ObserverState, Report, Target};
@@ -112,6 +113,20 @@ impl Group {
         // A change of voters alone makes the group decide nothing.
         if is_reseated || !step.opinions.is_empty() {
             service.recheck = Some(self.now);
+        }
+        self.state = State::restore(data);
+        self.pass_through(self.now);
+    }
+
+    /// Repeats what a plan or a drill did to the service.
+    pub(super) fn guide(&mut self, change: &GuidanceChange) {
+        let mut data = self.state.snapshot().clone();
+        let Some(service) = data.services.get_mut(&self.service.id) else { return };
+        let service = Arc::make_mut(service);
+        service.follow(change, self.now);
+        // The end of a fault has a record, and a renewal of its lease has none.
+        if let Some(fault) = &mut service.guidance.fault {
+            fault.until = Timestamp(u64::MAX);
         }
         self.state = State::restore(data);
         self.pass_through(self.now);

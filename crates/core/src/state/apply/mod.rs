@@ -34,6 +34,7 @@ mod resume;
 mod service;
 mod set_override;
 mod silence_observer;
+mod steer;
 mod test_receiver;
 mod tsig_keys;
 mod update_zone;

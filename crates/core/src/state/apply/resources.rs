@@ -78,7 +78,7 @@ impl State {
         }
         let of_kind = || self.data.resources.keys().filter(|known| known.kind == key.kind).count();
         if stored.is_none() && of_kind() >= ResourceKind::LIMIT {
-            let (what, limit) = (format!("{}s", key.kind.noun()), ResourceKind::LIMIT);
+            let (what, limit) = (key.kind.plural(), ResourceKind::LIMIT);
             return Err(Rejection::LimitReached { what, limit: limit as u64 });
         }
         self.keep_an_admin(&key, Some(&state))?;
@@ -156,6 +156,7 @@ impl State {
         self.end_window(work, key);
         let before = self.declared_resource(key);
         self.remove_resource(key);
+        self.touch_ruled(work, key);
         match key.kind {
             ResourceKind::Binding => {
                 Arc::make_mut(self.data.unindexed().bindings_used).remove(&key.name);
@@ -203,6 +204,7 @@ impl State {
         let state = ResourceState { spec: resource.spec.clone(), revision: work.index };
         self.put_resource(&key, state);
         self.begin_window(work, &key);
+        self.touch_ruled(work, &key);
         if key.kind == ResourceKind::Binding && self.data.logic_version < RECORDS_ONLY_USES {
             let at = self.data.at;
             Arc::make_mut(self.data.unindexed().bindings_used).insert(key.name.clone(), at);

@@ -75,8 +75,12 @@ impl State {
     /// Marks every service whose move this brake blocks for a new decision.
     pub(super) fn touch_held(&self, work: &mut Work<'_>, by: BlockReason) {
         let held = |state: &ServiceState| state.blocked.as_ref().is_some_and(|b| b.reason == by);
-        for (id, _) in self.data.services.iter().filter(|(_, state)| held(state)) {
-            work.touch(id, Touch::Observed);
+        for (id, state) in &self.data.services {
+            // A pause also ends faults, and hides failed pools from the triggers of plans.
+            let heeds = || state.guidance.heeds_pauses() || self.has_trigger(id);
+            if held(state) || by == BlockReason::Paused && heeds() {
+                work.touch(id, Touch::Observed);
+            }
         }
     }
 }

@@ -11,6 +11,7 @@ use super::{Declared, check_revision};
 use crate::command::{Rejection, Reply};
 use crate::decision::Selection;
 use crate::event::Event;
+use crate::guidance::Guidance;
 use crate::id::{EndpointName, Epoch};
 use crate::observation::fingerprint;
 use crate::revision::{Declaration, DeclarationKey};
@@ -109,6 +110,7 @@ impl State {
                 departures: BTreeMap::new(),
                 recheck: None,
                 unjudged: BTreeSet::new(),
+                guidance: Guidance::default(),
             });
         }
         let mark = (self.data.logic_version >= MARKS_BY_INDEX).then_some(work.index);

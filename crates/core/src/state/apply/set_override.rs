@@ -6,9 +6,11 @@ use core::time::Duration;
 use super::{check_order, not_found};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
-use crate::id::{OverrideId, ServiceId};
+use crate::id::{OverrideId, ResourceName, ServiceId};
 use crate::overrides::{Order, Override, Scope};
+use crate::safety::Shift;
 use crate::spec::Service;
+use crate::state::safety::overridden;
 use crate::state::{State, Touch, Work};
 use crate::ttl::{calm_ttl, short_ttl};
 
@@ -19,7 +21,7 @@ impl State {
     pub(in crate::state) fn set_override(
         &mut self,
         work: &mut Work<'_>,
-        (service, order): (&ServiceId, &Order),
+        (service, order, overriding): (&ServiceId, &Order, &[ResourceName]),
         (reason, ticket): (&str, &str),
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
@@ -32,6 +34,9 @@ impl State {
                 what: "overrides".into(),
                 limit: MAX_OVERRIDES as u64,
             });
+        }
+        for refusal in self.ask_rules(service, Shift::Order(order), overriding)? {
+            work.say(Some(service), overridden(refusal));
         }
         let id = OverrideId(work.index);
         let expires_at = self.data.at + lasting;

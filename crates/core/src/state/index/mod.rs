@@ -49,6 +49,7 @@ use crate::call::CallId;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::resource::{ResourceKey, ResourceState, Resources};
+use crate::safety::RuleBook;
 use crate::time::Timestamp;
 
 /// Owner of a DNS name.
@@ -93,6 +94,8 @@ pub(super) struct Index {
     pub(super) regions: RegionIndex,
     /// Objectives by service and by deadline.
     pub(super) objectives: ObjectiveIndex,
+    /// Safety rules with their matchers.
+    pub(super) rules: RuleBook,
 }
 
 impl Index {
@@ -143,6 +146,7 @@ impl Index {
         reschedule(&mut self.ends, key, [end(before), end(after)]);
         self.windows.resource_changed(key, after);
         self.journeys.changed(key, before, after);
+        self.rules.changed(key, after);
     }
 
     /// Derives the rights from roles and bindings again.

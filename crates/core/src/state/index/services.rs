@@ -22,10 +22,12 @@ impl IndexedService {
     }
 }
 
-/// Returns the time at which a service has something due: a brake ends, or its TTL changes.
+/// Returns the time at which a service has something due: a brake or a fault ends, or its TTL
+/// changes.
 fn due(service: &ServiceState) -> Option<Timestamp> {
     let held = service.blocked.as_ref().and_then(|blocked| blocked.until);
-    held.into_iter().chain(service.recheck).chain(service.ttl.next).min()
+    let lease = service.guidance.fault.as_ref().map(|fault| fault.until);
+    held.into_iter().chain(lease).chain(service.recheck).chain(service.ttl.next).min()
 }
 
 /// Returns the names that a service answers for: its own, and one per endpoint.

@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
-use crate::decision::Served;
+use crate::decision::{Basis, Served};
 use crate::id::{AgentId, ServiceId};
 use crate::name::DnsName;
 use crate::observation::ObserverState;
@@ -75,7 +75,13 @@ pub(in crate::state) fn records_of_service(
 /// Returns the record sets of a service's own name.
 fn own_sets(data: &Snapshot, state: &ServiceState) -> Vec<RecordSet> {
     let (latencies, served) = (latencies_of(data, state), &state.selection.served);
-    sets_under(data.logic_version, &state.spec, served, (state.ttl.served, &latencies))
+    // The weights of a split say how many answers each endpoint gets.
+    let is_split = state.selection.basis == Basis::Split;
+    let policy = match &state.spec.policy {
+        Policy::Failover | Policy::Multivalue { .. } if is_split => &Policy::Weighted,
+        declared => declared,
+    };
+    sets_under(data.logic_version, (&state.spec, policy), served, (state.ttl.served, &latencies))
 }
 
 /// Returns the latencies of the endpoints, if the service's policy needs them.
@@ -109,16 +115,16 @@ pub(crate) fn service_sets(
     ttl: Duration,
     latencies: &Latencies,
 ) -> Vec<RecordSet> {
-    sets_under(stored::LOGIC_VERSION, spec, served, (ttl, latencies))
+    sets_under(stored::LOGIC_VERSION, (spec, &spec.policy), served, (ttl, latencies))
 }
 
 fn sets_under(
     logic_version: u32,
-    spec: &Service,
+    (spec, policy): (&Service, &Policy),
     served: &[Served],
     (ttl, latencies): (Duration, &Latencies),
 ) -> Vec<RecordSet> {
-    let spread = spec.policy.spread();
+    let spread = policy.spread();
     let one = match spread {
         Spread::All | Spread::Multivalue { .. } => Spread::Multivalue { max: 1 },
         Spread::Weighted | Spread::Sticky => spread,
@@ -128,7 +134,7 @@ fn sets_under(
         served.iter().filter(|s| matches!(s.address, Address::Name(_))).collect();
     if served.first().is_some_and(|first| matches!(first.address, Address::Name(_))) {
         // A CNAME stands alone (RFC 1034, 3.6.2) and there can be only one in an answer.
-        let kept = if spec.policy == Policy::Failover { &aliases[..1] } else { &aliases[..] };
+        let kept = if *policy == Policy::Failover { &aliases[..1] } else { &aliases[..] };
         return Vec::from([maker.set(kept, one, |s| address_data(&s.address))]);
     }
     let mut sets = Vec::new();
@@ -145,7 +151,7 @@ fn sets_under(
     }
     if let Some(https) = spec.dns.https.as_ref().filter(|_| !all.is_empty()) {
         // Where all are answered, one record hints at all of them; where an answer is a choice, each has its own.
-        sets.push(match spec.policy == Policy::Failover {
+        sets.push(match *policy == Policy::Failover {
             true => {
                 let record = (https_data(https, &all, logic_version >= HINTS_ONCE), 1);
                 RecordSet { ttl, pick: Pick::All, records: [record].into() }

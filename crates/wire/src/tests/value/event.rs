@@ -21,7 +21,7 @@ prop_compose! {
     pub(in crate::tests) fn selection()(
         active in of(pool_name()), refused: bool,
         served in vec((pool_name(), endpoint_name(), address(), any::<(u16, u32)>()), 0..3),
-        basis in select(vec![Basis::Unjudged, Basis::Healthy, Basis::Ordered, Basis::AllDown]),
+        basis in select(vec![Basis::Unjudged, Basis::Healthy, Basis::Ordered, Basis::AllDown, Basis::Split]),
     ) -> Selection {
         let one = |(pool, endpoint, address, (port, weight))| {
             Served { pool, endpoint, address, port, weight }
@@ -89,6 +89,7 @@ pub(in crate::tests) fn event() -> impl Strategy<Value = Event> {
         (override_in_force().boxed(), text(), text())
             .prop_map(|(order, by, reason)| Event::OverrideEnded { order, by, reason }),
         pause().prop_map(Event::AutomationPaused),
+        guidance::guided().boxed(),
         (paused_part(), pause()).prop_map(|(part, pause)| Event::PartPaused { part, pause }),
         (paused_part(), text(), text()).prop_map(|(part, by, reason)| Event::PartResumed {
             part,

@@ -96,7 +96,7 @@ pub(in crate::tests) fn all_down() -> impl Strategy<Value = AllDown> {
 
 prop_compose! {
     pub(in crate::tests) fn rules()(
-        mode in select(vec![Mode::Enforce, Mode::Observe]),
+        mode in select(vec![Mode::Enforce, Mode::Observe, Mode::Approve, Mode::Manual]),
         failback in select(vec![Failback::Auto, Failback::Manual]),
         hold_down in ms(), cooldown in ms(), max_moves: u16, window in ms(), all_down in all_down().boxed(),
     ) -> FailoverRules {

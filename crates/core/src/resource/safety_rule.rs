@@ -1,0 +1,92 @@
+//! Safety rules (`kind: SafetyRule`) and their switches (`kind: Switch`).
+//!
+//! A rule binds automatic moves, orders, maintenance windows, plans and drills alike.
+//! [`safety`](crate::safety) decides what it refuses.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{DeclarationKey, Period, Plain, ResourceKey, ResourceKind, matchers};
+use crate::alert::Matchers;
+use crate::id::ResourceName;
+use crate::spec::{Service, SpecError, spec_error};
+
+/// Longest wait between two moves.
+const LONGEST_WAIT: Duration = Duration::from_secs(86_400);
+/// Longest reason, in bytes.
+const LONGEST_REASON: usize = 500;
+/// Objects that a rule covers, with their labels.
+const COVERED: (&str, &[&str]) = ("services", &["namespace", "service", "tier", "owner"]);
+
+/// A safety rule, as people declare it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SafetyRule {
+    /// Matchers of the covered services, such as `tier="0"`; all if empty.
+    #[serde(default, deserialize_with = "matchers::of_safety_rule")]
+    pub matchers: Vec<String>,
+    /// Fewest regions of each service that a change must leave on.
+    #[serde(default)]
+    pub min_regions: Option<u8>,
+    /// Switch that must be on for any change.
+    #[serde(default)]
+    pub switch: Option<ResourceName>,
+    /// Least time between two moves of a service.
+    #[serde(default)]
+    pub wait: Option<Period>,
+}
+
+impl SafetyRule {
+    /// Returns the matchers of the covered services. Errors: a text is no matcher.
+    pub fn covers(&self) -> Result<Matchers, SpecError> {
+        matchers::parsed(&self.matchers)
+    }
+}
+
+impl Plain for SafetyRule {
+    fn validate(&self) -> Result<(), SpecError> {
+        matchers::check_labels(&self.covers()?, COVERED)?;
+        if self.min_regions.is_none() && self.switch.is_none() && self.wait.is_none() {
+            return Err(spec_error("min_regions", "a rule needs min_regions, switch or wait"));
+        }
+        let possible = 1..=Service::MAX_POOLS;
+        if self.min_regions.is_some_and(|least| !possible.contains(&usize::from(least))) {
+            let problem = alloc::format!("must be 1 to {}", Service::MAX_POOLS);
+            return Err(spec_error("min_regions", problem));
+        }
+        let possible = Duration::from_secs(1)..=LONGEST_WAIT;
+        if self.wait.is_some_and(|wait| !possible.contains(&wait.0)) {
+            return Err(spec_error("wait", "must be 1s to 1d"));
+        }
+        Ok(())
+    }
+
+    fn references(&self) -> Vec<(&'static str, DeclarationKey)> {
+        let key =
+            |name: &ResourceName| ResourceKey { kind: ResourceKind::Switch, name: name.clone() };
+        self.switch.iter().map(|name| ("switch", DeclarationKey::Resource(key(name)))).collect()
+    }
+}
+
+/// A switch, as people set it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SafetySwitch {
+    /// `true` if the switch is on, so its rules allow changes.
+    pub enabled: bool,
+    /// Reason for the present position; may be empty.
+    #[serde(default)]
+    pub reason: String,
+}
+
+impl Plain for SafetySwitch {
+    fn validate(&self) -> Result<(), SpecError> {
+        if self.reason.len() > LONGEST_REASON {
+            return Err(spec_error("reason", alloc::format!("at most {LONGEST_REASON} bytes")));
+        }
+        Ok(())
+    }
+}

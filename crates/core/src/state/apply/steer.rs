@@ -1,0 +1,84 @@
+//! `Steer`: approves a held move, ends a placement, or gives an order against named safety rules.
+
+use alloc::format;
+use core::time::Duration;
+
+use super::{check_order, not_found};
+use crate::command::{Rejection, Reply};
+use crate::decision::BlockReason;
+use crate::event::Event;
+use crate::guidance::{GuidanceChange, SteerRequest};
+use crate::id::{PoolName, ResourceName, ServiceId};
+use crate::resource::{ResourceKey, ResourceKind};
+use crate::safety::Shift;
+use crate::state::safety::overridden;
+use crate::state::{State, Touch, Work};
+
+impl State {
+    pub(in crate::state) fn steer(
+        &mut self,
+        work: &mut Work<'_>,
+        (id, request): (&ServiceId, &SteerRequest),
+        reason: &str,
+        overriding: &[ResourceName],
+    ) -> Result<Reply, Rejection> {
+        self.service(id)?;
+        self.check_rule_names(overriding)?;
+        check_order((reason, ""), Duration::from_secs(1))?;
+        match request {
+            SteerRequest::Order { order, lasting, ticket } => {
+                self.set_override(work, (id, order, overriding), (reason, ticket), *lasting)
+            }
+            SteerRequest::Approve(pool) => self.approve_move(work, (id, pool), reason, overriding),
+            SteerRequest::Unplace => {
+                let ended = self.end_placement(work, id, false, reason);
+                let missing = || not_found("placement", format!("of service {id}"));
+                work.say(Some(id), ended.ok_or_else(missing)?);
+                Ok(Reply::Done)
+            }
+        }
+    }
+
+    /// Checks that each of these names is that of a safety rule. Errors: the first that is not.
+    pub(in crate::state) fn check_rule_names(
+        &self,
+        names: &[ResourceName],
+    ) -> Result<(), Rejection> {
+        let kind = ResourceKind::SafetyRule;
+        let is_missing = |name: &&ResourceName| {
+            !self.data.resources.contains_key(&ResourceKey { kind, name: (*name).clone() })
+        };
+        names.iter().find(is_missing).map_or(Ok(()), |name| Err(not_found(kind.noun(), name)))
+    }
+
+    /// Lets one held move happen in this entry; the next one is held again.
+    fn approve_move(
+        &mut self,
+        work: &mut Work<'_>,
+        (id, pool): (&ServiceId, &PoolName),
+        reason: &str,
+        overriding: &[ResourceName],
+    ) -> Result<Reply, Rejection> {
+        let refused = |problem| {
+            let next_step = format!("holdfast service explain {id}");
+            Err(Rejection::Unsafe { problem, next_step })
+        };
+        let Some(blocked) = &self.service(id)?.blocked else {
+            return refused(format!("no move of service {id} is held"));
+        };
+        if !matches!(blocked.reason, BlockReason::Approval | BlockReason::SafetyRule) {
+            let brake = blocked.reason.label();
+            return refused(format!("no approval lifts the brake {brake} of service {id}"));
+        }
+        if let Some(wanted) = blocked.wanted.active.as_ref().filter(|wanted| *wanted != pool) {
+            return refused(format!("service {id} would move to pool {wanted}, not to {pool}"));
+        }
+        for refusal in self.ask_rules(id, Shift::Move, overriding)? {
+            work.say(Some(id), overridden(refusal));
+        }
+        let approved = GuidanceChange::MoveApproved { pool: pool.clone(), reason: reason.into() };
+        work.say(Some(id), Event::Guided(approved));
+        work.touch(id, Touch::Approved);
+        Ok(Reply::Done)
+    }
+}

@@ -1,0 +1,50 @@
+//! Placements, faults, and what operators ask about them.
+
+use holdfast_core::guidance::{GuidanceChange, InjectedFault, PoolLayout, SteerRequest};
+use proptest::collection::btree_set;
+
+use super::*;
+
+pub(super) fn guided() -> impl Strategy<Value = Event> {
+    use GuidanceChange as G;
+    let layout = (of(pool_name()), any::<u8>(), btree_set(pool_name(), 0..3))
+        .prop_map(|(pool, share, drained)| PoolLayout { pool, share, drained });
+    let fault = (resource_name(), btree_set(endpoint_name(), 0..3), stamp())
+        .prop_map(|(drill, endpoints, until)| InjectedFault { drill, endpoints, until });
+    let told = || (resource_name(), text());
+    prop_oneof![
+        (resource_name(), any::<u64>(), layout).prop_map(|(plan, run, layout)| G::Placed {
+            plan,
+            run,
+            layout
+        }),
+        (told(), of(pool_name())).prop_map(|((plan, reason), back)| G::Unplaced {
+            plan,
+            back,
+            reason
+        }),
+        fault.prop_map(G::FaultInjected),
+        told().prop_map(|(drill, reason)| G::FaultWithdrawn { drill, reason }),
+        (pool_name(), text()).prop_map(|(pool, reason)| G::MoveApproved { pool, reason }),
+        told().prop_map(|(rule, problem)| G::RuleOverridden { rule, problem }),
+        told().prop_map(|(rule, problem)| G::DrainWithheld { rule, problem }),
+    ]
+    .prop_map(Event::Guided)
+}
+
+pub(super) fn steer() -> impl Strategy<Value = Command> {
+    let request = prop_oneof![
+        (pool_name().prop_map(Order::Pin), ms(), text())
+            .prop_map(|(order, lasting, ticket)| SteerRequest::Order { order, lasting, ticket }),
+        pool_name().prop_map(SteerRequest::Approve),
+        Just(SteerRequest::Unplace),
+    ];
+    (service_id(), request, text(), vec(resource_name(), 0..3)).prop_map(
+        |(service, request, reason, overriding)| Command::Steer {
+            service,
+            request,
+            reason,
+            overriding,
+        },
+    )
+}
