@@ -109,8 +109,7 @@ impl Shop {
         self.apply(Command::AdvanceTime).expect("possible");
         let command = Command::AdvanceTime;
         let entry = Entry { at: self.now, actor: Actor::system(), request_id: None, command };
-        let (index, happenings, touched) = (self.state.index(), Vec::new(), BTreeMap::new());
-        let mut work = Work { index, entry: &entry, happenings, touched };
+        let mut work = Work::new(self.state.index(), &entry);
         let result = deed(&mut self.state, &mut work);
         self.unchecked.extend(self.state.chain(work));
         self.pass(Duration::ZERO);
