@@ -144,6 +144,7 @@ pub(crate) fn service(id: &str, pools: Vec<pb::Pool>, check: pb::Check) -> pb::S
             veto_percent: 33,
         }),
         failover: Some(pb::FailoverRules {
+            exclusive: None,
             mode: pb::Mode::Enforce as i32,
             failback: pb::Failback::Auto as i32,
             hold_down_ms: 500,

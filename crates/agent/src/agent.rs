@@ -24,6 +24,7 @@ use crate::config::{AgentConfig, InitialMember};
 use crate::convergence::Convergences;
 use crate::copies::Copies;
 use crate::gate::Gate;
+use crate::leases::Leasing;
 use crate::observatory::Observatory;
 use crate::observe::heartbeats::Heartbeats;
 use crate::observe::hub::Hub;
@@ -223,6 +224,7 @@ impl RunningAgent {
         agent.begin_observing(config, &cast);
         agent.begin_duties(cast, id);
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
+        Leasing::begin(&agent, config, seams.publisher, seams.clock);
         agent.begin_forming(config);
         Ok(agent)
     }

@@ -27,6 +27,7 @@ mod handover;
 mod http;
 mod lag;
 mod late;
+mod leases;
 mod life;
 mod margin;
 mod objectives;

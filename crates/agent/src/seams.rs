@@ -1,10 +1,11 @@
 //! The real ends of the seams: wall time and randomness of the operating system.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_consensus::Group;
 use holdfast_core::Timestamp;
 use holdfast_core::seam::{Clock, Entropy};
+use rustix::time::{ClockId, clock_gettime};
 
 /// The system's wall clock.
 #[derive(Debug, Clone, Copy, Default)]
@@ -18,6 +19,10 @@ impl Clock for SystemClock {
     fn now(&self) -> Timestamp {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         Timestamp(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    fn uptime(&self) -> Option<Duration> {
+        clock_gettime(ClockId::Boottime).try_into().ok()
     }
 }
 

@@ -142,6 +142,10 @@ fn detail(event: &Event) -> String {
             let entry = e.entry.clone().and_then(|entry| LedgerEntry::from_proto(entry).ok());
             entry.map_or_else(|| e.slo.clone(), |entry| format!("{} {entry}", e.slo))
         }
+        Event::AuthorizationChanged(e) => {
+            let step = holdfast_core::authorization::AuthorizationStep::from_proto(e.step);
+            format!("{} {} (epoch {})", e.endpoint, step.map_or("?", |step| step.label()), e.epoch)
+        }
         Event::CheckUnjudged(e) => {
             let why = words::abstention(e.why.as_ref());
             too_few_can_judge((&e.check, &e.endpoint), e.endpoints as usize, &why)

@@ -235,6 +235,15 @@ pub(crate) fn count(number: usize, one: &str) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
 }
 
+/// The writer of an exclusive service, or the one for which its move waits.
+pub(crate) fn writer(grant: &pb::Authorization) -> String {
+    let endpoint = grant.holder.as_ref().map_or("", |holder| &holder.endpoint);
+    match grant.withdrawal {
+        None => format!("writer {endpoint} (epoch {})", grant.epoch),
+        Some(_) => format!("no writer until {endpoint} has stopped (epoch {})", grant.epoch),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

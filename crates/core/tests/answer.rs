@@ -51,7 +51,7 @@ fn zone(apex: &str) -> (DnsName, Arc<ZoneAnswers>) {
 }
 
 fn at(sets: Vec<RecordSet>) -> Arc<NameAnswers> {
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets })
+    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
 }
 
 fn view() -> Answers {
@@ -63,6 +63,7 @@ fn view() -> Answers {
         epoch: Epoch(3),
         refused: true,
         sets: vec![all(&[a(99)])],
+        lease: None,
     };
     let names = [
         ("ns1.example.test", at(vec![all(&[a(53)]), all(&[aaaa(53)])])),

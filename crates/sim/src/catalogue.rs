@@ -1,12 +1,12 @@
-//! What is declared in every run: one zone, four services with endpoints that fail, and services without endpoints
-//! that clients write to.
+//! What is declared in every run: one zone, four services with endpoints that fail, an exclusive one, and
+//! services without endpoints that clients write to.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use holdfast_core::spec::{
-    Address, AllDown, Check, CheckKind, Endpoint, Failback, FailoverRules, NameServer, Policy,
-    Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
+    Address, AllDown, Check, CheckKind, Endpoint, Exclusive, Failback, FailoverRules, NameServer,
+    Policy, Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
 use holdfast_core::{CheckName, DnsName, EndpointName, PoolName, ServiceId};
 
@@ -58,6 +58,17 @@ pub(crate) fn services(lone: bool) -> Vec<Service> {
         services.iter_mut().for_each(|service| service.quorum = quorum);
     }
     services
+}
+
+/// The exclusive service. Its two endpoints have addresses of `shop`, so they fail with those.
+pub(crate) fn vault() -> Service {
+    let exclusive = Exclusive { lease: Duration::from_millis(1500), ..Exclusive::default() };
+    let rules = FailoverRules {
+        failback: Failback::Manual,
+        exclusive: Some(exclusive),
+        ..services(false).remove(SHOP).failover
+    };
+    service(0, "vault", &[1, 1], (Policy::Failover, rules))
 }
 
 /// A service without endpoints that holds what a client wrote.
@@ -129,7 +140,7 @@ mod tests {
     #[test]
     fn everything_declared_is_possible() {
         zone().validate().expect("the zone");
-        for service in services(false).into_iter().chain([ledger(1, "text")]) {
+        for service in services(false).into_iter().chain([ledger(1, "text"), vault()]) {
             service.validate().expect("the service");
         }
     }

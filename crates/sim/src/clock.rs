@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use holdfast_core::seam::Clock;
 use holdfast_core::{AgentId, Timestamp};
@@ -17,19 +18,23 @@ const BEGINNING_MS: i64 = 1_767_225_600_000;
 const SKEW_MS: u64 = 400;
 /// And drifts by up to this many millionths.
 const DRIFT_PPM: u64 = 200;
+/// Paces of the clocks that measure leases, in hundredths of the true one.
+pub(crate) const PACES: [u32; 3] = [99, 100, 101];
 
 /// The clocks of all agents; each is there once somebody looks at it.
 pub(crate) struct Clocks {
     begun: Instant,
     seed: u64,
+    /// `true` if the clocks that measure leases stand still.
+    stopped: bool,
     coverage: Coverage,
     clocks: Mutex<BTreeMap<AgentId, Arc<SimClock>>>,
 }
 
 impl Clocks {
-    pub(crate) fn new(seed: u64, coverage: &Coverage) -> Self {
+    pub(crate) fn new(seed: u64, stopped: bool, coverage: &Coverage) -> Self {
         let (begun, coverage) = (Instant::now(), coverage.clone());
-        Self { begun, seed, coverage, clocks: Mutex::default() }
+        Self { begun, seed, stopped, coverage, clocks: Mutex::default() }
     }
 
     /// The clock of an agent's machine.
@@ -47,6 +52,7 @@ impl Clocks {
             begun: self.begun,
             offset: AtomicI64::new(centred(SKEW_MS)),
             drift_ppm: centred(DRIFT_PPM),
+            pace: if self.stopped { 0 } else { *dice.pick(&PACES) },
             jumps: AtomicU64::new(0),
             coverage: self.coverage.clone(),
         }
@@ -58,6 +64,7 @@ pub(crate) struct SimClock {
     begun: Instant,
     offset: AtomicI64,
     drift_ppm: i64,
+    pace: u32,
     /// Jumps that nobody has read the clock since.
     jumps: AtomicU64,
     coverage: Coverage,
@@ -80,5 +87,9 @@ impl Clock for SimClock {
         let drifted = micros / 1000 + micros / 1_000_000 * self.drift_ppm / 1000;
         let now = BEGINNING_MS + drifted + self.offset.load(Ordering::Relaxed);
         Timestamp(u64::try_from(now).unwrap_or(0))
+    }
+
+    fn uptime(&self) -> Option<Duration> {
+        Some(self.begun.elapsed() * self.pace / 100)
     }
 }

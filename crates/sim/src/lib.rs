@@ -37,6 +37,7 @@ mod trace;
 mod truth;
 mod watchers;
 mod world;
+mod writers;
 
 pub use run::{Options, RunReport, run};
 pub use sabotage::Sabotage;

@@ -28,6 +28,7 @@ use crate::plan::Plan;
 use crate::sabotage::Sabotage;
 use crate::stage::Stage;
 use crate::trace::{Trace, note};
+use crate::writers;
 
 /// Beyond the faults, a run lasts at most so long; more means that something waits for ever.
 const LONGEST_CALM: Duration = Duration::from_secs(300);
@@ -158,18 +159,21 @@ async fn script(
     liveness::formation(stage).await?;
     stage.note_members();
     declare_everything(stage).await?;
+    let _writers = writers::begin(stage);
     liveness::recovery(stage).await?;
     measured.timed[0] = liveness::failover(stage).await?;
 
     let clients = clients::begin(stage, history);
+    let orders = writers::keep_moving(stage);
     nemesis.play().await?;
-    drop(clients);
+    drop((clients, orders));
     nemesis.mend().await?;
     nemesis.settle().await?;
     measured.agreed = liveness::agreement(stage).await?;
     liveness::recovery(stage).await?;
     let rest = nemesis.cut_region();
     measured.timed[1] = liveness::failover_alone(stage, &rest).await?;
+    writers::move_among(stage, &rest).await?;
     nemesis.mend().await?;
     liveness::agreement(stage).await?;
     reckon(stage, history)
@@ -178,7 +182,7 @@ async fn script(
 async fn declare_everything(stage: &Stage) -> Result<(), String> {
     let zone = Command::ApplyZone { zone: catalogue::zone(), if_revision: None };
     clients::declare(stage, 1, zone).await?;
-    for (number, service) in (2..).zip(stage.services.iter()) {
+    for (number, service) in (2..).zip(stage.services.iter().chain([&catalogue::vault()])) {
         let command = Command::ApplyService { service: service.clone(), if_revision: None };
         clients::declare(stage, number, command).await?;
     }

@@ -26,6 +26,8 @@ pub enum Sabotage {
     LoneWitness,
     /// The DNS of an agent that has started again hears of no view any more.
     DeafServer,
+    /// The clocks by which agents measure their leases stand still.
+    StoppedClocks,
 }
 
 impl Sabotage {
@@ -41,6 +43,7 @@ impl Sabotage {
             | Self::WideCut
             | Self::LoneWitness
             | Self::LeakyPartition
+            | Self::StoppedClocks
             | Self::DeafServer => true,
         }
     }

@@ -69,7 +69,11 @@ impl Stage {
         let truth = Truth::new(world.clone(), net.clone(), &services);
         Self {
             net,
-            clocks: Clocks::new(plan.seed, &coverage),
+            clocks: Clocks::new(
+                plan.seed,
+                plan.sabotage == Some(Sabotage::StoppedClocks),
+                &coverage,
+            ),
             oracle: Oracle::new(trace.clone(), truth),
             world,
             roster: Mutex::new(plan.placement.agents()),
@@ -127,6 +131,11 @@ impl Stage {
             .filter(|(id, _)| roster.contains(id))
             .map(|(id, live)| (*id, live.clone()))
             .collect()
+    }
+
+    /// What every running agent answers from, also one that the cluster has removed.
+    pub(crate) fn servers(&self) -> Vec<(AgentId, AnswersSource)> {
+        self.lock().iter().map(|(id, live)| (*id, live.answers.clone())).collect()
     }
 
     /// Whether every agent of the cluster runs.

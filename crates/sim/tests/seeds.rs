@@ -98,3 +98,8 @@ fn a_quorum_that_does_not_decide_is_found() {
 fn a_cluster_that_does_not_come_together_is_found() {
     finds("lasting-partition", 7, "L5");
 }
+
+#[test]
+fn a_lease_that_never_ends_is_found() {
+    finds("stopped-clocks", 7, "S6");
+}

@@ -98,6 +98,7 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
     let spec = &status.spec;
     let with = |verdict| status.endpoints.iter().filter(|e| e.verdict == verdict).count();
     let policy = spec.policy.label();
+    let grant = status.authorization.as_deref();
     let blocked = status.blocked.as_ref().map(|blocked| blocked.reason.to_proto());
     pb::ServiceLine {
         id: spec.id.to_string(),
@@ -105,7 +106,8 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
         policy: policy.to_owned(),
         active: status.selection.active.as_ref().map(ToString::to_string),
         basis: status.selection.basis.to_proto(),
-        refused: status.selection.refused,
+        refused: status.selection.refused || grant.is_some_and(|grant| grant.active().is_none()),
+        authorization: grant.map(|grant| grant.to_proto()),
         served: count(status.selection.served.len()),
         up: count(with(Verdict::Up)),
         down: count(with(Verdict::Down)),

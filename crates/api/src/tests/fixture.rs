@@ -630,6 +630,7 @@ pub(super) fn service(name: &str) -> pb::Service {
             veto_percent: 33,
         }),
         failover: Some(pb::FailoverRules {
+            exclusive: None,
             mode: pb::Mode::Enforce as i32,
             failback: pb::Failback::Auto as i32,
             hold_down_ms: 1000,

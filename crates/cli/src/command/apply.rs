@@ -40,6 +40,8 @@ pub(crate) use files::{Values, documents, name_of, sorted};
 
 /// Logic version from which a service has `objectives` and `redundancy`.
 const RESILIENCE: u32 = 11;
+/// Logic version that brought exclusive services.
+const EXCLUSIVE: u32 = 13;
 
 /// Arguments of `apply`.
 #[derive(Debug, clap::Args)]
@@ -180,6 +182,10 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
             if service.context.objectives != RecoveryObjectives::default()
                 || service.context.redundancy != Redundancy::default())
     };
+    let is_exclusive = |document: &Manifest| matches!(document, Manifest::Service(service) if service.failover.exclusive.is_some());
+    if documents.iter().any(is_exclusive) {
+        return knowing(&client, EXCLUSIVE).await;
+    }
     if documents.iter().any(is_new) { knowing(&client, RESILIENCE).await } else { Ok(client) }
 }
 

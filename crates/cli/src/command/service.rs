@@ -356,8 +356,9 @@ fn get_page(answer: &pb::GetServiceResponse) -> Page {
             spec.id
         )
     });
+    let writer = status.authorization.as_ref().map(|grant| format!("\n{}", words::writer(grant)));
     Page::new(json::of(answer))
-        .text(head + &objectives(&spec))
+        .text(head + &writer.unwrap_or_default() + &objectives(&spec))
         .warnings(blocked)
         .warnings(apply::too_slow(&spec.id, &entry.recovery_shortfall))
         .table(endpoint_table(&spec, &status))

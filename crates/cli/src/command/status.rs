@@ -326,6 +326,7 @@ fn notes(line: &pb::ServiceLine, now: u64) -> String {
     if line.blocked() != pb::BlockReason::Unspecified {
         notes.push(format!("blocked by {}", words::block(line.blocked)));
     }
+    notes.extend(line.authorization.as_ref().map(words::writer));
     if line.overrides > 0 {
         notes.push(words::count(line.overrides as usize, "override"));
     }

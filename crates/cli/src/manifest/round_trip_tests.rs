@@ -316,6 +316,7 @@ fn failover() -> impl Strategy<Value = FailoverRules> {
             max_moves,
             window,
             all_down,
+            exclusive: None,
         },
     )
 }

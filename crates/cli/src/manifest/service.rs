@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use holdfast_core::spec::{
-    AllDown, Endpoint, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Service,
+    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Service,
     ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
 };
-use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ServiceId};
+use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
 use serde::{Deserialize, Serialize};
 
 use super::Manifest;
@@ -134,12 +134,47 @@ impl Default for QuorumForm {
 #[serde(deny_unknown_fields, default)]
 struct FailoverForm {
     mode: ModeWord,
-    failback: FailbackWord,
+    /// `manual` by default for an exclusive service, and else `auto`.
+    failback: Option<FailbackWord>,
     hold_down: Span,
     cooldown: Span,
     max_moves: u16,
     window: Span,
     all_down: AllDownForm,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    exclusive: Option<ExclusiveForm>,
+}
+
+/// Reads a key that is there, so that one without a value does not leave the service shared.
+fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<ExclusiveForm>, D::Error> {
+    ExclusiveForm::deserialize(from).map(Some)
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct ExclusiveForm {
+    lease: Span,
+    guarded: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    fence: Option<ResourceName>,
+}
+
+impl From<Exclusive> for ExclusiveForm {
+    fn from(Exclusive { lease, guarded, fence }: Exclusive) -> Self {
+        Self { lease: Span(lease), guarded, fence }
+    }
+}
+
+impl From<ExclusiveForm> for Exclusive {
+    fn from(ExclusiveForm { lease, guarded, fence }: ExclusiveForm) -> Self {
+        Self { lease: lease.0, guarded, fence }
+    }
+}
+
+impl Default for ExclusiveForm {
+    fn default() -> Self {
+        Exclusive::default().into()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -170,7 +205,7 @@ enum AllDownForm {
 
 impl Default for FailoverForm {
     fn default() -> Self {
-        Self::from(&FailoverRules::default())
+        Self { failback: None, ..Self::from(&FailoverRules::default()) }
     }
 }
 
@@ -265,9 +300,11 @@ impl From<FailoverForm> for FailoverRules {
                 ModeWord::Manual => Mode::Manual,
             },
             failback: match form.failback {
-                FailbackWord::Auto => Failback::Auto,
-                FailbackWord::Manual => Failback::Manual,
+                None if form.exclusive.is_some() => Failback::Manual,
+                None | Some(FailbackWord::Auto) => Failback::Auto,
+                Some(FailbackWord::Manual) => Failback::Manual,
             },
+            exclusive: form.exclusive.map(Exclusive::from),
             hold_down: form.hold_down.0,
             cooldown: form.cooldown.0,
             max_moves: form.max_moves,
@@ -348,10 +385,11 @@ impl From<&FailoverRules> for FailoverForm {
                 Mode::Approve => ModeWord::Approve,
                 Mode::Manual => ModeWord::Manual,
             },
-            failback: match rules.failback {
+            failback: Some(match rules.failback {
                 Failback::Auto => FailbackWord::Auto,
                 Failback::Manual => FailbackWord::Manual,
-            },
+            }),
+            exclusive: rules.exclusive.clone().map(ExclusiveForm::from),
             hold_down: Span(rules.hold_down),
             cooldown: Span(rules.cooldown),
             max_moves: rules.max_moves,

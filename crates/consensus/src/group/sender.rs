@@ -101,6 +101,9 @@ fn check_forwarded(
         )));
     }
     match command {
+        Command::AcknowledgeWithdrawals { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} acknowledges a withdrawal for agent {agent}; every agent does so itself"
+        ))),
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
@@ -124,6 +127,8 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     }
                     | Command::ReportConditions { .. }
                     | Command::ChangeCall { .. }
+                    | Command::AcknowledgeWithdrawals { .. }
+                    | Command::ReleaseAuthorization { .. }
                     | Command::ReportAlerts { .. }
                     | Command::RecordEvents { term: None, .. }
             )

@@ -65,6 +65,9 @@ impl PoolLayout {
         if self.share == Self::WHOLE {
             return Ok(());
         }
+        if spec.failover.exclusive.is_some() {
+            return Err(format!("service {id} is exclusive, so it moves only as a whole"));
+        }
         if matches!(spec.policy, Policy::Steered(_)) {
             return Err(format!("service {id} chooses by client, so it moves only as a whole"));
         }

@@ -1,6 +1,7 @@
 //! Health: probe results, opinions, verdicts, operators' orders, and the selection of what is
 //! served.
 
+pub mod authorization;
 pub mod call;
 pub mod decision;
 pub mod guidance;

@@ -131,6 +131,7 @@ impl Ask {
             C::SetOverride { service, .. } | C::Steer { service, .. } => {
                 Self::of_service(Order, service)
             }
+            C::ReleaseAuthorization { service, .. } => Self::of_service(Report, service),
             C::ClearOverride { id, .. } => Self::of_service(Order, &service_of(*id)?),
             C::SetPause { part: Some(PausedPart::Service(id)), .. }
             | C::EndPause { part: PausedPart::Service(id), .. } => Self::of_service(Order, id),
@@ -172,6 +173,8 @@ impl Ask {
             | C::RecordZoneSource { .. }
             | C::RecordObservations(_)
             | C::RecordHeartbeats { .. }
+            | C::AcknowledgeWithdrawals { .. }
+            | C::ExpireLeases { .. }
             | C::RecordConvergence { .. }
             | C::SilenceObserver { .. }
             | C::AdmitAgent { .. }

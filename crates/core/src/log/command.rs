@@ -13,11 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::Ask;
 use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, OutsideAlert};
+use crate::authorization::GrantKey;
 use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
 use crate::guidance::SteerRequest;
 use crate::id::{
-    AgentId, AgentName, BootId, EndpointName, IncidentId, OverrideId, PoolName, RegionName,
+    AgentId, AgentName, BootId, EndpointName, Epoch, IncidentId, OverrideId, PoolName, RegionName,
     RequestId, ResourceName, ServiceId,
 };
 use crate::incident::{ChangeReport, IncidentChange, NewIncident};
@@ -443,6 +444,27 @@ pub enum Command {
         /// Safety rules that may not refuse it.
         overriding: Vec<ResourceName>,
     },
+    /// Records that an agent no longer answers under these withdrawn grants.
+    AcknowledgeWithdrawals {
+        /// The agent.
+        agent: AgentId,
+        /// The grants; those that have ended are ignored.
+        grants: Vec<GrantKey>,
+    },
+    /// Records that a whole lease has passed since the leader saw these grants withdrawn.
+    ExpireLeases {
+        /// The grants; those that have ended are ignored.
+        grants: Vec<GrantKey>,
+    },
+    /// Records that the endpoint of a withdrawn grant has stopped writing.
+    ReleaseAuthorization {
+        /// Id of the service.
+        service: ServiceId,
+        /// Name of the endpoint.
+        endpoint: EndpointName,
+        /// Epoch of the grant.
+        epoch: Epoch,
+    },
 }
 
 impl Command {
@@ -488,6 +510,9 @@ impl Command {
             Self::RegisterEndpoint { .. } => "register_endpoint",
             Self::DeregisterEndpoint { .. } => "deregister_endpoint",
             Self::RecordObservations(_) => "record_observations",
+            Self::AcknowledgeWithdrawals { .. } => "acknowledge_withdrawals",
+            Self::ExpireLeases { .. } => "expire_leases",
+            Self::ReleaseAuthorization { .. } => "release_authorization",
             Self::RecordHeartbeats { .. } => "record_heartbeats",
             Self::RecordConvergence { .. } => "record_convergence",
             Self::SilenceObserver { .. } => "silence_observer",

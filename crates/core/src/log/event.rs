@@ -7,6 +7,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::alert::{AlertKey, Severity};
+use crate::authorization::AuthorizationStep;
 use crate::call::CallResult;
 use crate::decision::{BlockReason, Cause, Selection};
 use crate::guidance::GuidanceChange;
@@ -440,6 +441,15 @@ pub enum Event {
     },
     /// A plan, a drill, an approval or a safety rule did something to a service.
     Guided(GuidanceChange),
+    /// The right of an endpoint to write began, or took a step towards its end.
+    AuthorizationChanged {
+        /// Epoch of the grant.
+        epoch: Epoch,
+        /// Endpoint of the grant.
+        endpoint: EndpointName,
+        /// The step.
+        step: AuthorizationStep,
+    },
 }
 
 impl Event {
@@ -468,6 +478,7 @@ impl Event {
             Self::CheckUnjudged { .. } => "check.unjudged",
             Self::CheckJudged { .. } => "check.judged",
             Self::SelectionChanged { .. } => "selection.changed",
+            Self::AuthorizationChanged { .. } => "authorization.changed",
             Self::DecisionUnsettled => "decision.unsettled",
             Self::MoveBlocked { .. } => "move.blocked",
             Self::MoveWithheld { .. } => "move.withheld",

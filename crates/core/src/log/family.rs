@@ -63,6 +63,8 @@ impl Command {
             | Self::RecoverGroup { .. } => CommandFamily::Group,
             Self::RecordObservations(_)
             | Self::RecordHeartbeats { .. }
+            | Self::AcknowledgeWithdrawals { .. }
+            | Self::ReleaseAuthorization { .. }
             | Self::RecordConvergence { .. }
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }
@@ -71,6 +73,7 @@ impl Command {
             | Self::ReportAlerts { .. } => CommandFamily::Observe,
             Self::SilenceObserver { .. }
             | Self::BeginTerm { .. }
+            | Self::ExpireLeases { .. }
             | Self::CheckRight(_)
             | Self::ChangeOutbox { .. }
             | Self::ChangeCall { .. }

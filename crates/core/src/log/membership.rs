@@ -174,6 +174,11 @@ impl Membership {
     /// `retired_through`.
     pub const RETIRED: usize = 1024;
 
+    /// Returns a number that changes whenever a member leaves.
+    pub(crate) fn departures(&self) -> u64 {
+        self.retired_through.wrapping_add(self.retired.len() as u64)
+    }
+
     /// Checks whether a change is valid, and returns `false` if nothing remains to do.
     ///
     /// `is_silent` says that no agent hears the affected member. Errors: the change is invalid,

@@ -7,6 +7,7 @@
 
 mod abstentions;
 mod acknowledged;
+mod authorization;
 mod changes;
 mod convergence;
 mod guidance;
@@ -86,6 +87,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .fact("revision", status.revision)
         .fact("name", &status.spec.dns.name)
         .fact("ttl_ms", status.ttl.served.as_millis())
+        .with(authorization::reason(view, status, now))
         .with(ttl(status, now))
         .with(convergence::last_convergence(status))
         .with(abstentions::reasons(status))
@@ -103,7 +105,9 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
 fn headline((view, status): (&View, &ServiceStatus), now: Timestamp) -> String {
     let (id, since) = (&status.spec.id, ago(now, status.selected_at));
     let answer = describe_present((view, status), &status.selection);
-    format!("{id} answers {answer} (epoch {}, {since})", status.epoch)
+    let is_moving = status.authorization.as_ref().is_some_and(|grant| grant.active().is_none());
+    let answers = if is_moving { "is to answer" } else { "answers" };
+    format!("{id} {answers} {answer} (epoch {}, {since})", status.epoch)
 }
 
 /// Describes the served endpoints of a selection as text.

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::access::Rights;
 use crate::alert::{AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
+use crate::authorization::{Authorization, Authorizations};
 use crate::call::HookCalls;
 use crate::copied::Copied;
 use crate::decision::{BlockReason, Selection, Step};
@@ -129,10 +130,12 @@ pub struct NameAnswers {
     pub service: Option<ServiceId>,
     /// Epoch of the service's answer.
     pub epoch: Epoch,
-    /// `true` if queries get SERVFAIL, because the service is fail-closed.
+    /// `true` if queries get SERVFAIL, because the service is fail-closed or has no writer.
     pub refused: bool,
     /// Record sets, one per type.
     pub sets: Vec<RecordSet>,
+    /// Lease without which an agent answers SERVFAIL; present for an exclusive service.
+    pub lease: Option<Duration>,
 }
 
 /// State of one check of an endpoint.
@@ -186,6 +189,8 @@ pub struct ServiceStatus {
     pub steps: Vec<Step>,
     /// Time of the last decision.
     pub decided_at: Timestamp,
+    /// Writer of an exclusive service, if it has one.
+    pub authorization: Option<Arc<Authorization>>,
     /// Move that a brake blocks, if any.
     pub blocked: Option<Blocked>,
     /// Times of the automatic moves within the window.
@@ -255,6 +260,10 @@ pub struct View {
     pub members: Arc<BTreeSet<AgentId>>,
     /// Ids of the group's voters.
     pub voters: Arc<BTreeSet<AgentId>>,
+    /// Number that changes whenever a member leaves the group.
+    pub members_left: u64,
+    /// Writers of exclusive services.
+    pub authorizations: Authorizations,
     /// Overrides in force by id.
     pub overrides: Arc<BTreeMap<OverrideId, Override>>,
     /// Pause in force, if any.

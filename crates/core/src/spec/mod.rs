@@ -8,6 +8,7 @@ mod check;
 mod context;
 mod dnssec;
 mod endpoint;
+mod exclusive;
 mod owners;
 pub(crate) mod place;
 mod policy;
@@ -34,6 +35,7 @@ pub use check::{
 pub use context::{Dependency, ServiceContext, ServiceOwner};
 pub use dnssec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
 pub use endpoint::{Address, Endpoint, Pool};
+pub use exclusive::Exclusive;
 pub use place::Code;
 pub use policy::{AllDown, Failback, FailoverRules, Mode, Policy, Quorum, RegionRule};
 pub use primaries::Primaries;

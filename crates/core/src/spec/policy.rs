@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Spread, Steered};
+use super::{Exclusive, Spread, Steered};
 use crate::id::PoolName;
 
 /// Rule by which a service's answer is chosen from the endpoints that are up.
@@ -140,6 +140,8 @@ pub struct FailoverRules {
     pub window: Duration,
     /// Rule for the answer when nothing is up.
     pub all_down: AllDown,
+    /// Present if only one endpoint at a time may write.
+    pub exclusive: Option<Exclusive>,
 }
 
 impl FailoverRules {
@@ -158,6 +160,7 @@ impl Default for FailoverRules {
             max_moves: 6,
             window: Duration::from_secs(3600),
             all_down: AllDown::FailOpen,
+            exclusive: None,
         }
     }
 }

@@ -217,6 +217,7 @@ impl Service {
                            failover has; use enforce or observe";
             return Err(spec_error("failover.mode", problem));
         }
+        rules.exclusive.iter().try_for_each(|exclusive| exclusive.validate(self))?;
         self.validate_policy()
     }
 

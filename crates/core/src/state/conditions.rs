@@ -181,6 +181,10 @@ pub(super) fn of_service<'a>(
     for family in failures(service) {
         about.holds(family, "", &[]);
     }
+    let grant = data.authorizations.get(&service.spec.id);
+    if grant.and_then(|grant| grant.withdrawal.as_ref()).is_some_and(|open| open.overdue) {
+        about.holds(AlertFamily::FailoverBlocked, "", &[]);
+    }
     about.judge_endpoints();
     if data.logic_version >= WARNS_EARLY {
         about.judge_pools(&orders);

@@ -36,6 +36,7 @@ impl State {
             let stale = self.judge(work, id);
             self.note_unjudged(work, id);
             self.decide(work, id, *touch, &stale);
+            self.settle_authorization(work, id);
             self.settle_ttl(work, id);
             self.published.mark(id);
         }

@@ -15,6 +15,7 @@ mod access;
 mod alerts;
 mod announcing;
 mod apply;
+mod authorizations;
 mod breakglass;
 mod calls;
 mod causes;
@@ -288,6 +289,7 @@ impl State {
             note_refusal(&mut work, rejection);
         }
         self.settle_calls(&mut work);
+        self.take_fences(&mut work);
         self.evaluate_touched(&mut work);
         if self.published.take_zone_marked() {
             self.touch_led_away(index);
@@ -366,6 +368,13 @@ impl State {
             }
             Command::RecordObservations(report) => self.record_observations(work, report),
             Command::RecordHeartbeats { term, beats } => self.record_heartbeats(work, *term, beats),
+            Command::AcknowledgeWithdrawals { agent, grants } => {
+                Ok(self.acknowledge_withdrawals(work, *agent, grants))
+            }
+            Command::ExpireLeases { grants } => Ok(self.expire_leases(work, grants)),
+            Command::ReleaseAuthorization { service, endpoint, epoch } => {
+                self.release_authorization(work, (service, *epoch), endpoint)
+            }
             Command::RecordConvergence { term, service, convergence } => {
                 self.record_convergence(work, *term, (service, convergence))
             }

@@ -83,7 +83,9 @@ impl State {
     /// Returns the data that decides for a service. Errors: there is no such service.
     fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
         let data = &*self.data;
-        let service = data.services.get(id).ok_or_else(|| not_found("service", id))?;
+        let mut service = data.services.get(id).ok_or_else(|| not_found("service", id))?.clone();
+        // People ask where the answer ends up, and not for the withdrawal on the way.
+        Arc::make_mut(&mut Arc::make_mut(&mut service).spec).failover.exclusive = None;
         let apex = zone_of(data, &service.spec.dns.name);
         let zone = apex.and_then(|apex| {
             let zone = without_records(data.zones.get(&apex)?);

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::alert::{AgentConditions, AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
+use crate::authorization::Authorizations;
 use crate::call::HookCalls;
 use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
@@ -135,6 +136,8 @@ pub struct Snapshot {
     pub watched: bool,
     /// Open calls of hooks, and the latest tests.
     pub calls: HookCalls,
+    /// Writers of exclusive services.
+    pub authorizations: Authorizations,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -379,6 +382,7 @@ impl Snapshot {
             objectives: Objectives::new(),
             watched: false,
             calls: HookCalls::default(),
+            authorizations: Authorizations::new(),
         }
     }
 }

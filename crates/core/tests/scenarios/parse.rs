@@ -191,6 +191,7 @@ fn region_rule(text: &str) -> RegionRule {
 
 fn rules(words: &Words) -> FailoverRules {
     FailoverRules {
+        exclusive: None,
         mode: match words.key("mode") {
             None | Some("enforce") => Mode::Enforce,
             Some("observe") => Mode::Observe,

@@ -139,6 +139,9 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         Event::CallEnded { hook, action, result, .. } => format!("call {hook} {action} {result}"),
         Event::Guided(change) => format!("{service}: {change}"),
         Event::ObjectiveRecorded { slo, entry } => format!("objective {slo} {entry}"),
+        Event::AuthorizationChanged { endpoint, step, .. } => {
+            format!("{service} writer {endpoint} {}", step.label())
+        }
         Event::ObserverSilenced { agent } => format!("silent {}", agent_name(view, *agent)),
         Event::ObserverHeard { agent } => format!("heard {}", agent_name(view, *agent)),
         Event::AgentRemoved { agent } => format!("removed agent {agent}"),

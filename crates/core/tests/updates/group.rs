@@ -90,6 +90,7 @@ pub(crate) fn service(at: &str) -> Service {
         checks: vec![check],
         quorum: Quorum { regions: RegionRule::Majority, veto_percent: 33 },
         failover: FailoverRules {
+            exclusive: None,
             mode: Mode::Enforce,
             failback: Failback::Auto,
             hold_down: 300 * second,

@@ -287,12 +287,17 @@ impl Handler {
         let client = asker.client(self.next_turn(), need);
         let mut decided =
             answer::answer(published.answers(), &asked, Kind(query.query_type().into()), &client);
+        if !published.holds(decided.lease) {
+            let refusal = Decision::bare(metadata, ResponseCode::ServFail);
+            let zone = zone.map(|zone| zone.zone.name.clone());
+            return Decision { zone, ..refusal.because(ExtendedError::NoLease) };
+        }
         let whole = trim(&mut decided, &asked, self.room(request));
         let name = Name::from(query.name());
         let mut decision =
             express(metadata, &Records { asked: &name, asked_core: &asked }, &decided);
         decision.zone = zone.map(|zone| zone.zone.name.clone());
-        decision.lasting = whole && !decided.varies;
+        decision.lasting = whole && !decided.varies && decided.lease.is_none();
         decision.remarks.error = reason(decided.code);
         decision.remarks.scope = asker.sent_scope(decided.scope, need);
         decision

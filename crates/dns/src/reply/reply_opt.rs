@@ -29,6 +29,8 @@ pub(crate) const COOKIE: usize = 24;
 pub(crate) enum ExtendedError {
     /// Nothing of the service is up, and its all-down policy is `fail_closed`.
     Closed,
+    /// The name is exclusive, and no quorum has renewed this agent's lease in time.
+    NoLease,
     /// The answer comes from disk and may be older than the group's.
     StaleAnswer,
     /// The zone is signed, and this agent does not have its keys.
@@ -52,6 +54,7 @@ impl ExtendedError {
     pub(crate) fn code_and_text(self) -> (u16, &'static str) {
         match self {
             Self::Closed => (0, "nothing is up"),
+            Self::NoLease => (14, "no lease"),
             Self::StaleAnswer => (3, ""),
             Self::Unsignable => (10, "no sealing key here"),
             Self::ClockBehind => (10, "clock is behind"),

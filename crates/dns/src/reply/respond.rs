@@ -377,11 +377,10 @@ impl Responder {
         if sign::is_of_signing(published.signers(), asked) {
             return None;
         }
-        let table = published.table()?;
         let asker = self.handler.asker(asked.peer.address.ip(), asked.context.subnet);
         let turn = || self.handler.next_turn();
         let question = (asked.wire, asked.query);
-        plain::answer(table, question, asked.context.limit, (&asker, turn), out)
+        plain::answer(published, question, asked.context.limit, (&asker, turn), out)
     }
 
     /// Writes the handler's answer to a query.

@@ -8,6 +8,7 @@
 
 use std::hint::black_box;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hickory_proto::serialize::binary::BinEncodable as _;
 use holdfast_core::DnsName;
@@ -121,6 +122,8 @@ struct Data {
     here: Arc<NameAnswers>,
     /// As in `here`, which plain answers need not follow to.
     refused: bool,
+    /// Whether `here` has a lease.
+    leased: bool,
     flat: Box<[Flat]>,
     /// The types that the handler answers.
     others: Box<[Kind]>,
@@ -146,6 +149,11 @@ impl Node {
         let renames = data.as_ref().is_some_and(|data| data.others.contains(&Kind::DNAME));
         let apex = answers.zones.contains_key(name);
         Self { zone, data, apex, shade, covers: shade || renames }
+    }
+
+    /// The lease without which the name is not answered.
+    pub(crate) fn lease(&self) -> Option<Duration> {
+        self.data.as_ref().filter(|data| data.leased)?.here.lease
     }
 
     /// How many compiled sets there are.
@@ -180,7 +188,8 @@ impl Data {
                 None => others.extend(set.records.first().map(|(data, _)| data.kind())),
             }
         }
-        Self { refused: here.refused, here, flat: flat.into(), others: others.into() }
+        let (refused, leased) = (here.refused, here.lease.is_some());
+        Self { refused, leased, here, flat: flat.into(), others: others.into() }
     }
 
     fn plan(&self, kind: Kind) -> Plan<'_> {

@@ -281,7 +281,13 @@ mod tests {
 
     fn written() -> Vec<u8> {
         let name = DnsName::new("shop.example.test").expect("valid");
-        let here = NameAnswers { service: None, epoch: Epoch(2), refused: true, sets: vec![] };
+        let here = NameAnswers {
+            service: None,
+            epoch: Epoch(2),
+            refused: true,
+            sets: vec![],
+            lease: None,
+        };
         let names = [(name, Arc::new(here))].into();
         encode("prod", &Answers { generation: 1, index: 7, names, ..Answers::default() })
             .expect("encodes")

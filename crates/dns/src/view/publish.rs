@@ -19,6 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwapOption, Guard};
+use holdfast_core::seam::Clock;
 use holdfast_core::view::{Answers, ServiceStatus};
 use holdfast_core::{DnsName, ServiceId, SharedMap, View};
 use tokio::sync::watch;
@@ -29,6 +30,7 @@ use crate::attempt::attempt;
 use crate::beside::beside_other_tasks;
 use crate::dnssec::{Signatures, Signers, SigningContext, Unsignable};
 use crate::history::History;
+use crate::leases::Leases;
 use crate::metric::{self, Counters, QueryCounters};
 use crate::retired::Retired;
 use crate::table::Table;
@@ -42,6 +44,13 @@ pub struct Position {
     pub index: u64,
     /// True if the view came from the group, and false if it came from disk.
     pub live: bool,
+}
+
+impl Position {
+    /// The position of answers that came from the group.
+    pub fn of(answers: &Answers) -> Self {
+        Self { generation: answers.generation, index: answers.index, live: true }
+    }
 }
 
 /// A view that is served.
@@ -59,6 +68,7 @@ pub struct Published {
     /// The signed zones that could not be signed when the view was published.
     refused: Vec<Unsignable>,
     services: Services,
+    leases: Arc<Leases>,
 }
 
 /// The services behind a view, as far as they are known.
@@ -73,6 +83,11 @@ impl Published {
     /// The position of the view in the group's history.
     pub fn position(&self) -> Position {
         self.position
+    }
+
+    /// Tells whether this agent may give an answer of the view that needs this lease.
+    pub fn holds(&self, lease: Option<Duration>) -> bool {
+        lease.is_none_or(|lease| self.leases.hold(self.position, lease))
     }
 
     /// The time since which this process has served the view.
@@ -135,6 +150,7 @@ struct Shared {
     presigned: watch::Sender<Option<Position>>,
     signing: Option<SigningContext>,
     signatures: Arc<Signatures>,
+    leases: Arc<Leases>,
 }
 
 /// Makes a publisher and the source that servers read, for an agent without sealing keys.
@@ -158,6 +174,7 @@ fn make_channel(signing: Option<SigningContext>, compile: Compile) -> (Publisher
         presigned: watch::Sender::new(None),
         signing,
         signatures: Arc::default(),
+        leases: Arc::default(),
     });
     (Publisher { shared: Arc::clone(&shared) }, AnswersSource { shared })
 }
@@ -178,6 +195,18 @@ impl Publisher {
     /// later.
     pub fn publish_view(&self, view: &View) -> PublishOutcome {
         self.shared.publish(Arc::clone(&view.answers), view.services.clone(), true)
+    }
+
+    /// Renews the lease of exclusive names by a read that a quorum confirmed.
+    ///
+    /// The read was sent at the uptime `sent` of `clock`, and gave the view at `position`.
+    pub fn renew_lease(&self, position: Position, sent: Duration, clock: &Arc<dyn Clock>) {
+        self.shared.leases.renew((position, sent), clock);
+    }
+
+    /// Ends the lease of older views, from which threads may still be answering.
+    pub fn end_leases_before(&self, position: Position) {
+        self.shared.leases.end_before(position);
     }
 
     /// Sets whether servers answer SERVFAIL, so that resolvers ask other agents.
@@ -305,6 +334,7 @@ impl Shared {
                         .unwrap_or_default(),
                     answers: Arc::clone(&answers),
                     services: services.clone(),
+                    leases: Arc::clone(&self.leases),
                     position,
                     since: Instant::now(),
                 })

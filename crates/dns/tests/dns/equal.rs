@@ -242,7 +242,7 @@ fn set() -> impl Strategy<Value = RecordSet> {
 
 fn here() -> impl Strategy<Value = Arc<NameAnswers>> {
     (prop::bool::weighted(0.1), prop::collection::vec(set(), 0..4)).prop_map(|(refused, sets)| {
-        Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets })
+        Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets, lease: None })
     })
 }
 

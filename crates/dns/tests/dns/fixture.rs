@@ -36,7 +36,7 @@ pub(crate) fn sets(pick: Pick, sets: &[Vec<RecordData>]) -> Arc<NameAnswers> {
         records: records.iter().map(|data| (data.clone(), 1)).collect(),
     };
     let sets = sets.iter().map(weigh).collect();
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets })
+    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
 }
 
 fn text(length: usize) -> RecordData {

@@ -263,6 +263,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
     };
     let status = |spec: &Service| {
         Arc::new(ServiceStatus {
+            authorization: None,
             ttl_floor: Duration::ZERO,
             spec: Arc::new(spec.clone()),
             revision,

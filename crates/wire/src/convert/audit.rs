@@ -300,6 +300,10 @@ fn to_kind(event: &Event) -> Kind {
             Kind::PartPaused(pb::PartPaused { part, pause })
         }
         Event::Guided(change) => Kind::Guided(change.to_proto()),
+        Event::AuthorizationChanged { epoch, endpoint, step } => {
+            let (epoch, endpoint, step) = (epoch.0, endpoint.to_string(), step.to_proto());
+            Kind::AuthorizationChanged(pb::AuthorizationChanged { epoch, endpoint, step })
+        }
         Event::PartResumed { part, by, reason } => {
             let (part, by, reason) = (Some(part.to_proto()), by.clone(), reason.clone());
             Kind::PartResumed(pb::PartResumed { part, by, reason })
@@ -493,6 +497,11 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             Ok(Event::PartPaused { part, pause })
         }
         Kind::Guided(change) => Convert::from_proto(change).map(Event::Guided),
+        Kind::AuthorizationChanged(proto) => Ok(Event::AuthorizationChanged {
+            epoch: Epoch(proto.epoch),
+            endpoint: parse("endpoint", &proto.endpoint)?,
+            step: enumerated("step", proto.step)?,
+        }),
         Kind::PartResumed(pb::PartResumed { part, by, reason }) => {
             Ok(Event::PartResumed { part: required("part", part)?, by, reason })
         }

@@ -11,7 +11,7 @@ use holdfast_core::overrides::Order;
 use holdfast_core::patch::{Splice, ZonePatch};
 use holdfast_core::spec::{Endpoint, Service, SettingsChange, Zone};
 use holdfast_core::update::ZoneUpdate;
-use holdfast_core::{AgentId, BootId, OverrideId, Timestamp};
+use holdfast_core::{AgentId, BootId, Epoch, OverrideId, Timestamp};
 
 use super::primitive::{
     from_list, from_ms, from_request_id_bytes, list, ms, optional, parse, request_id_bytes,
@@ -183,6 +183,17 @@ fn to_kind(command: &Command) -> Kind {
         Command::RequestMembership(change) => Kind::RequestMembership(change.to_proto()),
         Command::BeginTerm { term, leader } => {
             Kind::BeginTerm(pb::BeginTerm { term: *term, leader: leader.0 })
+        }
+        Command::AcknowledgeWithdrawals { agent, grants } => {
+            let (agent, grants) = (agent.0, list(grants));
+            Kind::AcknowledgeWithdrawals(pb::AcknowledgeWithdrawals { agent, grants })
+        }
+        Command::ExpireLeases { grants } => {
+            Kind::ExpireLeases(pb::ExpireLeases { grants: list(grants) })
+        }
+        Command::ReleaseAuthorization { service, endpoint, epoch } => {
+            let (service, endpoint, epoch) = (service.to_string(), endpoint.to_string(), epoch.0);
+            Kind::ReleaseAuthorization(pb::ReleaseAuthorization { service, endpoint, epoch })
         }
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
@@ -390,6 +401,18 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::BeginTerm(proto) => {
             Ok(Command::BeginTerm { term: proto.term, leader: AgentId(proto.leader) })
         }
+        Kind::AcknowledgeWithdrawals(proto) => Ok(Command::AcknowledgeWithdrawals {
+            agent: AgentId(proto.agent),
+            grants: from_list("grants", proto.grants)?,
+        }),
+        Kind::ExpireLeases(proto) => {
+            Ok(Command::ExpireLeases { grants: from_list("grants", proto.grants)? })
+        }
+        Kind::ReleaseAuthorization(proto) => Ok(Command::ReleaseAuthorization {
+            service: parse("service", &proto.service)?,
+            endpoint: parse("endpoint", &proto.endpoint)?,
+            epoch: Epoch(proto.epoch),
+        }),
         Kind::ChangeSettings(proto) => {
             SettingsChange::from_proto(proto).map(Command::ChangeSettings)
         }
@@ -480,6 +503,9 @@ fn label(kind: &Kind) -> &'static str {
         Kind::RemoveAgent(_) => "remove_agent",
         Kind::RequestMembership(_) => "request_membership",
         Kind::BeginTerm(_) => "begin_term",
+        Kind::AcknowledgeWithdrawals(_) => "acknowledge_withdrawals",
+        Kind::ExpireLeases(_) => "expire_leases",
+        Kind::ReleaseAuthorization(_) => "release_authorization",
         Kind::ChangeSettings(_) => "change_settings",
         Kind::AdvanceTime(_) => "advance_time",
         Kind::KeepWatch(_) => "keep_watch",

@@ -6,6 +6,7 @@
 
 mod alert;
 mod audit;
+mod authorization;
 mod call;
 mod check;
 mod command;

@@ -215,6 +215,7 @@ impl Convert for FailoverRules {
             max_moves: self.max_moves.into(),
             window_ms: ms(self.window),
             all_down: Some(self.all_down.to_proto()),
+            exclusive: self.exclusive.as_ref().map(Convert::to_proto),
         }
     }
 
@@ -227,6 +228,7 @@ impl Convert for FailoverRules {
             max_moves: narrow("max_moves", proto.max_moves)?,
             window: from_ms(proto.window_ms),
             all_down: required("all_down", proto.all_down)?,
+            exclusive: optional("exclusive", proto.exclusive)?,
         })
     }
 }

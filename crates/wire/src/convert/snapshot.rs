@@ -20,6 +20,7 @@ use holdfast_core::view::{Agent, Dynamic};
 use holdfast_core::{AgentId, BootId, DnsName, Epoch, GroupId, RequestId, ResourceName, Timestamp};
 
 use super::alert::{alert, from_alert};
+use super::authorization::from_state as from_authorization;
 use super::incident::{from_incident, from_outside_change, incident, outside_change};
 use super::orders::{from_part_pause, part_pause};
 use super::primitive::{
@@ -57,6 +58,7 @@ impl Convert for Snapshot {
             warm_up_until_ms: self.warm_up_until.0,
             pause: self.pause.as_ref().map(Convert::to_proto),
             audit: Some(self.audit.to_proto()),
+            authorizations: self.authorizations.iter().map(super::authorization::state).collect(),
             membership: Some(self.membership.to_proto()),
             tsig_keys: self.tsig_keys.iter().map(tsig::to_proto).collect(),
             agents: self.agents.values().map(agent).collect(),
@@ -111,6 +113,7 @@ impl Convert for Snapshot {
             warm_up_until: Timestamp(proto.warm_up_until_ms),
             pause: optional("pause", proto.pause)?,
             audit: required("audit", proto.audit)?,
+            authorizations: each("authorizations", proto.authorizations, from_authorization)?,
             membership: required("membership", proto.membership)?,
             agents: each("agents", proto.agents, from_agent)?,
             zones: each("zones", proto.zones, from_zone)?,

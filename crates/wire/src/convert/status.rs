@@ -256,6 +256,7 @@ fn endpoint_status(status: &EndpointStatus) -> pb::EndpointStatus {
 pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
     pb::ServiceStatus {
         epoch: status.epoch.0,
+        authorization: status.authorization.as_deref().map(Convert::to_proto),
         selection: Some(status.selection.to_proto()),
         selected_at_ms: status.selected_at.0,
         steps: list(&status.steps),

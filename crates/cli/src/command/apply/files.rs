@@ -55,14 +55,15 @@ pub(crate) fn name_of(document: &Manifest) -> (&'static str, String) {
     }
 }
 
-/// What is sent together has one rank: zones, then services, which lie in them, then each plain kind.
+/// What is sent together has one rank: zones and hooks, then services, which need them, then each plain kind.
 pub(super) fn rank(document: &Manifest) -> usize {
     match document {
         Manifest::Zone(_) => 0,
-        Manifest::Service(_) => 1,
+        Manifest::Resource(one) if one.spec.kind() == ResourceKind::Hook => 1,
+        Manifest::Service(_) => 2,
         Manifest::Resource(one) => {
             let kind = one.spec.kind();
-            2 + ResourceKind::ALL.iter().take_while(|known| **known != kind).count()
+            3 + ResourceKind::ALL.iter().take_while(|known| **known != kind).count()
         }
     }
 }
@@ -110,7 +111,7 @@ impl<'a> Arrangement<'a> {
     }
 }
 
-/// The resources that a document refers to. Services and zones stand before all resources anyway.
+/// The resources that a document refers to. Services and zones stand before those that refer to them.
 fn references(document: &Manifest) -> Vec<ResourceKey> {
     let Manifest::Resource(one) = document else { return Vec::new() };
     let state = ResourceState { spec: one.spec.clone(), revision: 0 };

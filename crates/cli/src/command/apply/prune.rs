@@ -53,6 +53,11 @@ fn select(
     let mut keys: Vec<DeclarationKey> = gone.iter().filter_map(|name| name.parse().ok()).collect();
     // What refers to others goes first.
     keys.sort_by_key(|key| match key {
+        DeclarationKey::Resource(key)
+            if key.kind == holdfast_core::resource::ResourceKind::Hook =>
+        {
+            (2, std::cmp::Reverse(None))
+        }
         DeclarationKey::Resource(key) => (0, std::cmp::Reverse(Some(key.kind))),
         DeclarationKey::Service(_) => (1, std::cmp::Reverse(None)),
         DeclarationKey::Zone(_) => (2, std::cmp::Reverse(None)),

@@ -155,6 +155,8 @@ const SHAPES: &[Shape] = shapes! {
     Attempt { term begun_at letter }
     AttemptResult [ Done { message } Later { retry_at perhaps_done reason } Refused
         Incomplete { retry_at missing reason } ]
+    Authorization { epoch holder since lease guarded withdrawal }
+    AuthorizationStep [ Granted Withdrawn Released Fenced Expired ]
     Automatic { active detour admission }
     Basis [ Unjudged Healthy Ordered AllDown Split @13 ]
     Binding { priority target params }
@@ -197,7 +199,9 @@ const SHAPES: &[Shape] = shapes! {
         SetPause @9 { part reason ticket lasting } EndPause @9 { part reason }
         RecordEvents @11 { slo term slices } KeepWatch @12
         ChangeCall @13 { agent id change } TestHook @13
-        Steer @13 { service request reason overriding } ]
+        Steer @13 { service request reason overriding }
+        AcknowledgeWithdrawals @13 { agent grants } ExpireLeases @13 { grants }
+        ReleaseAuthorization @13 { service endpoint epoch } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -238,17 +242,19 @@ const SHAPES: &[Shape] = shapes! {
         OutsideChangeEnded @9 { change text } PartPaused @9 { part pause } PartResumed @9 { part by reason }
         BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry }
         CallOpened @13 { key hook action owner epoch } CallEnded @13 { key hook action agent attempts result }
-        Guided @13 ]
+        Guided @13
+        AuthorizationChanged @13 { epoch endpoint step } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
     Exclusion { type matchers from until reason author approved_by }
     ExclusionMode [ neutral drop ]
     ExclusionType [ planned_maintenance force_majeure customer_caused dependency_contractual measurement_fault ]
+    Exclusive { lease guarded fence }
     Extent [ Changes Page { after last } ]
     Failback [ Auto Manual ]
     FailingReceiver { since confirmed }
-    FailoverRules { mode failback hold_down cooldown max_moves window all_down }
+    FailoverRules { mode failback hold_down cooldown max_moves window all_down exclusive @13 }
     Failure { phase kind detail }
     FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent ]
     Fault [ Silent Lame Stale SerialSkew LongTtl KeptTooLong RefusedByResolver NotAtParent NotInZone GlueMissing
@@ -304,7 +310,7 @@ const SHAPES: &[Shape] = shapes! {
     Membership { members voters joint retired retired_through requested former @2 }
     MembershipChange [ Add { id member } Promote Remove TransferLeadership Update @2 { id peer_address api_address } ]
     Mode [ Enforce Observe Approve @13 Manual @13 ]
-    NameAnswers { service epoch refused sets }
+    NameAnswers { service epoch refused sets lease @13 }
     NameServer { name addresses }
     Nearness { least next }
     NewIncident { title severity services began_at }
@@ -413,7 +419,8 @@ const SHAPES: &[Shape] = shapes! {
         zones deleted_zones tsig_keys services overrides moves replies reply_order update_order
         resources @5 bindings_used @5 revisions @6 owners @6 pending @6 deleted_serials @7
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
-        warned_at @10 journeys @10 objectives @11 watched @12 calls @13 }
+        warned_at @10 journeys @10 objectives @11 watched @12 calls @13
+        authorizations @13 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -448,6 +455,7 @@ const SHAPES: &[Shape] = shapes! {
     Waiver { approved_by until matchers }
     Watchdog { url interval }
     Weighting [ proportional binary statuspage ]
+    Withdrawal { since agents endpoint fence overdue }
     Zone { name soa name_servers ttl records client_subnet transfer updates dnssec primaries }
     ZoneAnswers { zone serial negative_ttl mname signing }
     ZoneKey { algorithm public private created }

@@ -1,6 +1,7 @@
 //! S8: a registered name is never unknown, and a service with endpoints never has an empty answer.
 //!
-//! The exception is a fail-closed service, which refuses to answer.
+//! The exception is a fail-closed service, which refuses to answer. So does an exclusive one
+//! between two writers.
 //!
 //! Source: the safety page, "rules that incidents taught": a cleanup that deleted the active plan,
 //! and a cached NXDOMAIN that outlived the incident. The check uses the same function that answers
@@ -30,6 +31,10 @@ pub fn check_never_empty(view: &View) -> Result<(), Violation> {
 fn check_service(view: &View, status: &ServiceStatus) -> Result<(), String> {
     let (spec, selection) = (&status.spec, &status.selection);
     let answer = answer(&view.answers, &spec.dns.name, Kind::ANY, &Client::anybody(0));
+    let has_writer = status.authorization.as_ref().is_some_and(|grant| grant.active().is_some());
+    if spec.failover.exclusive.is_some() && !has_writer && answer.code == Code::ServerFailure {
+        return Ok(());
+    }
     if selection.refused {
         return match (&spec.failover.all_down, answer.code) {
             (AllDown::FailClosed, Code::ServerFailure) => Ok(()),

@@ -107,6 +107,8 @@ pub struct Answer {
     pub scope: u8,
     /// `true` if another client or another turn might get other records.
     pub varies: bool,
+    /// Lease without which the answer must not be given, because it names a writer.
+    pub lease: Option<Duration>,
 }
 
 impl Answer {
@@ -120,6 +122,7 @@ impl Answer {
             required: 0,
             scope: 0,
             varies: false,
+            lease: None,
         }
     }
 }

@@ -107,7 +107,10 @@ impl<'a> Walk<'a> {
         };
         match here {
             Some(here) if here.refused => self.fail(),
-            Some(here) => self.tell(zone, owner, here),
+            Some(here) => {
+                self.need(here.lease);
+                self.tell(zone, owner, here)
+            }
             None => self.tell_nothing(zone, if exists { Code::NoError } else { Code::NameError }),
         }
     }
@@ -162,6 +165,7 @@ impl<'a> Walk<'a> {
         // Whether there is an address of the family depends on the client too.
         for found in [&wanted, &other] {
             self.note(found.scope, found.varies);
+            self.need(found.lease);
         }
         if wanted.answers.is_empty() {
             return match other.answers.is_empty() {
@@ -261,6 +265,11 @@ impl<'a> Walk<'a> {
         self.result.varies |= varies;
     }
 
+    /// Records a lease that the answer needs; the shortest one counts.
+    fn need(&mut self, lease: Option<Duration>) {
+        self.result.lease = self.result.lease.into_iter().chain(lease).min();
+    }
+
     /// Adds addresses of targets in our zones, which saves clients a round trip.
     fn add_targets(&mut self) {
         let mut targets: Vec<DnsName> = Vec::new();
@@ -273,7 +282,8 @@ impl<'a> Walk<'a> {
     }
 
     fn push_addresses(&mut self, target: &DnsName) {
-        let Some(here) = self.view.names.get(target).filter(|here| !here.refused) else { return };
+        let here = self.view.names.get(target);
+        let Some(here) = here.filter(|here| !here.refused && here.lease.is_none()) else { return };
         if self.result.additional.iter().any(|record| record.name == *target) {
             return;
         }

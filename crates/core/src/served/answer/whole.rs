@@ -3,7 +3,8 @@
 //!
 //! A set that rotates, weighs or steers gives all its records. Of several CNAMEs the heaviest
 //! remains, because a name can have only one. An ALIAS gives the addresses with which it is
-//! answered, and their TTL. A name that is answered with a failure gives nothing.
+//! answered, and their TTL. A name that is answered with a failure gives nothing, and neither does
+//! one that needs a lease.
 
 use alloc::vec::Vec;
 
@@ -14,7 +15,7 @@ use crate::view::{Answers, NameAnswers, RecordSet};
 
 /// Returns all records of a name, as a secondary gives them.
 pub fn all_records(view: &Answers, name: &DnsName, here: &NameAnswers) -> Vec<AnswerRecord> {
-    let sets: &[RecordSet] = if here.refused { &[] } else { &here.sets };
+    let sets: &[RecordSet] = if here.refused || here.lease.is_some() { &[] } else { &here.sets };
     let mut records = Vec::new();
     for set in sets {
         if set.records.iter().any(|(data, _)| data.kind() == Kind::ALIAS) {
@@ -33,7 +34,11 @@ pub fn all_records(view: &Answers, name: &DnsName, here: &NameAnswers) -> Vec<An
 /// Returns the addresses of an ALIAS as records of its owner; none if the answer is a failure.
 pub(crate) fn flattened(view: &Answers, owner: &DnsName) -> Vec<AnswerRecord> {
     let addresses = [Kind::A, Kind::AAAA].map(|kind| walk::answer_to_all(view, owner, kind));
-    addresses.into_iter().flat_map(|answer| answer.answers).collect()
+    addresses
+        .into_iter()
+        .filter(|answer| answer.lease.is_none())
+        .flat_map(|answer| answer.answers)
+        .collect()
 }
 
 /// Returns the records of a set that a secondary gives.

@@ -34,6 +34,7 @@ impl State {
         self.touch_zone(&spec.dns.name, work.index);
         self.remove_service(id);
         work.say(Some(id), Event::ServiceDeleted);
+        self.settle_authorization(work, id);
         let before = Some((revision, Declaration::Service(spec)));
         self.record_revision(work, &key, before);
         Ok(Reply::Done)

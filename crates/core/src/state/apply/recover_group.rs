@@ -45,6 +45,7 @@ impl State {
         if self.data.logic_version >= SKIPS_SERIALS {
             self.skip_serials(work.index);
         }
+        self.doubt_authorizations(work, left_out);
         let (left_out, reason) = (left_out.clone(), String::from(reason));
         work.say(None, Event::GroupRecovered { generation, survivor, left_out, reason });
         Ok(Reply::Done)

@@ -95,6 +95,7 @@ impl State {
         let stored = self.data.resources.get(key).ok_or_else(missing)?;
         check_revision(key, if_revision, stored.revision)?;
         self.check_unused(&DeclarationKey::Resource(key.clone()))?;
+        self.check_no_fence(key)?;
         self.keep_an_admin(key, None)?;
         self.drop_resource(work, key);
         Ok(Reply::Done)

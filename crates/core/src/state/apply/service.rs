@@ -66,6 +66,7 @@ impl State {
             return Ok(Declared { revision, changed: false });
         }
         self.check_service_names(service)?;
+        self.check_exclusive(service)?;
         if stored.is_none() && self.data.services.len() >= MAX_SERVICES {
             return Err(Rejection::LimitReached {
                 what: "services".into(),

@@ -113,6 +113,7 @@ impl State {
                 self.check_zone_names(zone)?;
             }
         }
+        self.check_secondaries(zone)?;
         if zone.primaries.is_some() {
             self.check_apex(&zone.name)?;
         }

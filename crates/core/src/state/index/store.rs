@@ -19,6 +19,7 @@ use super::zones::IndexedZone;
 use super::{Index, reschedule};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState, Outbox};
 use crate::audit::Head;
+use crate::authorization::Authorizations;
 use crate::call::{Call, CallId, EndedCall, HookCalls};
 use crate::command::Outcome;
 use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
@@ -90,6 +91,7 @@ split_snapshot! {
     warm_up_until: Timestamp,
     pause: Option<Pause>,
     audit: Head,
+    authorizations: Authorizations,
     membership: Membership,
     agents: BTreeMap<AgentId, AgentState>,
     deleted_zones: BTreeMap<DnsName, Timestamp>,

@@ -42,8 +42,12 @@ pub(super) fn names_of_service(
         epoch: state.epoch,
         refused,
         sets,
+        lease: None,
     };
-    let own = answers(own_sets(data, state), state.selection.refused);
+    let (served, lease) = answered(data, state);
+    let has_no_writer = served.is_empty() && !state.selection.served.is_empty();
+    let own = answers(own_sets(data, state), state.selection.refused || has_no_writer);
+    let own = NameAnswers { lease, ..own };
     let mut names = Vec::from([(spec.dns.name.clone(), own)]);
     for (_, endpoint) in spec.endpoints() {
         let name = spec.dns.name.child(endpoint.name.as_str()).expect("checked by validate");
@@ -72,9 +76,21 @@ pub(in crate::state) fn records_of_service(
     here.map(|(_, endpoint)| address_data(&endpoint.address)).collect()
 }
 
+/// Returns the endpoints in the answer, and the lease that an agent needs to give it.
+fn answered<'a>(data: &'a Snapshot, state: &'a ServiceState) -> (&'a [Served], Option<Duration>) {
+    if state.spec.failover.exclusive.is_none() {
+        return (&state.selection.served, None);
+    }
+    let grant = data.authorizations.get(&state.spec.id);
+    match grant.and_then(|grant| Some((grant.active()?, grant.lease))) {
+        Some((holder, lease)) => (core::slice::from_ref(holder), Some(lease)),
+        None => (&[], None),
+    }
+}
+
 /// Returns the record sets of a service's own name.
 fn own_sets(data: &Snapshot, state: &ServiceState) -> Vec<RecordSet> {
-    let (latencies, served) = (latencies_of(data, state), &state.selection.served);
+    let (latencies, served) = (latencies_of(data, state), answered(data, state).0);
     // The weights of a split say how many answers each endpoint gets.
     let is_split = state.selection.basis == Basis::Split;
     let policy = match &state.spec.policy {
@@ -125,6 +141,8 @@ fn sets_under(
     (ttl, latencies): (Duration, &Latencies),
 ) -> Vec<RecordSet> {
     let spread = policy.spread();
+    // No cache may keep a writer, because the next one may follow at any moment.
+    let ttl = if spec.failover.exclusive.is_some() { Duration::ZERO } else { ttl };
     let one = match spread {
         Spread::All | Spread::Multivalue { .. } => Spread::Multivalue { max: 1 },
         Spread::Weighted | Spread::Sticky => spread,

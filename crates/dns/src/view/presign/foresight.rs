@@ -112,7 +112,7 @@ pub(super) fn negative_ttls(newest: &Published) -> BTreeMap<DnsName, Vec<Duratio
 
 /// A view with nothing but these sets at a name.
 pub(super) fn with_sets(answers: &Answers, name: &DnsName, sets: Vec<RecordSet>) -> Answers {
-    let here = NameAnswers { service: None, epoch: Epoch(0), refused: false, sets };
+    let here = NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None };
     let mut world = answers.clone();
     world.names.insert(name.clone(), Arc::new(here));
     world

@@ -31,7 +31,13 @@ mod tests {
     fn only_a_few_names_of_services_take_no_time() {
         let name = |place: usize| DnsName::new(&format!("s{place}.test")).expect("a name");
         let here = |service: Option<ServiceId>, epoch: u64| {
-            Arc::new(NameAnswers { service, epoch: Epoch(epoch), refused: false, sets: Vec::new() })
+            Arc::new(NameAnswers {
+                service,
+                epoch: Epoch(epoch),
+                refused: false,
+                sets: Vec::new(),
+                lease: None,
+            })
         };
         let services = |count: usize, epoch: u64| {
             let shop = here(ServiceId::new("shop").ok(), epoch);

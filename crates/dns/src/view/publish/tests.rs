@@ -26,6 +26,7 @@ fn view(index: u64) -> Arc<Answers> {
         epoch: Epoch(0),
         refused: false,
         sets: [set].into_iter().collect(),
+        lease: None,
     };
     Arc::new(Answers {
         generation: 1,

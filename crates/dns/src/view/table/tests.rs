@@ -19,7 +19,7 @@ fn data(last: u8, refused: bool) -> Arc<NameAnswers> {
     let address = RecordData::A(Ipv4Addr::new(192, 0, 2, last));
     let set =
         RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: vec![(address, 1)] };
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets: vec![set] })
+    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets: vec![set], lease: None })
 }
 
 fn zone(apex: &str) -> Arc<ZoneAnswers> {
@@ -139,7 +139,13 @@ fn a_dname_in_the_place_of_name_servers_at_an_apex_renews_what_is_below() {
         let mut view = view();
         let set =
             RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: vec![(data, 1)] };
-        let here = NameAnswers { service: None, epoch: Epoch(0), refused: false, sets: vec![set] };
+        let here = NameAnswers {
+            service: None,
+            epoch: Epoch(0),
+            refused: false,
+            sets: vec![set],
+            lease: None,
+        };
         view.names.insert(name("example.test"), Arc::new(here));
         view
     };

@@ -382,7 +382,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
                 observer
             }
         ),
-        membership_change().prop_map(Command::RequestMembership),
+        prop_oneof![membership_change().prop_map(Command::RequestMembership), lease_end().boxed()],
         any::<u64>().prop_map(|id| Command::RemoveAgent { id: AgentId(id) }),
         any::<(u64, u64)>()
             .prop_map(|(term, leader)| Command::BeginTerm { term, leader: AgentId(leader) }),
@@ -456,4 +456,16 @@ pub(in crate::tests) fn outcome() -> impl Strategy<Value = Outcome> {
         refused.prop_map(Err),
     ];
     (any::<u64>(), result).prop_map(|(index, result)| Outcome { index, result })
+}
+
+fn lease_end() -> impl Strategy<Value = Command> {
+    let grant = || (service_id(), any::<u64>().prop_map(Epoch));
+    prop_oneof![
+        (any::<u64>().prop_map(AgentId), vec(grant(), 0..3))
+            .prop_map(|(agent, grants)| Command::AcknowledgeWithdrawals { agent, grants }),
+        vec(grant(), 0..3).prop_map(|grants| Command::ExpireLeases { grants }),
+        (grant(), endpoint_name()).prop_map(|((service, epoch), endpoint)| {
+            Command::ReleaseAuthorization { service, endpoint, epoch }
+        }),
+    ]
 }

@@ -212,7 +212,12 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
 }
 
 fn incident_event() -> impl Strategy<Value = Event> {
+    use holdfast_core::authorization::AuthorizationStep as Step;
+    let steps = vec![Step::Granted, Step::Withdrawn, Step::Released, Step::Fenced, Step::Expired];
     prop_oneof![
+        (any::<u64>(), endpoint_name(), select(steps)).prop_map(|(epoch, endpoint, step)| {
+            Event::AuthorizationChanged { epoch: Epoch(epoch), endpoint, step }
+        }),
         (any::<u64>(), text()).prop_map(|(incident, change)| Event::IncidentChanged {
             incident: IncidentId(incident),
             change

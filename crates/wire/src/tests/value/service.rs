@@ -99,8 +99,10 @@ prop_compose! {
         mode in select(vec![Mode::Enforce, Mode::Observe, Mode::Approve, Mode::Manual]),
         failback in select(vec![Failback::Auto, Failback::Manual]),
         hold_down in ms(), cooldown in ms(), max_moves: u16, window in ms(), all_down in all_down().boxed(),
+        exclusive in of((ms(), any::<bool>(), of(resource_name())).boxed()),
     ) -> FailoverRules {
-        FailoverRules { mode, failback, hold_down, cooldown, max_moves, window, all_down }
+        let exclusive = exclusive.map(|(lease, guarded, fence)| holdfast_core::spec::Exclusive { lease, guarded, fence });
+        FailoverRules { mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive }
     }
 }
 

@@ -1,0 +1,53 @@
+//! Explains which endpoint of an exclusive service may write, or whom its move waits for.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::{Reason, ago};
+use crate::authorization::{Authorization, Withdrawal, over_after};
+use crate::id::AgentId;
+use crate::time::{Timestamp, spelled};
+use crate::view::{ServiceStatus, View};
+
+/// Explains the authorization; `None` for a shared service.
+pub(super) fn reason(view: &View, status: &ServiceStatus, now: Timestamp) -> Option<Reason> {
+    status.spec.failover.exclusive.as_ref()?;
+    let Some(grant) = &status.authorization else {
+        let text = "no endpoint may write until one is up".into();
+        return Some(Reason::new("authorization", "none", text));
+    };
+    let (holder, epoch) = (&grant.holder.endpoint, grant.epoch);
+    let reason = match &grant.withdrawal {
+        None => {
+            let (since, lease) = (ago(now, grant.since), spelled(grant.lease));
+            let text = format!("only {holder} may write (epoch {epoch}, {since}, lease {lease})");
+            Reason::new("authorization", "granted", text)
+        }
+        Some(open) => {
+            let text = format!(
+                "clients get SERVFAIL until {holder} has certainly stopped (epoch {epoch}, withdrawn {})",
+                ago(now, open.since)
+            );
+            Reason::new("authorization", "withdrawn", text).with(awaited(view, grant, open))
+        }
+    };
+    Some(reason.fact("endpoint", holder).fact("epoch", epoch))
+}
+
+fn awaited(view: &View, grant: &Authorization, open: &Withdrawal) -> Vec<Reason> {
+    let name = |id: &AgentId| {
+        view.agents.get(id).map_or_else(|| id.to_string(), |agent| agent.name.to_string())
+    };
+    let names: Vec<String> = open.agents.iter().map(name).collect();
+    let (holder, wait) = (&grant.holder.endpoint, spelled(over_after(grant.lease)));
+    let agents = (!names.is_empty())
+        .then(|| format!("waits up to {wait} for these agents: {}", names.join(", ")));
+    let endpoint = open.endpoint.then(|| match grant.guarded {
+        true => format!("waits up to {wait} for {holder}"),
+        false => format!(
+            "waits until the fence hook succeeds; or stop {holder} yourself, then: holdfast endpoint release"
+        ),
+    });
+    agents.into_iter().chain(endpoint).map(|text| Reason::new("lease", "waits", text)).collect()
+}

@@ -1,0 +1,61 @@
+//! Declaration of an exclusive service, of which one endpoint at a time may write.
+
+use alloc::format;
+use core::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::bounds::within;
+use super::{AllDown, Failback, Policy, Service, SpecError, spec_error};
+use crate::id::ResourceName;
+
+/// Rules by which the right to write passes from one endpoint to the next.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Exclusive {
+    /// Time for which one confirmed read lets an agent answer, or an endpoint write; 1 s – 5 min.
+    pub lease: Duration,
+    /// `true` if the endpoints hold the lease too, and stop writing without it.
+    pub guarded: bool,
+    /// Hook that stops the former writer.
+    pub fence: Option<ResourceName>,
+}
+
+impl Default for Exclusive {
+    fn default() -> Self {
+        Self { lease: Duration::from_secs(10), guarded: true, fence: None }
+    }
+}
+
+impl Exclusive {
+    /// Shortest lease.
+    pub const SHORTEST_LEASE: Duration = Duration::from_secs(1);
+    /// Longest lease.
+    pub const LONGEST_LEASE: Duration = Duration::from_secs(300);
+
+    /// Checks that the service can have only one writer, and that none returns by itself.
+    pub(super) fn validate(&self, service: &Service) -> Result<(), SpecError> {
+        let limits = (Self::SHORTEST_LEASE, Self::LONGEST_LEASE);
+        within("failover.exclusive.lease", self.lease, limits)?;
+        if service.policy != Policy::Failover {
+            let problem = "an exclusive service answers one endpoint; use `failover`";
+            return Err(spec_error("policy", problem));
+        }
+        if service.failover.failback != Failback::Manual {
+            let problem = "a former writer may lack data, so an exclusive service never returns \
+                           to it by itself; use `manual`";
+            return Err(spec_error("failover.failback", problem));
+        }
+        if matches!(service.failover.all_down, AllDown::Fallback(_)) {
+            let problem = "an exclusive service keeps its writer while nothing is up; \
+                           use `last_known_good` or `fail_closed`";
+            return Err(spec_error("failover.all_down", problem));
+        }
+        match service.pools.iter().find(|pool| pool.endpoints.len() > 1) {
+            Some(pool) => Err(spec_error(
+                format!("pools[{}].endpoints", pool.name),
+                "an exclusive service has one writer; give each endpoint a pool of its own",
+            )),
+            None => Ok(()),
+        }
+    }
+}

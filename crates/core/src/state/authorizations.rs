@@ -1,0 +1,286 @@
+//! Makes the authorization of an exclusive service follow its selection: withdraw, wait, grant.
+//!
+//! The selection says which endpoint is wanted. While nothing is up, none is, and the holder stays.
+//! A withdrawal is never taken back, because the holder may have stopped already.
+//!
+//! The fence hook runs only if another endpoint is wanted. A grant puts its pool in charge, so the
+//! end of an order never leads back to a former writer.
+
+mod declared;
+#[cfg(test)]
+mod tests;
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::{ServiceState, State, Touch, Work};
+use crate::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
+use crate::call::{CallOwner, CallSide, FENCE, NewCall};
+use crate::command::{Rejection, Reply};
+use crate::decision::{Basis, Selection, Served};
+use crate::event::Event;
+use crate::id::{AgentId, CallId, EndpointName, Epoch, ServiceId};
+use crate::selection::serve;
+use crate::spec::{Exclusive, Service};
+
+/// Returns the endpoint that should write; `None` while nothing is up.
+fn wanted(service: &ServiceState) -> Option<&Served> {
+    let Selection { active, served, basis, .. } = &service.selection;
+    served.iter().find(|one| Some(&one.pool) == active.as_ref() && *basis != Basis::AllDown)
+}
+
+/// Returns `true` if both are the same writer, whatever their pools and weights.
+fn is_same(one: &Served, other: &Served) -> bool {
+    (&one.endpoint, &one.address, one.port) == (&other.endpoint, &other.address, other.port)
+}
+
+fn event(grant: &Authorization, step: AuthorizationStep) -> Event {
+    let endpoint = grant.holder.endpoint.clone();
+    Event::AuthorizationChanged { epoch: grant.epoch, endpoint, step }
+}
+
+/// Returns an active grant under the present declaration; `None` if it has to be withdrawn.
+fn continued(grant: &Authorization, service: &ServiceState) -> Option<Authorization> {
+    let Exclusive { lease, guarded, .. } = *service.spec.failover.exclusive.as_ref()?;
+    let holder = serve(service.spec.endpoint(&grant.holder.endpoint)?);
+    let stays = is_same(&holder, &grant.holder)
+        && wanted(service).is_none_or(|wanted| is_same(wanted, &holder))
+        && (guarded || !grant.guarded);
+    stays.then(|| Authorization { holder, lease: lease.max(grant.lease), guarded, ..grant.clone() })
+}
+
+impl State {
+    /// Returns `true` if the selected endpoint of a service may write, as any may in a shared one.
+    pub fn is_authorized(&self, id: &ServiceId) -> bool {
+        let service = self.data.services.get(id);
+        let is_shared = service.is_none_or(|service| service.spec.failover.exclusive.is_none());
+        let active = self.data.authorizations.get(id).and_then(|grant| grant.active());
+        is_shared
+            || active
+                .is_some_and(|active| Some(active) == service.map(Arc::as_ref).and_then(wanted))
+    }
+
+    /// Takes the steps that lead the authorization of a service towards its selection.
+    pub(super) fn settle_authorization(&mut self, work: &mut Work<'_>, id: &ServiceId) {
+        let service = self.data.services.get(id);
+        let service = service.filter(|service| service.spec.failover.exclusive.is_some()).cloned();
+        if let Some(grant) = self.data.authorizations.get(id) {
+            let mut grant = Authorization::clone(grant);
+            if grant.withdrawal.is_none() {
+                if let Some(same) = service.as_ref().and_then(|one| continued(&grant, one)) {
+                    return self.put_authorization(id, Some(same));
+                }
+                self.withdraw_grant(work, id, &mut grant);
+            }
+            if self.keeps_waiting(work, service.as_deref(), &mut grant) {
+                return self.put_authorization(id, Some(grant));
+            }
+            self.put_authorization(id, None);
+        }
+        let Some(service) = service else { return };
+        let Some((holder, rules)) = wanted(&service).zip(service.spec.failover.exclusive.as_ref())
+        else {
+            return;
+        };
+        let grant = Authorization {
+            epoch: Epoch(work.index),
+            holder: holder.clone(),
+            since: self.data.at,
+            lease: rules.lease,
+            guarded: rules.guarded,
+            withdrawal: None,
+        };
+        work.say_of_itself(Some(id), event(&grant, AuthorizationStep::Granted));
+        self.change_service(id, |service, _| {
+            service.automatic.active = Some(grant.holder.pool.clone());
+            service.automatic.detour = None;
+        });
+        self.put_authorization(id, Some(grant));
+    }
+
+    fn withdraw_grant(&self, work: &mut Work<'_>, id: &ServiceId, grant: &mut Authorization) {
+        work.say_of_itself(Some(id), event(grant, AuthorizationStep::Withdrawn));
+        let agents = self.data.membership.members.keys().copied().collect();
+        let since = self.data.at;
+        grant.withdrawal =
+            Some(Withdrawal { since, agents, endpoint: true, fence: None, overdue: false });
+    }
+
+    /// Calls the fence hook if it is needed. Returns `true` while somebody may act under the grant.
+    fn keeps_waiting(
+        &mut self,
+        work: &mut Work<'_>,
+        service: Option<&ServiceState>,
+        grant: &mut Authorization,
+    ) -> bool {
+        let Authorization { epoch, holder, guarded, withdrawal: Some(open), .. } = grant else {
+            return false;
+        };
+        let rules = service.and_then(|service| service.spec.failover.exclusive.as_ref());
+        let has_fence = rules.is_some_and(|rules| rules.fence.is_some());
+        let next = service.and_then(wanted);
+        let stays = next.is_some_and(|next| is_same(next, holder));
+        if !*guarded && (!has_fence || stays && open.fence.is_none()) {
+            open.endpoint = false;
+        }
+        if !open.endpoint {
+            // A late fence could stop the endpoint after its next grant.
+            open.fence.take().into_iter().for_each(|call| self.cancel_call(work, call));
+        } else if let Some((service, next)) = service.zip(next)
+            && open.fence.is_none()
+            && !stays
+        {
+            open.fence = self.call_fence(work, &service.spec, (*epoch, holder), next);
+        }
+        open.endpoint || !open.agents.is_empty()
+    }
+
+    /// Opens a call of the fence hook; `None` if there is no such hook, or no room for a call.
+    fn call_fence(
+        &mut self,
+        work: &mut Work<'_>,
+        spec: &Service,
+        (epoch, former): (Epoch, &Served),
+        next: &Served,
+    ) -> Option<CallId> {
+        let hook = spec.failover.exclusive.as_ref()?.fence.clone()?;
+        // The declaration may not have the former endpoint any more.
+        let addresses = Vec::from([former.address.to_string()]);
+        let from = CallSide { addresses, ..CallSide::of(spec, &former.pool) };
+        let call = NewCall {
+            service: Some(spec.id.clone()),
+            from,
+            to: CallSide::of(spec, &next.pool),
+            epoch: Some(epoch),
+            ..NewCall::new(CallOwner::Fence(spec.id.clone()), hook, FENCE)
+        };
+        self.open_call(work, call).ok()
+    }
+
+    /// Ends the wait for endpoints that a fence hook has stopped in this entry.
+    pub(super) fn take_fences(&mut self, work: &mut Work<'_>) {
+        for ended in work.take_calls(|owner| matches!(owner, CallOwner::Fence(_))) {
+            let CallOwner::Fence(id) = &ended.owner else { continue };
+            if !ended.result.succeeded() {
+                continue;
+            }
+            let fenced = self.change_withdrawal(work, (id, ended.epoch), |_, open| {
+                core::mem::take(&mut open.endpoint).then_some(AuthorizationStep::Fenced)
+            });
+            fenced.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
+        }
+    }
+
+    /// `AcknowledgeWithdrawals`: records that an agent no longer answers under these grants.
+    pub(super) fn acknowledge_withdrawals(
+        &mut self,
+        work: &mut Work<'_>,
+        agent: AgentId,
+        grants: &[GrantKey],
+    ) -> Reply {
+        for (id, epoch) in grants {
+            self.change_withdrawal(work, (id, *epoch), |_, open| {
+                open.agents.remove(&agent);
+                None
+            });
+        }
+        Reply::Done
+    }
+
+    /// `ExpireLeases`: ends the wait for all who hold a lease, and repeats a fence that has failed.
+    pub(super) fn expire_leases(&mut self, work: &mut Work<'_>, grants: &[GrantKey]) -> Reply {
+        for (id, epoch) in grants {
+            let expired = self.change_withdrawal(work, (id, *epoch), |guarded, open| {
+                let agents = !core::mem::take(&mut open.agents).is_empty();
+                let endpoint = guarded && core::mem::take(&mut open.endpoint);
+                open.overdue = open.endpoint;
+                (agents || endpoint).then_some(AuthorizationStep::Expired)
+            });
+            expired.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
+            let open = self.data.authorizations.get(id).and_then(|one| one.withdrawal.as_ref());
+            let last = open.and_then(|open| open.fence);
+            if last.is_some_and(|call| !self.data.calls.open.contains_key(&call)) {
+                self.change_withdrawal(work, (id, *epoch), |_, open| {
+                    open.fence = None;
+                    None
+                });
+            }
+        }
+        Reply::Done
+    }
+
+    /// `ReleaseAuthorization`: records that the endpoint of a withdrawn grant has stopped.
+    pub(super) fn release_authorization(
+        &mut self,
+        work: &mut Work<'_>,
+        (id, epoch): (&ServiceId, Epoch),
+        endpoint: &EndpointName,
+    ) -> Result<Reply, Rejection> {
+        let grant = self.data.authorizations.get(id).filter(|grant| grant.epoch == epoch);
+        let Some(grant) = grant else { return Ok(Reply::Done) };
+        if grant.holder.endpoint != *endpoint {
+            let name = format!("of {endpoint} in service {id} under epoch {epoch}");
+            return Err(Rejection::NotFound { kind: "authorization".into(), name });
+        }
+        if grant.withdrawal.is_none() {
+            return Err(Rejection::Superseded(format!(
+                "{endpoint} is still the writer of {id}; move the service to another pool first"
+            )));
+        }
+        let released = self.change_withdrawal(work, (id, epoch), |_, open| {
+            core::mem::take(&mut open.endpoint).then_some(AuthorizationStep::Released)
+        });
+        released.into_iter().for_each(|event| work.say(Some(id), event));
+        Ok(Reply::Done)
+    }
+
+    /// Withdraws every grant after a recovery by force, because lost entries may have had others.
+    ///
+    /// The agents that were left out never acknowledge, so a whole lease passes.
+    pub(super) fn doubt_authorizations(&mut self, work: &mut Work<'_>, left_out: &[AgentId]) {
+        for (id, grant) in &self.data.authorizations.clone() {
+            let mut grant = Authorization::clone(grant);
+            if grant.withdrawal.is_none() {
+                self.withdraw_grant(work, id, &mut grant);
+            }
+            grant.withdrawal.iter_mut().for_each(|open| open.agents.extend(left_out));
+            self.put_authorization(id, Some(grant));
+        }
+    }
+
+    /// Changes the withdrawal of this grant, if it goes on, and returns the event of the step.
+    ///
+    /// `change` also learns whether the endpoint holds the lease.
+    fn change_withdrawal(
+        &mut self,
+        work: &mut Work<'_>,
+        (id, epoch): (&ServiceId, Epoch),
+        change: impl FnOnce(bool, &mut Withdrawal) -> Option<AuthorizationStep>,
+    ) -> Option<Event> {
+        let grant = self.data.authorizations.get(id).filter(|grant| grant.epoch == epoch)?;
+        let mut grant = Authorization::clone(grant);
+        let step = change(grant.guarded, grant.withdrawal.as_mut()?);
+        let event = step.map(|step| event(&grant, step));
+        self.put_authorization(id, Some(grant));
+        match self.data.services.contains_key(id) {
+            true => work.touch(id, Touch::Observed),
+            false => self.settle_authorization(work, id),
+        }
+        event
+    }
+
+    fn put_authorization(&mut self, id: &ServiceId, grant: Option<Authorization>) {
+        if self.data.authorizations.get(id).map(Arc::as_ref) == grant.as_ref() {
+            return;
+        }
+        let all = self.data.unindexed().authorizations;
+        match grant {
+            Some(grant) => all.insert(id.clone(), Arc::new(grant)),
+            None => all.remove(id),
+        };
+        self.published.mark(id);
+        self.unchecked.add_service(id);
+    }
+}

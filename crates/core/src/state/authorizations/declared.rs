@@ -1,0 +1,76 @@
+//! Checks the declarations around an exclusive service: its zone and its fence hook.
+
+use alloc::format;
+use alloc::string::ToString;
+
+use crate::command::Rejection;
+use crate::id::ResourceName;
+use crate::resource::{Hook, HookType, ResourceKey, ResourceKind};
+use crate::spec::{Service, Transfer, Zone, spec_error};
+use crate::state::State;
+use crate::state::publish::zone_of;
+
+impl State {
+    /// Checks that no secondary would serve an exclusive name, and that its hook can fence.
+    pub(in crate::state) fn check_exclusive(&self, service: &Service) -> Result<(), Rejection> {
+        let Some(rules) = &service.failover.exclusive else { return Ok(()) };
+        let refuse = |field, problem| Err(Rejection::InvalidSpec(spec_error(field, problem)));
+        let apex = zone_of(&self.data, &service.dns.name);
+        if let Some(state) = apex.and_then(|apex| self.data.zones.get(&apex))
+            && state.zone.transfer != Transfer::default()
+        {
+            let problem = format!(
+                "zone {} has secondaries, which hold no lease; choose a name in a zone without \
+                 `transfer`, and point a CNAME at it",
+                state.zone.name
+            );
+            return refuse("dns.name", problem);
+        }
+        let Some(name) = &rules.fence else { return Ok(()) };
+        let problem = match Hook::named(&self.data.resources, name) {
+            None => format!("there is no hook {name}; declare it first"),
+            Some(hook) if hook.r#type == HookType::Prometheus => {
+                format!("hook {name} only reads a number; name a hook of another type")
+            }
+            Some(_) => return Ok(()),
+        };
+        refuse("failover.exclusive.fence", problem)
+    }
+
+    /// Checks that a zone with secondaries has no exclusive name.
+    pub(in crate::state) fn check_secondaries(&self, zone: &Zone) -> Result<(), Rejection> {
+        let stored = self.data.zones.get(&zone.name).map(|state| &state.zone.transfer);
+        if zone.transfer == Transfer::default() || stored.is_none_or(|had| *had == zone.transfer) {
+            return Ok(());
+        }
+        let mut specs = self.data.services.values().map(|service| &service.spec);
+        let exclusive = specs
+            .find(|spec| spec.failover.exclusive.is_some() && spec.dns.name.is_within(&zone.name));
+        let Some(spec) = exclusive else { return Ok(()) };
+        let problem = format!(
+            "service {} is exclusive, and secondaries hold no lease; move it to another zone first",
+            spec.id
+        );
+        Err(Rejection::InvalidSpec(spec_error("transfer", problem)))
+    }
+
+    /// Checks that a resource is the fence hook of no service.
+    pub(in crate::state) fn check_no_fence(&self, key: &ResourceKey) -> Result<(), Rejection> {
+        if key.kind != ResourceKind::Hook {
+            return Ok(());
+        }
+        let mut specs = self.data.services.values().map(|service| &service.spec);
+        let Some(user) = specs.find(|spec| fence_of(spec) == Some(&key.name)) else {
+            return Ok(());
+        };
+        Err(Rejection::InUse {
+            name: key.to_string(),
+            user: format!("service/{}, under failover.exclusive.fence", user.id),
+            next_step: format!("change the fence of service/{} first", user.id),
+        })
+    }
+}
+
+fn fence_of(service: &Service) -> Option<&ResourceName> {
+    service.failover.exclusive.as_ref()?.fence.as_ref()
+}

@@ -1,0 +1,102 @@
+//! Names of exclusive services: answered only while a confirmed read of this agent is young enough.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use hickory_proto::op::{Message, ResponseCode};
+use hickory_proto::rr::RecordType;
+use holdfast_core::Timestamp;
+use holdfast_core::seam::Clock;
+use holdfast_core::spec::RecordData;
+use holdfast_core::view::{Answers, NameAnswers, Pick};
+use holdfast_dns::{Position, Publisher, Responder, channel};
+
+use crate::fixture::{a, decode, exchange, name, query, sets, udp, view};
+
+/// A clock that the test sets, in milliseconds.
+#[derive(Default)]
+struct Hand(AtomicU64);
+
+impl Clock for Hand {
+    fn now(&self) -> Timestamp {
+        Timestamp(0)
+    }
+
+    fn uptime(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.0.load(Ordering::Relaxed)))
+    }
+}
+
+/// A view in which `shop` has a lease of 10 s, and a CNAME, an ALIAS and an MX lead to it.
+fn leased(index: u64) -> Answers {
+    let (mut view, shop) = (view(index), name("shop.example.test"));
+    let lease = Some(Duration::from_secs(10));
+    let here = NameAnswers { lease, ..NameAnswers::clone(&sets(Pick::All, &[vec![a(1)]])) };
+    let mx = RecordData::Mx { preference: 1, exchange: shop.clone() };
+    let flat = sets(Pick::All, &[vec![RecordData::Alias(shop.clone())], vec![mx]]);
+    view.names.extend([(shop, Arc::new(here)), (name("flat.example.test"), flat)]);
+    view
+}
+
+struct Server {
+    publisher: Publisher,
+    responder: Responder,
+    hand: Arc<Hand>,
+}
+
+impl Server {
+    fn at(index: u64) -> Self {
+        let (publisher, source) = channel();
+        publisher.publish(Arc::new(leased(index)));
+        let mut responder = Responder::new(source, Arc::default(), Arc::default());
+        responder.acquire();
+        Self { publisher, responder, hand: Arc::default() }
+    }
+
+    fn renew(&self, view: &Answers, sent_ms: u64) {
+        let clock: Arc<dyn Clock> = self.hand.clone();
+        self.publisher.renew_lease(Position::of(view), Duration::from_millis(sent_ms), &clock);
+    }
+
+    fn ask(&mut self, label: &str, kind: RecordType) -> Message {
+        let wire = query(&format!("{label}.example.test."), kind, Some(1232));
+        decode(&exchange(&mut self.responder, &wire, udp()).expect("a reply"))
+    }
+
+    /// Tells whether the exclusive name is answered, which every way to it must agree on.
+    fn answers(&mut self) -> bool {
+        let [other, own, cname, alias] = ["host1", "shop", "www", "flat"]
+            .map(|label| self.ask(label, RecordType::A).metadata.response_code);
+        assert_eq!((other, cname, alias), (ResponseCode::NoError, own, own));
+        assert!(matches!(own, ResponseCode::NoError | ResponseCode::ServFail));
+        assert!(self.ask("flat", RecordType::MX).additionals.is_empty());
+        own == ResponseCode::NoError
+    }
+}
+
+#[test]
+fn the_first_question_after_the_lease_is_refused_on_every_way() {
+    let mut server = Server::at(7);
+    assert!(!server.answers(), "a process starts without a lease");
+    server.renew(&leased(7), 1000);
+    for (now, answers) in [(1000, true), (10_899, true), (10_900, false)] {
+        server.hand.0.store(now, Ordering::Relaxed);
+        assert_eq!(server.answers(), answers, "at {now} ms");
+    }
+}
+
+#[test]
+fn a_read_counts_only_for_views_that_have_all_it_showed() {
+    let mut server = Server::at(7);
+    server.renew(&Answers { generation: 0, ..leased(7) }, 0);
+    server.renew(&leased(8), 0);
+    assert!(!server.answers());
+    server.publisher.publish(Arc::new(leased(9)));
+    server.responder.acquire();
+    assert!(server.answers());
+    server.renew(&leased(10), 0);
+    assert!(server.answers(), "the read before still counts");
+    server.publisher.end_leases_before(Position::of(&leased(10)));
+    assert!(!server.answers(), "although the thread still has its view");
+}

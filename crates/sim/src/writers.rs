@@ -1,0 +1,174 @@
+//! S6: at no moment do agents answer, or guards let write, two endpoints of the exclusive service.
+//!
+//! Each endpoint has a guard, which reads through a random agent and is sometimes late to look at
+//! the reply. Orders move the service all the time, beside the failures of its endpoints.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use holdfast_agent::world::AnswersSource;
+use holdfast_core::authorization::{Authorization, held_for, renew_every};
+use holdfast_core::overrides::Order;
+use holdfast_core::spec::{Address, RecordData, Service};
+use holdfast_core::{Actor, ActorKind, AgentId, Command};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::catalogue;
+use crate::clock::PACES;
+use crate::dice::Dice;
+use crate::stage::{Live, Stage};
+use crate::trace::note;
+
+/// How often all agents and guards are looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// Time within which a quorum moves the service, although an agent is cut off.
+const MOVE: Duration = Duration::from_secs(10);
+/// Replies that a guard looks at late, in a thousand.
+const LATE_PERMILLE: u64 = 50;
+/// Withdrawals that a guard notices and does not acknowledge, in a thousand.
+const SILENT_PERMILLE: u64 = 300;
+
+/// The exclusive service, with the true time until which each guard lets its endpoint write.
+struct Writers {
+    stage: Arc<Stage>,
+    vault: Service,
+    until: Mutex<[Instant; 2]>,
+}
+
+/// Runs the guards and checks S6, until the returned set is dropped.
+pub(crate) fn begin(stage: &Arc<Stage>) -> JoinSet<()> {
+    let (vault, until) = (catalogue::vault(), Mutex::new([Instant::now(); 2]));
+    let writers = Arc::new(Writers { stage: stage.clone(), vault, until });
+    let mut tasks = JoinSet::new();
+    for place in 0..2 {
+        tasks.spawn(writers.clone().guard(place));
+    }
+    tasks.spawn(async move {
+        loop {
+            writers.check();
+            sleep(LOOK_EVERY).await;
+        }
+    });
+    tasks
+}
+
+/// Orders a move every few seconds, until the returned set is dropped.
+pub(crate) fn keep_moving(stage: &Arc<Stage>) -> JoinSet<()> {
+    let (stage, mut tasks) = (stage.clone(), JoinSet::new());
+    tasks.spawn(async move {
+        let dice = Dice::new(stage.plan.seed, "moves of the vault");
+        loop {
+            sleep(dice.millis(1000, 5000)).await;
+            if let Some(leader) = stage.leader().and_then(|leader| stage.agent(leader)) {
+                order_move(&leader, dice.millis(1000, 3000)).await;
+            }
+        }
+    });
+    tasks
+}
+
+/// Moves the service, and waits until these agents answer its next writer.
+pub(crate) async fn move_among(stage: &Stage, agents: &[AgentId]) -> Result<(), String> {
+    let leader = stage.leader().and_then(|leader| stage.agent(leader)).ok_or("nobody leads")?;
+    let (next, vault) = (order_move(&leader, 2 * MOVE).await, catalogue::vault());
+    let next = next.ok_or("a quorum takes no order about the exclusive service")?;
+    let moved = |agent: &AgentId| {
+        stage.agent(*agent).is_some_and(|live| answered(&live.answers, &vault) == Some(next))
+    };
+    let what = "a quorum moves the exclusive service";
+    let took = stage.until(what, MOVE, || agents.iter().all(moved)).await?;
+    note!(stage.trace, "the vault moved after {took:?}");
+    // The check has to see this moment too.
+    sleep(2 * LOOK_EVERY).await;
+    Ok(())
+}
+
+/// Pins the pool that does not have the grant, and returns its place.
+async fn order_move(leader: &Live, lasting: Duration) -> Option<usize> {
+    let vault = catalogue::vault();
+    let grant = leader.view().authorizations.get(&vault.id).cloned();
+    let next = usize::from(grant.is_some_and(|grant| grant.holder.pool == vault.pools[0].name));
+    let command = Command::SetOverride {
+        service: vault.id,
+        order: Order::Pin(vault.pools[next].name.clone()),
+        reason: "the simulation orders it".to_owned(),
+        lasting,
+        ticket: String::new(),
+    };
+    let proposed = leader.group.propose(None, Actor::system(), command);
+    let outcome = leader.gone.run_until_cancelled(proposed).await?.ok()?;
+    outcome.result.ok().map(|_| next)
+}
+
+/// Returns the place of the pool that a server would answer now.
+fn answered(server: &AnswersSource, vault: &Service) -> Option<usize> {
+    let published = server.current()?;
+    let here = published.answers().names.get(&vault.dns.name)?;
+    let is_given = !here.refused && published.holds(here.lease);
+    let (RecordData::A(ip), _) = here.sets.first().filter(|_| is_given)?.records.first()? else {
+        return None;
+    };
+    vault.endpoints().position(|(_, endpoint)| endpoint.address == Address::Ip((*ip).into()))
+}
+
+impl Writers {
+    fn check(&self) {
+        let (now, until) =
+            (Instant::now(), *self.until.lock().unwrap_or_else(PoisonError::into_inner));
+        let writes = until.map(|until| now < until);
+        let mut answering: [Vec<AgentId>; 2] = Default::default();
+        for (agent, server) in self.stage.servers() {
+            answered(&server, &self.vault)
+                .into_iter()
+                .for_each(|place| answering[place].push(agent));
+        }
+        if (0..2).all(|place| writes[place] || !answering[place].is_empty()) {
+            let why = format!(
+                "S6: two writers; guards let write {writes:?}, agents answer {answering:?}"
+            );
+            self.stage.oracle.fail(why);
+        }
+    }
+
+    fn lets_write(&self, place: usize, until: Instant) {
+        self.until.lock().unwrap_or_else(PoisonError::into_inner)[place] = until;
+        self.check();
+    }
+
+    async fn guard(self: Arc<Self>, place: usize) {
+        let dice = Dice::new(self.stage.plan.seed, &format!("guard {place}"));
+        let (pace, me) = (*dice.pick(&PACES), &self.vault.pools[place].endpoints[0].name);
+        let lease =
+            self.vault.failover.exclusive.as_ref().map(|rules| rules.lease).unwrap_or_default();
+        loop {
+            sleep(renew_every(lease)).await;
+            let Some(live) = self.stage.agent(*dice.pick(&self.stage.agents())) else { continue };
+            let sent = Instant::now();
+            let grant = self.read(&live, lease).await;
+            if dice.permille(LATE_PERMILLE) {
+                sleep(dice.millis(500, 3000)).await;
+            }
+            let Some(grant) = grant.filter(|grant| grant.holder.endpoint == *me) else { continue };
+            if grant.active().is_some() {
+                self.lets_write(place, sent + held_for(grant.lease) * 100 / pace);
+            } else if !dice.permille(SILENT_PERMILLE) {
+                self.lets_write(place, Instant::now());
+                let (service, endpoint) = (self.vault.id.clone(), me.clone());
+                let command =
+                    Command::ReleaseAuthorization { service, endpoint, epoch: grant.epoch };
+                let told =
+                    live.group.propose(None, Actor::new(ActorKind::Workload, "guard"), command);
+                // If it is lost, the lease runs out.
+                let _ = timeout(lease, live.gone.run_until_cancelled(told)).await;
+            }
+        }
+    }
+
+    /// Reads the authorization through a quorum; `None` if there is none, or no reply in time.
+    async fn read(&self, live: &Live, patience: Duration) -> Option<Arc<Authorization>> {
+        let read = live.gone.run_until_cancelled(live.group.read_index());
+        timeout(patience, read).await.ok()??.ok()?;
+        live.view().authorizations.get(&self.vault.id).cloned()
+    }
+}
