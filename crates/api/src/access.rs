@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 74] = {
+const NEEDS: [(&str, Need); 77] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -46,6 +46,9 @@ const NEEDS: [(&str, Need); 74] = {
         ("AuditService/VerifyLog", May(Audit)),
         ("AuditService/ExportLog", May(Audit)),
         ("AuditService/GetOpinionHistory", May(Audit)),
+        ("AuthorizationService/RenewAuthorization", May(Report)),
+        ("AuthorizationService/WatchAuthorization", May(Read)),
+        ("AuthorizationService/ReleaseAuthorization", Change(Report, "service", &[2])),
         // Clients find the leader by it.
         ("ClusterService/GetCluster", Judged),
         ("ClusterService/AddMember", On(Administer, "cluster/members")),

@@ -27,12 +27,13 @@ pub(crate) const REQUESTS: (usize, usize) = (8192, 2048);
 /// Where heartbeats arrive.
 const BEATING: &str = "/holdfast.v1.RegistryService/Heartbeat";
 /// What answers with a stream.
-const STREAMING: [&str; 8] = [
+const STREAMING: [&str; 9] = [
     "/holdfast.v1.ResourceService/ListRevisions",
     "/holdfast.v1.ResourceService/WatchResources",
     "/holdfast.v1.RegistryService/WatchServices",
     "/holdfast.v1.AuditService/TailRecords",
     "/holdfast.v1.AuditService/ExportLog",
+    "/holdfast.v1.AuthorizationService/WatchAuthorization",
     "/grpc.health.v1.Health/Watch",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
@@ -131,6 +132,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(streaming, 6);
+        assert_eq!(streaming, 7);
     }
 }

@@ -12,6 +12,7 @@ use holdfast_wire::door::{ConnectionLimits, Door, Port};
 use holdfast_wire::pb;
 use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
 use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
+use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
 use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
 use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
 use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
@@ -181,6 +182,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         explain,
         status,
         audit,
+        leases,
         cluster,
         dns,
         alerts,
@@ -196,6 +198,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(ExplainServiceServer, explain))
         .add_service(capped!(StatusServiceServer, status))
         .add_service(capped!(AuditServiceServer, audit))
+        .add_service(capped!(AuthorizationServiceServer, leases))
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))

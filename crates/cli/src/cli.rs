@@ -74,6 +74,11 @@ pub(crate) enum Command {
     /// Register and deregister endpoints, and send their heartbeats.
     #[command(subcommand)]
     Endpoint(endpoint::Args),
+    /// Run a program only while its endpoint is the one writer of an exclusive service.
+    Guard(crate::command::guard::Args),
+    /// Keep the program of a guard; `guard` starts this itself.
+    #[command(hide = true)]
+    GuardKeeper(crate::command::guard::keeper::Args),
     /// Run a check from this machine.
     #[command(subcommand)]
     Check(check::Args),
@@ -263,6 +268,8 @@ mod tests {
         "endpoint register shop eu e4 [2001:db8::1]:80",
         "endpoint deregister shop e3 --yes",
         "endpoint heartbeat shop e3 beat --every 2s",
+        "endpoint release db eu --yes",
+        "guard db eu --standby --heartbeat beat --signal INT --grace 2s -- postgres -D data",
         "check run shop http e1 --debug",
         "override set shop --pin eu --for 30m --reason maintenance",
         "override set shop --force-down endpoint/e1 --for 30m --reason broken",

@@ -22,6 +22,7 @@ use holdfast_core::{RequestId, Timestamp};
 use holdfast_wire::pb::v1::ChangeNote;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
+use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
@@ -139,6 +140,7 @@ stubs! {
     explain: ExplainServiceClient;
     status: StatusServiceClient;
     audit: AuditServiceClient;
+    authorizations: AuthorizationServiceClient;
     cluster: ClusterServiceClient;
     dns: DnsServiceClient;
     alerts: AlertServiceClient;

@@ -2,6 +2,7 @@
 
 mod alerts;
 mod audit;
+mod authorization;
 mod check_secrets;
 mod cluster;
 mod dns;
@@ -44,13 +45,14 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 11] = [
+pub(crate) const NAMES: [&str; 12] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
     "holdfast.v1.ExplainService",
     "holdfast.v1.StatusService",
     "holdfast.v1.AuditService",
+    "holdfast.v1.AuthorizationService",
     "holdfast.v1.ClusterService",
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
@@ -70,6 +72,7 @@ pub(crate) struct Services {
     pub(crate) explain: explain::Explain,
     pub(crate) status: status::Overview,
     pub(crate) audit: audit::Audit,
+    pub(crate) leases: authorization::Leases,
     pub(crate) cluster: cluster::Cluster,
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
@@ -87,6 +90,7 @@ impl Services {
             explain: explain::Explain(context.clone()),
             status: status::Overview(context.clone()),
             audit: audit::Audit(context.clone()),
+            leases: authorization::Leases(context.clone()),
             cluster: cluster::Cluster(context.clone()),
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),

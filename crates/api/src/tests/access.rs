@@ -120,6 +120,9 @@ AuditService/TailRecords            x      x         x        x        x        
 AuditService/VerifyLog              .      .         .        .        .          x       x       x     .        .
 AuditService/ExportLog              .      .         .        .        .          x       x       x     .        .
 AuditService/GetOpinionHistory      .      .         .        .        .          x       x       x     .        .
+AuthorizationService/RenewAuthorization   .      x         x        .        x          .       x       x     .        .
+AuthorizationService/WatchAuthorization   x      x         x        x        x          x       x       x     x        x
+AuthorizationService/ReleaseAuthorization .      x         x        .        x          .       x       x     .        .
 ClusterService/GetCluster           x      x         x        x        x          x       x       x     x        x
 ClusterService/AddMember            .      .         .        .        .          .       .       x     .        .
 ClusterService/PromoteMember        .      .         .        .        .          .       .       x     .        .

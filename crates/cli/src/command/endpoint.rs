@@ -1,6 +1,7 @@
 //! `holdfast endpoint …`: endpoints that come, report and go by themselves.
 
-mod heartbeat;
+pub(crate) mod heartbeat;
+pub(crate) mod release;
 
 use std::net::IpAddr;
 use std::str::FromStr;
@@ -25,6 +26,8 @@ pub(crate) enum Args {
     Deregister(DeregisterArgs),
     /// Report regularly that an endpoint works, for its heartbeat check.
     Heartbeat(heartbeat::Args),
+    /// Say that the old writer of an exclusive service has stopped, so that the next one may start.
+    Release(release::Args),
 }
 
 /// Arguments of `endpoint register`.
@@ -81,6 +84,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Register(args) => register(args, session).await,
         Args::Deregister(args) => deregister(&args, session).await,
         Args::Heartbeat(args) => heartbeat::run(&args, session).await,
+        Args::Release(args) => release::run(&args, session).await,
     }
 }
 

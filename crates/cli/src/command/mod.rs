@@ -29,6 +29,7 @@ pub(crate) mod exclusion;
 pub(crate) mod export;
 pub(crate) mod freeze;
 pub(crate) mod gate;
+pub(crate) mod guard;
 pub(crate) mod history;
 pub(crate) mod incident;
 mod label_values;
@@ -83,6 +84,8 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Zone(args) => zone::run(args, &session).await,
         Command::Tsig(args) => tsig::run(args, &session).await,
         Command::Endpoint(args) => endpoint::run(args, &session).await,
+        Command::Guard(args) => guard::run(&args, &session).await,
+        Command::GuardKeeper(args) => guard::keeper::run(&args).await,
         Command::Check(args) => check::run(args, &session).await,
         Command::Override(args) => overrides::run(args, &session).await,
         Command::Switch(args) => safety::switch(args, &session).await,

@@ -57,6 +57,27 @@ pub(crate) struct Args {
     /// Send one heartbeat and exit.
     #[arg(long)]
     once: bool,
+    /// Whether it prints nothing about beats that are taken.
+    #[arg(skip)]
+    quiet: bool,
+}
+
+/// Beats beside other work, and waits for a cluster that is away. Errors: as those of [`run`].
+pub(crate) async fn quietly(
+    service: &ServiceId,
+    name: &EndpointName,
+    check: &CheckName,
+    session: &Session,
+) -> Outcome {
+    let (service, name, check) = (service.clone(), name.clone(), check.clone());
+    let args = Args { service, name, check, every: None, once: false, quiet: true };
+    loop {
+        match run(&args, session).await {
+            Err(failure) if failure.exit() == Exit::Unavailable => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
 }
 
 /// Beats until stopped. Errors: the cluster refused a beat before it took any, or the endpoint is gone.
@@ -310,7 +331,9 @@ impl Beats {
             false => format!("next beat in {}", words::duration(millis(wait))),
         };
         let text = format!("{} {} {}: accepted, {next}", args.service, args.name, args.check);
-        session.out.event(&text, &json::of(&answer))?;
+        if !args.quiet {
+            session.out.event(&text, &json::of(&answer))?;
+        }
         let doubt = too_slow(wait, ttl).filter(|_| !args.once);
         if doubt != self.doubt {
             doubt.iter().for_each(|doubt| note(doubt));

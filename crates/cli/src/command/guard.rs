@@ -1,0 +1,125 @@
+//! `holdfast guard`: runs a program only while its endpoint may write.
+//!
+//! ```text
+//! guard ──deadlines──▶ keeper ──▶ program ──▶ its children, also those that leave its session
+//!   ├ lease: asks the cluster, and acknowledges a withdrawal once nothing writes
+//!   └ program: starts and stops the keeper as the lease says
+//! ```
+//!
+//! Guard and keeper each adopt all orphans, and each kills them at the deadline. So one of the two may be killed or stopped.
+//! All these processes inherit one lock. While any of them lives, no other guard of the endpoint starts on this machine.
+//!
+//! What must never become true: a writer that runs past its lease; an acknowledgement while a process of the writer exists.
+
+pub(crate) mod keeper;
+mod lease;
+mod program;
+mod tree;
+
+use std::ffi::OsString;
+use std::io;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::time::Duration;
+
+use holdfast_agent::SystemClock;
+use holdfast_core::seam::Clock as _;
+use holdfast_core::{CheckName, EndpointName, ServiceId};
+use rustix::io::{FdFlags, fcntl_setfd};
+
+use self::keeper::StopSignal;
+use self::lease::Lease;
+use crate::command::endpoint::heartbeat;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::note;
+use crate::session::{Outcome, Session};
+use crate::words::parse_duration;
+
+/// How often guard and keeper look at the clock. Timers stand still during a suspend, so they set no long one.
+const TICK: Duration = Duration::from_millis(10);
+
+/// Arguments of `guard`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Exclusive service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Name of this endpoint.
+    name: EndpointName,
+    /// Also run the program while it may not write, with `HOLDFAST_ROLE=standby`, and start it again when it ends.
+    #[arg(long)]
+    standby: bool,
+    /// Send the heartbeats of this check as long as the guard runs.
+    #[arg(long, value_name = "CHECK")]
+    heartbeat: Option<CheckName>,
+    /// Signal that asks the program to stop.
+    #[arg(long, value_enum, ignore_case = true, default_value = "term")]
+    signal: StopSignal,
+    /// Time that the program has to stop before it is killed; it never outlasts the lease.
+    #[arg(long, value_parser = parse_duration, default_value = "5s", value_name = "DURATION")]
+    grace: Duration,
+    /// The program and its arguments. It must stay in the foreground.
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<OsString>,
+}
+
+impl Args {
+    /// Tells people something about this endpoint.
+    fn tell(&self, text: &str) {
+        note(&format!("{} {}: {text}", self.service, self.name));
+    }
+}
+
+/// Guards until it is told to stop, or the program ends. Errors: the cluster refused the first request, or the program failed.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let client = session.client()?;
+    if SystemClock.uptime().is_none() {
+        return Err(Failure::error("cannot guard: this system does not tell its uptime"));
+    }
+    tree::adopt_orphans()?;
+    let _lock = lock(args)?;
+    let lease = Lease::default();
+    let beats = async {
+        match &args.heartbeat {
+            Some(check) => heartbeat::quietly(&args.service, &args.name, check, session).await,
+            None => std::future::pending().await,
+        }
+    };
+    let outcome = tokio::select! {
+        biased;
+        outcome = program::supervise(args, &lease) => outcome,
+        failure = lease.renew(args, client.apart()) => Err(failure),
+        never = lease.watch(args, client.apart()) => match never {},
+        outcome = beats => outcome,
+    };
+    tree::kill_all().await;
+    outcome
+}
+
+/// The time since the machine started, suspends included. Without it, every lease is over.
+fn uptime() -> Duration {
+    SystemClock.uptime().unwrap_or(Duration::MAX)
+}
+
+/// Takes the endpoint's name among the abstract sockets, for this process and all that it starts. The kernel frees it
+/// with the last of them. Errors: it is taken.
+fn lock(args: &Args) -> Result<UnixDatagram, Failure> {
+    let Args { service, name, .. } = args;
+    // The names may be longer than a socket's.
+    let digest =
+        ring::digest::digest(&ring::digest::SHA256, format!("{service} {name}").as_bytes());
+    let socket = format!("holdfast-guard-{}", data_encoding::HEXLOWER.encode(digest.as_ref()));
+    let take = || -> io::Result<UnixDatagram> {
+        let lock = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&socket)?)?;
+        fcntl_setfd(&lock, FdFlags::empty())?;
+        Ok(lock)
+    };
+    take().map_err(|error| match error.kind() {
+        io::ErrorKind::AddrInUse => {
+            let why = "another guard runs on this machine, or a process that one started";
+            Failure::new(Exit::Blocked, format!("cannot guard {name} of {service}: {why}"))
+                .next(format!("find it with: ss -xap src @{socket}"))
+        }
+        _ => Failure::error(format!("cannot guard {name} of {service}: no lock: {error}")),
+    })
+}
