@@ -7,6 +7,7 @@
 //!   machine: a host that is reached by ssh and scp alone, for what is installed by hand
 //!   booted: a host with Debian's systemd and packages  load: clients that miss no answer
 //!   site: a web server whose manners a file decides  resolver: unbound, told where the zone is
+//!   database: PostgreSQL under `holdfast guard`
 //!   ear: a receiver of notifications, which keeps what arrives
 //!   recursor: unbound, BIND and Knot Resolver, which find the zone from a root down
 //! epilogue: audit verified on every node, equal heads, states and epochs, and the shared invariants
@@ -20,6 +21,7 @@ pub mod abuse;
 pub mod binary;
 pub mod booted;
 pub mod cluster;
+pub mod database;
 pub mod dns;
 pub mod ear;
 pub mod epilogue;

@@ -23,6 +23,7 @@ mod leaders;
 mod lost_majority;
 mod objectives;
 mod observers;
+mod one_writer;
 mod orders;
 mod packages;
 mod peers;

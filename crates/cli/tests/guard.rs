@@ -1,0 +1,204 @@
+//! `holdfast guard` with real processes, and an agent of its own on loopback: whatever is killed or stopped, the writer ends.
+
+use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use rustix::process::{Pid, Signal, kill_process};
+
+mod sandbox;
+
+use sandbox::{Agent, Sandbox};
+
+/// Looks at a condition, with pauses between them.
+const LOOKS: u32 = 3000;
+const PAUSE: Duration = Duration::from_millis(10);
+
+const SERVICE: &str = r#"
+apiVersion: holdfast/v1
+kind: Service
+metadata: { name: NAME }
+spec:
+  dns: { name: NAME.c.test }
+  pools:
+    - { name: eu, endpoints: [{ name: e1, address: "127.0.0.2:80" }] }
+    - { name: us, endpoints: [{ name: e2, address: "127.0.0.3:80" }] }
+  checks: [{ name: beat, type: heartbeat, ttl: 1h }]
+  failover: { mode: manual, exclusive: { lease: LEASE } }
+"#;
+
+/// It ignores SIGTERM, and has a child in a session of its own. Both end by themselves after a minute.
+///
+/// It writes its keeper, itself and the child to the file of its endpoint, and notes processes of the other that exist.
+const PROGRAM: &str = r#"
+trap '' TERM
+for pid in $(cat "$2.pids" 2>/dev/null); do [ ! -e "/proc/$pid" ] || echo "$pid" >>overlap; done
+setsid sleep 60 &
+echo "$HOLDFAST_ROLE $HOLDFAST_EPOCH" >"$$.role"
+echo "$PPID $$ $!" >"$1.new"
+mv "$1.new" "$1.pids"
+exec sleep 60
+"#;
+
+/// A guard that ends with this value.
+struct Guard(Child);
+
+impl Guard {
+    fn pid(&self) -> i32 {
+        self.0.id().try_into().expect("it is small")
+    }
+
+    fn exit_code(&mut self) -> Option<i32> {
+        until("the guard's end", || self.0.try_wait().expect("it is ours")).code()
+    }
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        // It has ended where it cannot be ended.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// An agent with an exclusive service. Each test has its own name, since guards lock names on the whole machine.
+struct Stage {
+    sandbox: Sandbox,
+    service: String,
+    agent: Option<Agent>,
+}
+
+impl Stage {
+    fn new(name: &str, lease: &str) -> Self {
+        let (sandbox, service) = (Sandbox::prepared(), format!("{name}{}", std::process::id()));
+        let agent = Some(sandbox.start());
+        let manifest = SERVICE.replace("NAME", &service).replace("LEASE", lease);
+        for (file, text) in [("job.yaml", manifest.as_str()), ("program.sh", PROGRAM)] {
+            std::fs::write(sandbox.dir.path().join(file), text).expect("it can be written");
+        }
+        // Exclusive services wait for the newest rules.
+        until("the service", || {
+            sandbox.run("apply -f all.yaml job.yaml").status.success().then_some(())
+        });
+        Self { sandbox, service, agent }
+    }
+
+    fn line(&self, endpoint: &str, options: &str) -> String {
+        let other = if endpoint == "e1" { "e2" } else { "e1" };
+        format!("guard {} {endpoint} {options} -- sh program.sh {endpoint} {other}", self.service)
+    }
+
+    fn guard(&self, endpoint: &str, options: &str) -> Guard {
+        let mut command = self.sandbox.command(&self.line(endpoint, options));
+        Guard(command.stdout(Stdio::null()).spawn().expect("it starts"))
+    }
+
+    fn read(&self, file: &str) -> Option<String> {
+        std::fs::read_to_string(self.sandbox.dir.path().join(file)).ok()
+    }
+
+    /// Waits for a run of the endpoint's program other than this one. Returns its keeper, itself and its child.
+    fn started(&self, endpoint: &str, former: &[i32]) -> Vec<i32> {
+        until("a start of the program", || {
+            let text = self.read(&format!("{endpoint}.pids"))?;
+            let pids: Vec<i32> = text.split_whitespace().flat_map(str::parse).collect();
+            (pids != former).then_some(pids)
+        })
+    }
+}
+
+fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let found = (0..LOOKS).find_map(|_| {
+        std::thread::park_timeout(PAUSE);
+        look()
+    });
+    found.unwrap_or_else(|| panic!("{what} did not come"))
+}
+
+fn signal(pid: i32, signal: Signal) {
+    kill_process(Pid::from_raw(pid).expect("a process"), signal).expect("it exists");
+}
+
+/// Waits until none of these runs. An orphan may stay a zombie.
+fn await_end(pids: &[i32]) {
+    let runs = |pid: &i32| {
+        let stat = std::fs::read_to_string(Path::new("/proc").join(pid.to_string()).join("stat"));
+        stat.is_ok_and(|stat| !stat.contains(") Z "))
+    };
+    until("the end of the processes", || (!pids.iter().any(runs)).then_some(()));
+}
+
+#[test]
+fn the_next_writer_starts_only_after_all_processes_of_the_last_have_ended() {
+    let stage = Stage::new("move", "2s");
+    let (_first, service) = (stage.guard("e1", "--heartbeat beat --grace 300ms"), &stage.service);
+    stage.started("e1", &[]);
+    let _second = stage.guard("e2", "--heartbeat beat");
+    for (line, code, text) in [
+        (stage.line("e1", "--standby"), 3, "another guard runs on this machine"),
+        (stage.line("e3", "--grace 1s"), 1, "e3"),
+        ("guard shop e1 -- true".to_owned(), 3, "it is not exclusive"),
+        (format!("endpoint release {service} e1 --yes"), 3, "no withdrawal waits for it"),
+    ] {
+        let done = stage.sandbox.run(&line);
+        let said = String::from_utf8_lossy(&done.stderr);
+        assert!(done.status.code() == Some(code) && said.contains(text), "{line}: {said}");
+    }
+    assert_eq!(stage.read("e2.pids"), None);
+
+    let order = format!("override set {service} --pin us --for 1h --reason move --yes");
+    until("the order", || stage.sandbox.run(&order).status.success().then_some(()));
+    stage.started("e2", &[]);
+    assert_eq!(stage.read("overlap"), None, "processes of the old writer existed");
+    let epoch = |endpoint| {
+        let role = stage
+            .read(&format!("{}.role", stage.started(endpoint, &[])[1]))
+            .expect("it has started");
+        role.trim().strip_prefix("writer ").expect("a writer").parse::<u64>().expect("an epoch")
+    };
+    assert!(epoch("e1") < epoch("e2"));
+    until("the acknowledgement", || {
+        let records = stage.sandbox.printed(&format!("audit search --service {service}"), "json");
+        records.to_lowercase().contains("released").then_some(())
+    });
+}
+
+#[test]
+fn the_writer_ends_if_its_guard_or_its_keeper_is_killed_or_stopped() {
+    let mut stage = Stage::new("fault", "2s");
+    let mut guard = stage.guard("e1", "--heartbeat beat");
+    let mut pids = stage.started("e1", &[]);
+
+    signal(guard.pid(), Signal::STOP);
+    await_end(&pids);
+    signal(guard.pid(), Signal::CONT);
+    pids = stage.started("e1", &pids);
+
+    signal(pids[0], Signal::KILL);
+    await_end(&pids);
+    assert_eq!(guard.exit_code(), Some(1));
+
+    guard = stage.guard("e1", "--heartbeat beat");
+    pids = stage.started("e1", &pids);
+    signal(guard.pid(), Signal::KILL);
+    await_end(&pids);
+
+    guard = stage.guard("e1", "--standby --grace 0s");
+    until("a writer", || {
+        pids = stage.started("e1", &pids);
+        stage.read(&format!("{}.role", pids[1])).filter(|role| role.starts_with("writer"))
+    });
+    signal(pids[0], Signal::STOP);
+    stage.agent = None;
+    await_end(&pids);
+    pids = stage.started("e1", &pids);
+    assert_eq!(
+        stage.read(&format!("{}.role", pids[1])).as_deref(),
+        Some("standby \n"),
+        "without a quorum"
+    );
+
+    signal(guard.pid(), Signal::TERM);
+    assert_eq!(guard.exit_code(), Some(0));
+    await_end(&pids);
+}
