@@ -109,6 +109,13 @@ pub struct ServicePlacement {
     pub reached: bool,
 }
 
+impl ServicePlacement {
+    /// Returns `true` if the pool gets all answers; a ramp takes none from a pool that had them all.
+    pub(crate) fn is_whole(&self) -> bool {
+        self.layout.share == PoolLayout::WHOLE || self.from == self.layout.pool
+    }
+}
+
 /// Endpoints that a drill counts as down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InjectedFault {

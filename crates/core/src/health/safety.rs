@@ -166,7 +166,9 @@ impl Situation<'_> {
         }
         let until = self.guidance.shifted_at? + rule.wait?.0;
         let placed = self.guidance.placement.as_ref().map(|placed| placed.run);
-        let goes_on = matches!(shift, Shift::Layout(run, _) if Some(run) == placed);
+        // The run of a drill follows its fault.
+        let is_drilled = self.guidance.fault.is_some();
+        let goes_on = matches!(shift, Shift::Layout(run, _) if Some(run) == placed || is_drilled);
         if until <= self.at || goes_on || self.fails_clients() {
             return None;
         }

@@ -63,8 +63,8 @@ impl State {
             recheck = self.admit_window_drains(work, id, &mut covered.drained);
             self.end_yielding_fault(work, id);
         }
-        let (stays, faults_move) = (self.leader_of_moves(id).is_some(), self.faults_move(id));
-        let hold = self.hold_of(id).filter(|_| touch != Touch::Approved);
+        let leader = self.leader_of_moves(id);
+        let hold = self.hold_of(id, leader).filter(|_| touch != Touch::Approved);
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
@@ -75,7 +75,7 @@ impl State {
                 footing.drained |= covered.drained.contains(name);
             }
             let pin = pin_of(&service.spec, &orders);
-            service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), faults_move);
+            service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), leader);
             if paused_until.is_none() {
                 service.lead_to_placed_pool(&footings);
             }
@@ -98,7 +98,7 @@ impl State {
                     group_full_until,
                     held_pools: &covered.held,
                 },
-                guide: Guide { hold, stays, ..service.guide() },
+                guide: Guide { hold, stays: leader.is_some(), ..service.guide() },
             })
         });
         if let Some(mut decision) = decision {
@@ -169,7 +169,7 @@ impl State {
     }
 
     /// Returns the time at which the group's budget has room again, if it has none.
-    fn group_full_until(&mut self) -> Option<Timestamp> {
+    pub(super) fn group_full_until(&mut self) -> Option<Timestamp> {
         let at = self.data.at;
         let window = self.data.settings.window;
         while self.data.moves.front().is_some_and(|&moved| moved + window <= at) {

@@ -17,8 +17,7 @@ use super::{ServiceState, State, Touch, Work};
 use crate::decision::{Basis, BlockReason, Footing, Served, Standing, Step};
 use crate::event::Event;
 use crate::guidance::{
-    FailedPool, GuidanceChange, InjectedFault, PlaceRequest, PoolLayout, ServicePlacement,
-    Unplaceable,
+    FailedPool, GuidanceChange, InjectedFault, PlaceRequest, ServicePlacement, Unplaceable,
 };
 use crate::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use crate::overrides::Order;
@@ -179,9 +178,8 @@ impl State {
     }
 
     /// Returns `true` if a real failure would move the answer by itself, so a fault does too.
-    pub(super) fn faults_move(&self, id: &ServiceId) -> bool {
-        let Some(service) = self.data.services.get(id) else { return false };
-        service.spec.failover.mode != Mode::Observe && self.leader_of_moves(id).is_none()
+    fn faults_move(&self, id: &ServiceId) -> bool {
+        self.data.services.get(id).is_some_and(|it| it.moves_by_itself(self.leader_of_moves(id)))
     }
 
     /// Returns `true` if a pool is up without these endpoints, and nothing takes it out.
@@ -227,8 +225,11 @@ impl State {
     }
 
     /// Returns the brake for moves between pools that a mode, a plan or a safety rule sets.
-    pub(super) fn hold_of(&self, id: &ServiceId) -> Option<(BlockReason, Option<Timestamp>)> {
-        let leader = self.leader_of_moves(id);
+    pub(super) fn hold_of(
+        &self,
+        id: &ServiceId,
+        leader: Option<BlockReason>,
+    ) -> Option<(BlockReason, Option<Timestamp>)> {
         // An approval comes last, so whoever gives it knows of the rule.
         let rule = match leader {
             None | Some(BlockReason::Approval) => self.ask_rules(id, Shift::Move, &[]).err(),
@@ -288,6 +289,10 @@ impl ServiceState {
         self.endpoints.get(endpoint).map_or(Verdict::Unknown, |state| state.verdict)
     }
 
+    fn moves_by_itself(&self, leader: Option<BlockReason>) -> bool {
+        self.spec.failover.mode != Mode::Observe && leader.is_none()
+    }
+
     fn pool_named(&self, name: &PoolName) -> Option<&Pool> {
         self.spec.pools.iter().find(|pool| pool.name == *name)
     }
@@ -327,11 +332,12 @@ impl ServiceState {
         &self,
         footings: &mut BTreeMap<EndpointName, Footing>,
         pin: Option<&PoolName>,
-        faults_move: bool,
+        leader: Option<BlockReason>,
     ) {
         if self.guidance.placement.is_none() && self.guidance.fault.is_none() {
             return;
         }
+        let faults_move = self.moves_by_itself(leader);
         for (pool, endpoint) in self.spec.endpoints().filter(|(pool, _)| pin != Some(&pool.name)) {
             let Some(footing) = footings.get_mut(&endpoint.name) else { continue };
             let is_out = self.guidance.drains(&pool.name)
@@ -362,7 +368,7 @@ impl ServiceState {
         for endpoint in pool.endpoints.iter().filter(|one| footing(one).judged == Verdict::Up) {
             self.automatic.admission.insert(endpoint.name.clone(), Admission::In);
         }
-        if self.spec.policy == Policy::Failover && placed.layout.share == PoolLayout::WHOLE {
+        if self.spec.policy == Policy::Failover && placed.is_whole() {
             (self.automatic.active, self.automatic.detour) = (Some(pool.name.clone()), None);
         }
     }
@@ -371,7 +377,7 @@ impl ServiceState {
     pub(super) fn guide(&self) -> Guide<'_> {
         let Some(placed) = &self.guidance.placement else { return Guide::default() };
         let Some(pool) = &placed.layout.pool else { return Guide::default() };
-        let (share, is_whole) = (placed.layout.share, placed.layout.share == PoolLayout::WHOLE);
+        let (share, is_whole) = (placed.layout.share, placed.is_whole());
         let (preferred, share) = match self.spec.policy {
             Policy::Failover if is_whole => (Some(pool), None),
             // During a ramp, the rest stays where it was.

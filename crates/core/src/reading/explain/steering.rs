@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Reason;
+use crate::decision::Basis;
 use crate::id::ServiceId;
 use crate::spec::{Kind, Policy, Service, Spread};
 use crate::steer::{self, Client};
@@ -19,13 +20,18 @@ const MOST_NAMED: usize = 16;
 ///
 /// `None` means that there is no such service.
 pub fn steering(view: &View, id: &ServiceId, client: Option<&Client>) -> Option<Reason> {
-    let service = &view.services.get(id)?.spec;
+    let status = view.services.get(id)?;
+    let (service, is_split) = (&status.spec, status.selection.basis == Basis::Split);
     let here = view.answers.names.get(&service.dns.name);
     let sets = here.filter(|here| !here.refused).map_or(&[][..], |here| &here.sets);
     let of_set = |set| candidates(service, set, client);
     Some(
-        Reason::new("steering", service.policy.label(), headline(&service.policy, client))
-            .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),
+        Reason::new(
+            "steering",
+            service.policy.label(),
+            headline(&service.policy, client, is_split),
+        )
+        .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),
     )
 }
 
@@ -35,7 +41,7 @@ fn steers(set: &RecordSet) -> bool {
     matches!(kind, Some(Kind::A | Kind::AAAA | Kind::CNAME))
 }
 
-fn headline(policy: &Policy, client: Option<&Client>) -> String {
+fn headline(policy: &Policy, client: Option<&Client>, is_split: bool) -> String {
     let then = match policy {
         Policy::Steered(steered) => format!(", then {}", way(steered.then)),
         _ => String::new(),
@@ -43,6 +49,7 @@ fn headline(policy: &Policy, client: Option<&Client>) -> String {
     let whose = match (client, policy) {
         (Some(Client { length: 0, .. }), _) => ", for nobody in particular".into(),
         (Some(client), _) => format!(", for {}/{}", client.address, client.length),
+        (None, _) if is_split => ": each answer has one endpoint, by the shares of a plan".into(),
         (None, Policy::Failover) => ": every client gets the same".into(),
         (None, _) => "; --client ADDRESS tells what one client gets".into(),
     };

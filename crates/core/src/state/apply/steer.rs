@@ -73,6 +73,11 @@ impl State {
         if let Some(wanted) = blocked.wanted.active.as_ref().filter(|wanted| *wanted != pool) {
             return refused(format!("service {id} would move to pool {wanted}, not to {pool}"));
         }
+        // These brakes may have begun since the last decision.
+        if let Some(until) = self.hidden_until(id).max(self.group_full_until()) {
+            let brakes = "a pause, the warm-up or the group's budget";
+            return refused(format!("{brakes} holds service {id} until {until}"));
+        }
         for refusal in self.ask_rules(id, Shift::Move, overriding)? {
             work.say(Some(id), overridden(refusal));
         }

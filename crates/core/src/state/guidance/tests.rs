@@ -16,7 +16,7 @@ use super::*;
 use crate::audit::Record;
 use crate::command::{Actor, Command, Entry, Rejection, Reply};
 use crate::explain::explain;
-use crate::guidance::SteerRequest;
+use crate::guidance::{PoolLayout, SteerRequest};
 use crate::id::{AgentId, BootId, GroupId};
 use crate::invariant::{Checker, Witness};
 use crate::observation::{Extent, Observation, ObserverState, Report, Target};

@@ -18,6 +18,9 @@ fn an_approval_lets_one_move_happen() {
     }
     let refused = shop.approve("ap", &[]).expect_err("another pool").to_string();
     assert_eq!(refused, "service shop would move to pool us, not to ap");
+    shop.pause();
+    assert!(shop.approve("us", &[]).is_err(), "a pause outranks it");
+    shop.pass(HOUR);
     shop.approve("us", &[]).expect("it is held");
     assert_eq!((shop.serves(), shop.brake()), ("us".into(), None));
     shop.up("eu");

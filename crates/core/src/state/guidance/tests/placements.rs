@@ -112,6 +112,14 @@ fn during_a_ramp_back_the_rest_stays_where_it_was() {
 }
 
 #[test]
+fn a_ramp_takes_no_clients_from_a_pool_that_has_them_all() {
+    let mut shop = Shop::new(|_| {});
+    shop.down("eu");
+    shop.place(to("us", 10)).expect("possible");
+    assert_eq!((shop.serves(), shop.is_reached()), ("us".into(), true));
+}
+
+#[test]
 fn a_drained_pool_serves_only_if_nothing_else_lives() {
     let mut shop = Shop::new(|service| service.policy = Policy::Weighted);
     shop.place(draining(&["eu"])).expect("possible");
