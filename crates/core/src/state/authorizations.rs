@@ -22,6 +22,7 @@ use crate::command::{Rejection, Reply};
 use crate::decision::{Basis, Selection, Served};
 use crate::event::Event;
 use crate::id::{AgentId, CallId, EndpointName, Epoch, ServiceId};
+use crate::resource::{Hook, HookType};
 use crate::selection::serve;
 use crate::spec::{Exclusive, Service};
 
@@ -146,6 +147,9 @@ impl State {
         next: &Served,
     ) -> Option<CallId> {
         let hook = spec.failover.exclusive.as_ref()?.fence.clone()?;
+        // It may have been changed into a query, which succeeds and stops nobody.
+        Hook::named(&self.data.resources, &hook)
+            .filter(|one| one.r#type != HookType::Prometheus)?;
         // The declaration may not have the former endpoint any more.
         let addresses = Vec::from([former.address.to_string()]);
         let from = CallSide { addresses, ..CallSide::of(spec, &former.pool) };

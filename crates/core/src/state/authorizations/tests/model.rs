@@ -118,7 +118,7 @@ impl World {
                 let is_first = self.group.grant().holder.pool.as_str() == "eu";
                 self.group.pin(if is_first { "us" } else { "eu" });
             }
-            88..92 => self.now += LEASE / [2, 10, 1000][self.below(3)],
+            88..92 => self.now += LEASE / [2, 2, 10, 100, 1000][place],
             92..98 => self.await_watch(place % 3),
             98 => self.replace(place % 3),
             99 if place == 0 => self.group.has_members(&[1, 2]),
