@@ -268,6 +268,10 @@ impl Following {
             return Round::Over(Ending::Superseded);
         }
         let Some((_, _, expected)) = question(&view, service) else { return Round::Gone };
+        // Servers that agree on SERVFAIL between two writers have not converged.
+        if status.authorization.as_ref().is_some_and(|grant| grant.active().is_none()) {
+            return Round::Open;
+        }
         let findings = judge(&expected, &looked.sightings, status.selected_at + after);
         curve.take(&expected, (&looked.sightings, &findings, &looked.silent), after);
         if curve.agrees() { Round::Over(Ending::Converged) } else { Round::Open }

@@ -18,6 +18,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use crate::authorization::over_after;
 use crate::id::CheckName;
 use crate::spec::{Check, CheckKind, Service};
 use crate::ttl::calm_ttl;
@@ -81,6 +82,8 @@ pub struct Recovery {
     pub check: Option<CheckName>,
     /// `true` if the slowest check is a heartbeat check, for which only its TTL counts.
     pub by_heartbeat: bool,
+    /// `true` if the service is exclusive, so agents may publish only after the former lease.
+    pub by_lease: bool,
     /// Duration of each part, in the order of [`Part::ALL`].
     pub terms: [Term; 4],
 }
@@ -109,6 +112,7 @@ impl Recovery {
             Part::Detection if self.by_heartbeat => "a shorter ttl of the check",
             Part::Detection => "a shorter interval, timeout or confirm, or a smaller fall",
             Part::Commit => "shorter election timeouts (raft.election_timeout_max)",
+            Part::Publish if self.by_lease => "a shorter failover.exclusive.lease",
             Part::Publish => "agents nearer to each other",
             Part::Ttl => "a shorter dns.ttl",
         }
@@ -124,9 +128,13 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
     let by_heartbeat = check.is_some_and(|check| matches!(check.kind, CheckKind::Heartbeat(_)));
     let check = check.map(|check| check.name.clone());
     let commit = Term { worst: group.election * 2, median: group.round_trip };
-    let publish = Term { worst: group.publish, median: group.publish };
+    // A dead endpoint acknowledges nothing, and no cache keeps an exclusive name.
+    let wait = service.failover.exclusive.as_ref().map(|rules| over_after(rules.lease));
+    let (by_lease, publish) = (wait.is_some(), group.publish + wait.unwrap_or_default());
+    let old_ttl = if by_lease { Duration::ZERO } else { old_ttl };
+    let publish = Term { worst: publish, median: publish };
     let ttl = Term { worst: old_ttl, median: old_ttl / 2 };
-    Recovery { check, by_heartbeat, terms: [detection, commit, publish, ttl] }
+    Recovery { check, by_heartbeat, by_lease, terms: [detection, commit, publish, ttl] }
 }
 
 /// A recovery time objective that the declaration of a service cannot reach.

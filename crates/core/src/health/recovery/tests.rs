@@ -65,6 +65,15 @@ fn the_worked_examples_come_out() {
 }
 
 #[test]
+fn an_exclusive_service_waits_for_its_lease_and_for_no_cache() {
+    let mut declared = service(Vec::from([check("http", (2, 1), 1, 1)]));
+    declared.failover.exclusive = Some(crate::spec::Exclusive::default());
+    let recovery = predict(&declared, seconds(30), GROUP);
+    assert_eq!(recovery.terms.map(|term| term.worst.as_millis()), [3000, 2000, 11_200, 0]);
+    assert_eq!(recovery.remedy(), "a shorter failover.exclusive.lease");
+}
+
+#[test]
 fn the_tiers_come_out() {
     for (interval, timeout, fall, confirm, ttl, worst) in [
         (5, 2, 3, 1, 20, 34),
