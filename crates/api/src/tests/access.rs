@@ -9,6 +9,7 @@ use holdfast_wire::command::Proposal;
 use holdfast_wire::pb;
 use holdfast_wire::pb::v1 as api;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
+use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -353,6 +354,11 @@ async fn a_right_to_one_service_ends_at_it_and_with_its_binding() {
         api::ApplyResourceRequest { validate_only: true, ..binding("more", "admin", "user:petra") };
     let status = mine.apply_resource(dry).await.expect_err("a dry run says what the change would");
     check(&status, Code::PermissionDenied, "PERMISSION_DENIED", "on binding/more");
+
+    let mut leases = AuthorizationServiceClient::new(petra.clone());
+    let renew = api::RenewAuthorizationRequest { service: "icu".into(), endpoint: "one".into() };
+    let status = leases.renew_authorization(renew).await.expect_err("another's lease");
+    check(&status, Code::PermissionDenied, "PERMISSION_DENIED", "on service/icu");
 
     let mut registry = api::registry_service_client::RegistryServiceClient::new(petra);
     let beat = |service: &str| api::HeartbeatRequest {

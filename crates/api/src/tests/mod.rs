@@ -15,6 +15,7 @@ mod health;
 mod hidden_secrets;
 mod incidents;
 mod keys;
+mod leases;
 mod maintenance;
 mod membership;
 mod pages;
