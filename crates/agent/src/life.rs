@@ -385,6 +385,7 @@ impl Inside<'_> {
         effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
         failovers::begin(agent, self.clock.clone(), config, policy);
         windows::begin(&agent.tasks, &agent.group);
+        crate::hooks::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone());
         pages::begin(agent, self.clock.clone(), &self.keys, config, policy);
         objectives::begin(&agent.tasks, &agent.group, &self.keys, policy, self.clock.clone())
     }

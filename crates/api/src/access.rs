@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 77] = {
+const NEEDS: [(&str, Need); 78] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -63,6 +63,7 @@ const NEEDS: [(&str, Need); 77] = {
         ("DnsService/DumpAnswers", May(Read)),
         ("DnsService/CheckPropagation", May(Read)),
         ("ExplainService/ExplainService", May(Read)),
+        ("HookService/TestHook", Change(Order, "cluster/hooks", &[])),
         ("IncidentService/ListIncidents", May(Read)),
         ("IncidentService/GetIncident", May(Read)),
         ("IncidentService/OpenIncident", Change(Order, "incident", &[])),

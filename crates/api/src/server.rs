@@ -16,6 +16,7 @@ use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceSer
 use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
 use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
 use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
+use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
 use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
 use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
@@ -186,6 +187,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         cluster,
         dns,
         alerts,
+        hooks,
         incidents,
         slos,
         health,
@@ -202,6 +204,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))
+        .add_service(capped!(HookServiceServer, hooks))
         .add_service(capped!(IncidentServiceServer, incidents))
         .add_service(capped!(SloServiceServer, slos)))
 }

@@ -100,6 +100,9 @@ pub(crate) enum Command {
     /// Refuse declared changes of services and zones at planned times.
     #[command(subcommand)]
     Freeze(freeze::Args),
+    /// Test hooks.
+    #[command(subcommand)]
+    Hook(crate::command::hook::Args),
     /// Show objectives and their error budgets.
     #[command(subcommand)]
     Slo(slo::Args),
@@ -310,6 +313,7 @@ mod tests {
         "freeze list",
         "freeze waive peak --for 2h --match service=shop",
         "freeze end peak",
+        "hook test db --action lag --service shop --from eu --to us",
         "slo list --service shop --condition at_risk --exit-code",
         "slo show shop-up --points 28 --window month",
         "slo events shop-requests --total 1200 --bad 3 --at 1m",

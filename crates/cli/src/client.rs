@@ -26,6 +26,7 @@ use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceCli
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
+use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
@@ -144,6 +145,7 @@ stubs! {
     cluster: ClusterServiceClient;
     dns: DnsServiceClient;
     alerts: AlertServiceClient;
+    hooks: HookServiceClient;
     incidents: IncidentServiceClient;
     slos: SloServiceClient;
 }
@@ -449,7 +451,7 @@ impl Client {
         }
     }
 
-    fn remaining(&self) -> Duration {
+    pub(crate) fn remaining(&self) -> Duration {
         let deadline = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner);
         deadline.saturating_duration_since(Instant::now())
     }

@@ -24,7 +24,7 @@ const TOO_LONG: u16 = 413;
 /// Delivers notifications to receivers.
 #[derive(Debug)]
 pub struct Courier {
-    http: Http,
+    pub(crate) http: Http,
 }
 
 impl Courier {

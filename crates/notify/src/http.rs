@@ -23,7 +23,7 @@ use crate::dial::Dialer;
 use crate::tls::{Authorities, Tls};
 
 /// The most bytes of an answer's body that are read.
-const MOST_OF_BODY: usize = 64 * 1024;
+pub(crate) const MOST_OF_BODY: usize = 64 * 1024;
 /// The time limit of an exchange.
 const LIMIT: Duration = Duration::from_secs(10);
 /// The longest pause that a receiver can ask for.
@@ -61,7 +61,7 @@ pub(crate) struct Http {
 }
 
 /// A connection that can carry HTTP.
-trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Stream for T {}
 
 impl Post {
@@ -141,20 +141,28 @@ impl Http {
         }
     }
 
+    /// Connects to the server of a request; with TLS, it asks for `protocol` by ALPN.
+    pub(crate) async fn stream(
+        &self,
+        post: &Post,
+        protocol: Option<&[u8]>,
+    ) -> Result<Box<dyn Stream>, Delivery> {
+        let port = post.url.port_or_known_default().unwrap_or_default();
+        let tcp = self.dialer.connect(post.host(), port).await?;
+        if post.url.scheme() != "https" {
+            return Ok(Box::new(tcp));
+        }
+        let server = (post.host(), protocol);
+        Ok(Box::new(self.tls.handshake(tcp, server, &post.authorities, post.at).await?))
+    }
+
     /// Connects to a receiver, up to the point at which it takes a request.
     async fn connect(
         &self,
         post: &Post,
         connection: &mut JoinSet<()>,
     ) -> Result<http1::SendRequest<Full<Bytes>>, Delivery> {
-        let port = post.url.port_or_known_default().unwrap_or_default();
-        let tcp = self.dialer.connect(post.host(), port).await?;
-        let stream: Box<dyn Stream> = if post.url.scheme() == "https" {
-            let (host, authorities) = (post.host(), &post.authorities);
-            Box::new(self.tls.handshake(tcp, host, authorities, post.at).await?)
-        } else {
-            Box::new(tcp)
-        };
+        let stream = self.stream(post, None).await?;
         let shaken = http1::handshake(TokioIo::new(stream)).await;
         let (sender, driver) = shaken.map_err(|error| Delivery::later(broken_off(&error)))?;
         connection.spawn(async { drop(driver.await) });
@@ -162,7 +170,7 @@ impl Http {
     }
 }
 
-fn broken_off(error: &hyper::Error) -> String {
+pub(crate) fn broken_off(error: &hyper::Error) -> String {
     match error.source() {
         Some(cause) => format!("the exchange broke off: {error}: {cause}"),
         None => format!("the exchange broke off: {error}"),

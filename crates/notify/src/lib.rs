@@ -18,6 +18,8 @@ mod alertmanager;
 mod courier;
 mod delivery;
 mod dial;
+mod grpc;
+mod hook;
 mod http;
 mod line_wise;
 mod mail;

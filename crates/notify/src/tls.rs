@@ -47,7 +47,7 @@ impl Tls {
     pub(crate) async fn handshake(
         &self,
         stream: TcpStream,
-        host: &str,
+        (host, protocol): (&str, Option<&[u8]>),
         authorities: &Authorities,
         at: Timestamp,
     ) -> Result<TlsStream<TcpStream>, Delivery> {
@@ -66,11 +66,12 @@ impl Tls {
             Arc::new(default_provider()),
             Arc::new(TimeOfAttempt(at)),
         );
-        let config = config
+        let mut config = config
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_root_certificates(roots.clone())
             .with_no_client_auth();
+        config.alpn_protocols.extend(protocol.map(<[u8]>::to_vec));
         let shaken = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
         shaken.map_err(|error| Delivery::later(format!("the TLS handshake failed: {error}")))
     }

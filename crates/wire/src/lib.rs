@@ -19,6 +19,7 @@ pub mod codec;
 pub mod convert;
 pub mod door;
 pub mod error;
+mod hook_request;
 pub mod lookup;
 pub mod pb;
 pub mod peer;
@@ -28,6 +29,7 @@ pub mod tls;
 pub use codec::{command, entry, outcome, report, snapshot};
 pub use convert::Convert;
 pub use error::DecodeError;
+pub use hook_request::HookRequest;
 
 #[cfg(test)]
 mod tests;

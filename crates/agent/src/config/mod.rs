@@ -10,6 +10,7 @@ mod dns;
 mod duration;
 mod encrypted;
 mod filter;
+mod hooks;
 pub mod mistakes;
 mod propagation;
 mod raw;
@@ -30,6 +31,7 @@ pub use calls::Calls;
 pub use collectors::CollectorConfig;
 pub use dns::DnsGuard;
 pub use duration::{format_duration, parse_duration};
+pub use hooks::{HookCommand, HookCommands};
 pub use series::SeriesLimits;
 
 /// A checked configuration.
@@ -61,6 +63,8 @@ pub struct AgentConfig {
     pub traces: Option<CollectorConfig>,
     /// Where it sends metrics, if it does.
     pub otlp_metrics: Option<CollectorConfig>,
+    /// Which programs it runs for hooks.
+    pub hooks: HookCommands,
 }
 
 /// Who an agent is.

@@ -14,6 +14,7 @@ use super::calls::RawCalls;
 use super::collectors::RawCollector;
 use super::dns::RawDnsGuard;
 use super::encrypted::RawDnsTls;
+use super::hooks::RawHooks;
 use super::propagation::RawPropagation;
 use super::sockets;
 use super::{
@@ -53,6 +54,8 @@ pub(super) struct Raw {
     traces: RawCollector,
     #[serde(default)]
     otlp_metrics: RawCollector,
+    #[serde(default)]
+    hooks: RawHooks,
 }
 
 #[derive(Debug, Deserialize)]
@@ -248,6 +251,7 @@ impl Raw {
             metrics: self.metrics.check()?,
             traces: self.traces.check(base, "traces", "traces")?,
             otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
+            hooks: self.hooks.check()?,
             dns: Dns {
                 version: self.dns.version,
                 hostname: self.dns.hostname,

@@ -42,6 +42,7 @@ to_group! {
     ListNotificationsRequest
     RetryNotificationsRequest
     TestReceiverRequest
+    TestHookRequest
     ListIncidentsRequest
     GetIncidentRequest
     OpenIncidentRequest

@@ -10,6 +10,7 @@ mod explain;
 mod groups;
 mod health;
 mod heartbeat;
+mod hooks;
 mod incidents;
 mod journeys;
 mod overrides;
@@ -45,7 +46,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 12] = [
+pub(crate) const NAMES: [&str; 13] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
@@ -56,6 +57,7 @@ pub(crate) const NAMES: [&str; 12] = [
     "holdfast.v1.ClusterService",
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
+    "holdfast.v1.HookService",
     "holdfast.v1.IncidentService",
     "holdfast.v1.SloService",
 ];
@@ -76,6 +78,7 @@ pub(crate) struct Services {
     pub(crate) cluster: cluster::Cluster,
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
+    pub(crate) hooks: hooks::Hooks,
     pub(crate) incidents: incidents::Incidents,
     pub(crate) slos: slos::Slos,
     pub(crate) health: health::Health,
@@ -94,6 +97,7 @@ impl Services {
             cluster: cluster::Cluster(context.clone()),
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),
+            hooks: hooks::Hooks(context.clone()),
             incidents: incidents::Incidents(context.clone()),
             slos: slos::Slos(context.clone()),
             health: health::Health(context.clone()),

@@ -137,6 +137,7 @@ DnsService/PreviewAnswer            x      x         x        x        x        
 DnsService/DumpAnswers              x      x         x        x        x          x       x       x     x        x
 DnsService/CheckPropagation         x      x         x        x        x          x       x       x     x        x
 ExplainService/ExplainService       x      x         x        x        x          x       x       x     x        x
+HookService/TestHook                .      .         .        x        x          .       x       x     .        x
 IncidentService/ListIncidents       x      x         x        x        x          x       x       x     x        x
 IncidentService/GetIncident         x      x         x        x        x          x       x       x     x        x
 IncidentService/OpenIncident        .      .         .        x        x          .       x       x     .        x

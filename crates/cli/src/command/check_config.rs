@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use holdfast_agent::config::Tls;
 use holdfast_agent::{
     AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_collectors,
+    check_commands,
 };
 use holdfast_seal::SealingKeys;
 use holdfast_wire::tls::TlsError;
@@ -40,6 +41,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
             .map_err(|error| Failure::error(format!("secrets.keys: {error}")))?;
         check_calls(&config, clock::now()).map_err(Failure::error)?;
         check_collectors(&config).map_err(Failure::error)?;
+        check_commands(&config.hooks).map_err(Failure::error)?;
     }
     let secured = if matches!(config.tls, Tls::Plaintext) { "plaintext" } else { "mutual TLS" };
     let text = format!(

@@ -31,6 +31,7 @@ pub(crate) mod freeze;
 pub(crate) mod gate;
 pub(crate) mod guard;
 pub(crate) mod history;
+pub(crate) mod hook;
 pub(crate) mod incident;
 mod label_values;
 pub(crate) mod maintenance;
@@ -93,6 +94,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Silence(args) => silence::run(args, &session).await,
         Command::Maintenance(args) => maintenance::run(args, &session).await,
         Command::Freeze(args) => freeze::run(args, &session).await,
+        Command::Hook(args) => hook::run(args, &session).await,
         Command::Slo(args) => slo::run(args, &session).await,
         Command::Exclusion(args) => exclusion::run(args, &session).await,
         Command::Gate(args) => gate::run(args, &session).await,

@@ -86,6 +86,7 @@ named!(
     SettleChangeResponse,
     SetOverrideResponse,
     TestReceiverResponse,
+    TestHookResponse,
     AddMemberResponse,
     PromoteMemberResponse,
     UpdateMemberResponse,

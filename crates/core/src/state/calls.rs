@@ -27,6 +27,8 @@ use crate::id::{AgentId, Epoch, ResourceName};
 use crate::resource::{Hook, HookSide, HookType};
 use crate::time::spelled;
 
+/// Time that an agent has for its report, after the time for the attempt.
+pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
 /// Shortest time for which a call waits for a claim.
 const SHORTEST_WAIT: Duration = Duration::from_secs(10);
 /// Pause after the first failure, which doubles with each, and the longest pause.
@@ -148,6 +150,11 @@ impl State {
             match call.phase {
                 CallPhase::Claimed(agent) if self.is_claim_lost(call, agent) => {
                     self.release_call(work, Call::clone(call));
+                }
+                // Nobody could report without a leader.
+                CallPhase::Claimed(_) if is_new_term => {
+                    let due = call.due.max(self.data.at + REPORT_WITHIN);
+                    self.put_call(Call { due, ..Call::clone(call) });
                 }
                 // Nobody could claim it without a leader.
                 CallPhase::Waiting if is_new_term => self.offer_call(Call::clone(call)),

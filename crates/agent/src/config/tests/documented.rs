@@ -24,6 +24,8 @@ file = "queries.jsonl"
 [metrics]
 [traces]
 [otlp_metrics]
+[hooks.commands.routes]
+argv = ["/usr/local/bin/move-routes"]
 "#;
 
 /// What the page says in words of a default, as the value that it has in the sample.

@@ -112,6 +112,7 @@ fn meant(base: &Path) -> AgentConfig {
         metrics: SeriesLimits::default(),
         traces: None,
         otlp_metrics: None,
+        hooks: HookCommands::new(),
     }
 }
 

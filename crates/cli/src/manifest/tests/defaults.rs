@@ -141,6 +141,9 @@ fn meant(mut manifest: Manifest) -> Manifest {
     match spec {
         ResourceSpec::Receiver(one) => one.port = one.port.or(Some(Receiver::SUBMISSION)),
         ResourceSpec::Watchdog(one) => one.interval = Some(Period(one.interval())),
+        ResourceSpec::Hook(one) => {
+            (one.timeout, one.attempts) = (Some(Period(one.timeout())), Some(one.attempts()));
+        }
         ResourceSpec::StatusPage(one) if one.time_zone.is_empty() => {
             one.time_zone = StatusPage::USUAL_TIME_ZONE.to_owned();
         }

@@ -87,6 +87,11 @@ spec:
   interval: 2m
 ---
 apiVersion: holdfast/v1
+kind: Hook
+metadata: { name: routes }
+spec: { type: command, command: routes, side: to, timeout: 20s }
+---
+apiVersion: holdfast/v1
 kind: Maintenance
 metadata: { name: racks }
 spec:

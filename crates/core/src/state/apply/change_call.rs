@@ -2,7 +2,6 @@
 
 use alloc::format;
 use alloc::string::ToString;
-use core::time::Duration;
 
 use super::not_found;
 use crate::call::{
@@ -12,11 +11,9 @@ use crate::call::{
 use crate::command::{Command, Rejection, Reply};
 use crate::id::{AgentId, PoolName};
 use crate::resource::{Hook, HookType};
+use crate::state::calls::REPORT_WITHIN;
 use crate::state::{State, Work};
 use crate::time::for_certain;
-
-/// Time that an agent has for its report, after the time for the attempt.
-const REPORT_WITHIN: Duration = Duration::from_secs(2);
 
 impl Call {
     /// Returns the commands by which an agent claims the call, and reports this result.

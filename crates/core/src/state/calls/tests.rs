@@ -179,6 +179,17 @@ fn only_the_leader_calls_over_the_network_and_the_next_one_goes_on_at_once() {
 }
 
 #[test]
+fn a_report_that_waited_for_a_leader_counts() {
+    let mut group = Group::with(command());
+    let id = group.open(PROMOTE);
+    let [claim, report] = group.call(id).answered(US, CallResult::success(None));
+    group.must(claim);
+    group.at(Timestamp(3_600_000), Command::BeginTerm { term: 2, leader: US }).expect("possible");
+    group.must(report);
+    assert_eq!(group.ended, [(1, CallResult::success(None))]);
+}
+
+#[test]
 fn a_call_that_agents_lose_again_and_again_ends() {
     let mut group = Group::with(command());
     let id = group.open(PROMOTE);

@@ -1,0 +1,203 @@
+//! Runs the command of a hook once: a clean environment, JSON on its input, and bounded output.
+//!
+//! The command and what it starts are one process group, which is killed when the attempt is
+//! dropped. A shell in that group kills it too once the agent is gone. So a restarted agent can
+//! give its claims back at once.
+
+use std::io;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use holdfast_core::call::{CallResult, CallStatus};
+use rustix::fs::{Access, access};
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::Value;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+
+use crate::config::{HookCommand, HookCommands};
+
+/// Where a command finds programs, unless the configuration says otherwise.
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Exit status by which a command asks for another attempt: `EX_TEMPFAIL` of sysexits.h.
+const TRY_AGAIN: i32 = 75;
+/// Bytes that are kept of the end of each output.
+const TAIL: usize = 900;
+/// Time for the rest of the output after a command has ended; a daemon may keep it open.
+const LAST_WORDS: Duration = Duration::from_millis(50);
+/// Waits until its input ends, which the agent never writes to, and kills its own process group.
+const WARDEN: &str = "read -r line; kill -s KILL 0";
+
+/// Checks that this user can run the programs of all commands. Errors: the first that it cannot.
+pub fn check_commands(commands: &HookCommands) -> Result<(), String> {
+    commands.iter().try_for_each(|(name, command)| {
+        check(command).map_err(|why| format!("hooks.commands.{name}.argv: {why}"))
+    })
+}
+
+/// Checks that the program is an executable file. Errors: why it is not.
+pub(super) fn check(command: &HookCommand) -> Result<(), String> {
+    let program = command.argv.first().map_or("", String::as_str);
+    let checked = access(program, Access::EXEC_OK).map_err(io::Error::from);
+    match checked.and_then(|()| std::fs::metadata(program)) {
+        Ok(found) if found.is_file() => Ok(()),
+        Ok(_) => Err(format!("{program} is no file; name a program")),
+        Err(error) => Err(format!("cannot run {program}: {error}; install it, with mode 0755")),
+    }
+}
+
+/// A process group, which is killed when this is dropped.
+struct ProcessGroup {
+    id: Option<Pid>,
+    /// Absent on a machine without a shell.
+    warden: Option<Child>,
+}
+
+fn id_of(child: &Child) -> Option<Pid> {
+    Pid::from_raw(i32::try_from(child.id()?).ok()?)
+}
+
+impl ProcessGroup {
+    /// Starts a command in a new group.
+    fn start(command: &mut Command) -> io::Result<(Self, Child)> {
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", WARDEN]).env_clear().process_group(0);
+        let warden = shell.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let warden = match warden.spawn() {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+            started => Some(started?),
+        };
+        let mut group = Self { id: warden.as_ref().and_then(id_of), warden };
+        let child = command.process_group(Pid::as_raw(group.id)).spawn()?;
+        group.id = group.id.or(id_of(&child));
+        Ok((group, child))
+    }
+
+    /// Lets the processes run on that a command left behind.
+    fn release(mut self) {
+        self.id = None;
+        if let Some(warden) = &mut self.warden {
+            // It fails only if the warden has ended.
+            let _ = warden.start_kill();
+        }
+    }
+}
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        if let Some(id) = self.id {
+            // It fails only if the group has ended.
+            let _ = kill_process_group(id, Signal::KILL);
+        }
+    }
+}
+
+/// Runs a command for this request, without a time limit.
+pub(super) async fn run(declared: &HookCommand, request: &Value) -> CallResult {
+    match outputs(declared, request).await {
+        Ok((status, outputs)) => judged(status, &outputs),
+        Err(error) => {
+            let why = check(declared).err().unwrap_or(format!("cannot run the command: {error}"));
+            CallResult::new(CallStatus::Failed, &why)
+        }
+    }
+}
+
+/// Returns the exit status of a command, with the ends of its standard output and error.
+async fn outputs(declared: &HookCommand, request: &Value) -> io::Result<(ExitStatus, [String; 2])> {
+    let (program, arguments) = declared.argv.split_first().ok_or(io::ErrorKind::NotFound)?;
+    let mut command = Command::new(program);
+    command.args(arguments).current_dir("/").env_clear().env("PATH", PATH);
+    command.envs(&declared.env).envs(variables(request)).kill_on_drop(true);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let (group, mut child) = ProcessGroup::start(&mut command)?;
+    let (input, output, errors) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
+    let (mut printed, mut complained) = (Vec::new(), Vec::new());
+    let status = {
+        let tell = async move {
+            if let Some(mut input) = input {
+                // A command need not read it.
+                let _ = input.write_all(format!("{request}\n").as_bytes()).await;
+            }
+        };
+        let mut talk = std::pin::pin!(async {
+            tokio::join!(tell, keep_tail(output, &mut printed), keep_tail(errors, &mut complained));
+        });
+        let exited = tokio::select! {
+            biased;
+            status = child.wait() => Some(status?),
+            () = &mut talk => None,
+        };
+        let status = match exited {
+            Some(status) => status,
+            None => child.wait().await?,
+        };
+        group.release();
+        if exited.is_some() {
+            let _ = timeout(LAST_WORDS, talk).await;
+        }
+        status
+    };
+    let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).trim().to_owned();
+    Ok((status, [text(printed), text(complained)]))
+}
+
+/// Reads an output to its end, and keeps its last bytes.
+async fn keep_tail(output: Option<impl AsyncRead + Unpin>, tail: &mut Vec<u8>) {
+    let Some(mut output) = output else { return };
+    let mut part = vec![0; 16 * 1024];
+    while let Ok(length @ 1..) = output.read(&mut part).await {
+        tail.extend_from_slice(&part[..length]);
+        tail.drain(..tail.len().saturating_sub(TAIL));
+    }
+}
+
+fn judged(exit: ExitStatus, [printed, complained]: &[String; 2]) -> CallResult {
+    let all = format!("{printed}\n{complained}");
+    let status = match exit.code() {
+        Some(0) => {
+            let value = printed.lines().last().and_then(|line| line.parse().ok());
+            return CallResult { value, ..CallResult::new(CallStatus::Succeeded, &all) };
+        }
+        Some(TRY_AGAIN) | None => CallStatus::Failed,
+        Some(_) => CallStatus::Refused,
+    };
+    let ending = exit.code().map_or_else(|| exit.to_string(), |code| format!("exit status {code}"));
+    // People see the first line, and a program says last why it ends.
+    let said = match all.trim().rsplit_once('\n').unwrap_or(("", all.trim())) {
+        (_, "") => ending,
+        (before, last) => format!("{ending}: {last}\n{before}"),
+    };
+    CallResult::new(status, &said)
+}
+
+/// Returns the fields of a request as variables, such as `HOLDFAST_TO_REGION` for `to.region`.
+fn variables(request: &Value) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    let mut add = |name: String, value: &Value| {
+        let text = match value {
+            Value::String(text) => text.clone(),
+            Value::Array(list) => {
+                list.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ")
+            }
+            other => other.to_string(),
+        };
+        all.push((format!("HOLDFAST_{}", name.to_uppercase()), text));
+    };
+    for (name, value) in request.as_object().into_iter().flatten() {
+        let Value::Object(fields) = value else {
+            add(name.clone(), value);
+            continue;
+        };
+        for (field, value) in fields {
+            let name = match (name.as_str(), field.as_str()) {
+                ("parameters", _) => format!("param_{field}"),
+                (_, "pool") => name.clone(),
+                _ => format!("{name}_{field}"),
+            };
+            add(name, value);
+        }
+    }
+    all
+}

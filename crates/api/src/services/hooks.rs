@@ -1,0 +1,58 @@
+//! `HookService`: a test takes the way of real calls, and the caller hears what came of it.
+
+use std::sync::Arc;
+
+use holdfast_core::call::{EndedCall, HookTest, PING};
+use holdfast_core::{Command, View};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::hook_service_server::HookService;
+use tokio::time::{Instant, timeout_at};
+use tonic::{Request, Response, Status};
+
+use super::named;
+use crate::context::Context;
+use crate::refusal::Refusal;
+
+/// The service.
+#[derive(Debug)]
+pub(crate) struct Hooks(pub(crate) Context);
+
+#[tonic::async_trait]
+impl HookService for Hooks {
+    async fn test_hook(
+        &self,
+        request: Request<pb::TestHookRequest>,
+    ) -> Result<Response<pb::TestHookResponse>, Status> {
+        let call = self.0.call(request)?;
+        let until = Instant::now() + call.within;
+        let index = self.0.change(&call, &call.body.request_id, command(&call.body)).await?.index;
+        let mut views = self.0.deps.agreement.view();
+        let waited = timeout_at(until, views.wait_for(|view| ended(view, index).is_some())).await;
+        let view = waited.ok().and_then(Result::ok).map(|view| Arc::clone(&view));
+        let mut response = pb::TestHookResponse { index, ..Default::default() };
+        if let Some(view) = &view
+            && let Some(test) = ended(view, index)
+        {
+            let agent = test.agent.and_then(|id| view.agents.get(&id));
+            response.agent = agent.map(|agent| agent.name.to_string()).unwrap_or_default();
+            response.result = Some(test.result.to_proto());
+        }
+        Ok(Response::new(response))
+    }
+}
+
+fn command(request: &pb::TestHookRequest) -> Result<Command, Refusal> {
+    Ok(Command::TestHook(HookTest {
+        hook: named("hook", &request.hook)?,
+        action: if request.action.is_empty() { PING.to_owned() } else { request.action.clone() },
+        service: request.service.as_deref().map(|id| named("service", id)).transpose()?,
+        from: request.from.as_deref().map(|pool| named("from", pool)).transpose()?,
+        to: request.to.as_deref().map(|pool| named("to", pool)).transpose()?,
+    }))
+}
+
+/// Returns the test that was requested at this log index, once it has ended.
+fn ended(view: &View, index: u64) -> Option<&EndedCall> {
+    view.calls.tests.iter().find(|test| test.epoch.0 == index)
+}

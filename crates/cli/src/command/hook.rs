@@ -1,0 +1,91 @@
+//! `holdfast hook test`: does a hook answer?
+//!
+//! An agent calls the hook as it does for a plan, once, and with an action that only reads.
+
+use std::time::Duration;
+
+use holdfast_core::call::{CallResult, LAG, PING, QUERY};
+use holdfast_core::{PoolName, ResourceName, ServiceId};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::hooks;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Page, json as data};
+use crate::session::{Outcome, Session};
+
+/// Time for a test, in which a hook with the usual timeout is claimed and ends.
+const PATIENCE: Duration = Duration::from_secs(90);
+/// Pause before the result is asked for again.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Commands about hooks.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Call a hook once, with an action that changes nothing.
+    Test(TestArgs),
+}
+
+/// Arguments of `hook test`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct TestArgs {
+    /// Name of the hook, which `holdfast list hook` shows.
+    #[arg(value_name = "NAME")]
+    hook: ResourceName,
+    /// What to ask the hook.
+    #[arg(long, default_value = PING, value_parser = [PING, LAG, QUERY])]
+    action: String,
+    /// Service that the call is about.
+    #[arg(long)]
+    service: Option<ServiceId>,
+    /// Pool that clients would leave.
+    #[arg(long, value_name = "POOL", requires = "service")]
+    from: Option<PoolName>,
+    /// Pool to which clients would go.
+    #[arg(long, value_name = "POOL", requires = "service")]
+    to: Option<PoolName>,
+}
+
+/// Runs the command.
+pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
+    let mut client = session.client()?;
+    client.allow(PATIENCE);
+    let message = pb::TestHookRequest {
+        request_id: client.request_id(),
+        hook: args.hook.to_string(),
+        action: args.action.clone(),
+        service: args.service.as_ref().map(ToString::to_string),
+        from: args.from.as_ref().map(ToString::to_string),
+        to: args.to.as_ref().map(ToString::to_string),
+        ..Default::default()
+    };
+    // A member answers before its share of the time is over; the same request goes on waiting.
+    let (answer, result) = loop {
+        let answer = client.settle(format!("test hook {}", args.hook), async |channel| {
+            hooks(channel).test_hook(client.request(message.clone())).await
+        });
+        let answer = answer.await?.value;
+        if let Some(result) = answer.result.clone() {
+            break (
+                answer,
+                CallResult::from_proto(result)
+                    .map_err(|error| Failure::error(error.to_string()))?,
+            );
+        }
+        if client.remaining() < PAUSE * 10 {
+            let next = "give it more time with --timeout, or declare a shorter timeout";
+            return Err(Failure::error(format!("hook {} has not ended yet", args.hook)).next(next));
+        }
+        tokio::time::sleep(PAUSE).await;
+    };
+    let by = if answer.agent.is_empty() { String::new() } else { format!(" by {}", answer.agent) };
+    let first = format!("{} of hook {}{by} {result}", args.action, args.hook);
+    // Without a number, the first line of the output is part of the result.
+    let rest = result.output.lines().skip(usize::from(result.value.is_none()));
+    let number = result.value.map(|value| value.to_string());
+    let rest = rest.filter(|line| Some(*line) != number.as_deref());
+    let page = rest.fold(Page::line(data::of(&answer), first), |page, line| page.text(line));
+    session.out.page(&page)?;
+    Ok(if result.succeeded() { Exit::Success } else { Exit::Error })
+}

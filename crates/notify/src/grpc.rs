@@ -1,0 +1,95 @@
+//! One unary call of gRPC, over a connection that the address policy permits.
+
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http2;
+use hyper::header::{CONTENT_TYPE, TE, USER_AGENT};
+use hyper::{HeaderMap, Request};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::task::JoinSet;
+use url::form_urlencoded;
+
+use crate::delivery::Delivery;
+use crate::http::{Answer, Http, MOST_OF_BODY, Post, broken_off};
+
+/// Bytes before a message: whether it is compressed, and its length.
+const PREFIX: usize = 5;
+/// Names of the statuses by their number, each with whether another attempt may succeed.
+const STATUSES: [(&str, bool); 17] = [
+    ("OK", false),
+    ("CANCELLED", true),
+    ("UNKNOWN", true),
+    ("INVALID_ARGUMENT", false),
+    ("DEADLINE_EXCEEDED", true),
+    ("NOT_FOUND", false),
+    ("ALREADY_EXISTS", false),
+    ("PERMISSION_DENIED", false),
+    ("RESOURCE_EXHAUSTED", true),
+    ("FAILED_PRECONDITION", false),
+    ("ABORTED", true),
+    ("OUT_OF_RANGE", false),
+    ("UNIMPLEMENTED", false),
+    ("INTERNAL", true),
+    ("UNAVAILABLE", true),
+    ("DATA_LOSS", false),
+    ("UNAUTHENTICATED", false),
+];
+
+/// Sends a message to the URL of `post`, with its headers, and returns the message of the answer.
+///
+/// It has no time limit. Errors: the outcome if the status is not OK.
+pub(crate) async fn unary(http: &Http, post: &Post, message: &[u8]) -> Result<Vec<u8>, Delivery> {
+    let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
+    let framed = Full::new(Bytes::from([&[0_u8][..], &length[..], message].concat()));
+    let mut request = Request::post(post.url.as_str())
+        .header(CONTENT_TYPE, "application/grpc")
+        .header(TE, "trailers")
+        .header(USER_AGENT, "holdfast");
+    for (name, value) in &post.headers {
+        request = request.header(*name, value);
+    }
+    // The error could quote the value.
+    let odd = |_| Delivery::Broken("the token has characters that no header can have".into());
+    let request = request.body(framed).map_err(odd)?;
+    let stream = TokioIo::new(http.stream(post, Some(b"h2".as_slice())).await?);
+    let shaken = http2::handshake(TokioExecutor::new(), stream).await;
+    let (mut sender, driver) = shaken.map_err(|error| Delivery::later(broken_off(&error)))?;
+    // The connection ends with its task, which ends when the set is dropped.
+    let mut connection = JoinSet::new();
+    connection.spawn(async { drop(driver.await) });
+    let response = sender.send_request(request).await;
+    let (head, body) = response.map_err(|error| Delivery::later(broken_off(&error)))?.into_parts();
+    let answer = Answer { status: head.status.as_u16(), ..Answer::default() };
+    if !answer.is_success() {
+        return Err(if answer.is_passing() { answer.later() } else { answer.refused() });
+    }
+    let collected = Limited::new(body, MOST_OF_BODY).collect().await;
+    let body =
+        collected.map_err(|error| Delivery::later(format!("its answer broke off: {error}")))?;
+    check_status(body.trailers().unwrap_or(&head.headers))?;
+    match body.to_bytes().split_at_checked(PREFIX) {
+        Some(([0, ..], message)) => Ok(message.to_vec()),
+        _ => Err(Delivery::Refused("it answered OK without an uncompressed message".into())),
+    }
+}
+
+/// Checks the status of a call. Errors: the outcome if it is not OK.
+fn check_status(headers: &HeaderMap) -> Result<(), Delivery> {
+    let header = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
+    let number = header("grpc-status").and_then(|number| number.parse::<usize>().ok());
+    let Some((name, is_passing)) = number.and_then(|number| STATUSES.get(number)) else {
+        return Err(Delivery::later("its answer has no status of gRPC; check the url"));
+    };
+    if number == Some(0) {
+        return Ok(());
+    }
+    // The message has percent encoding, in which these signs stand for themselves.
+    let said = header("grpc-message").unwrap_or_default();
+    let said = said.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
+    let said = form_urlencoded::parse(said.as_bytes()).next();
+    let reason = match said {
+        Some((said, _)) => format!("it answered {name}: {said}"),
+        None => format!("it answered {name}"),
+    };
+    Err(if *is_passing { Delivery::later(reason) } else { Delivery::Refused(reason) })
+}
