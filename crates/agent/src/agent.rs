@@ -39,6 +39,7 @@ use crate::run::AgentError;
 use crate::succession::Succession;
 use crate::switchboard::{Parts, Switchboard};
 use crate::tasks::Tasks;
+use crate::verify::Verifier;
 
 /// The pause before a cluster that could not be formed is tried again.
 const FORM_PAUSE: Duration = Duration::from_millis(250);
@@ -354,6 +355,9 @@ impl RunningAgent {
     /// Follows changed answers outside while this agent leads.
     pub fn begin_converging(&self, clock: Arc<dyn Clock>) {
         let (group, outside) = (self.group.clone(), self.observatory.clone());
+        let verifier = Verifier { group: group.clone(), outside: outside.clone() };
+        let token = self.tasks.cancel_token();
+        self.tasks.supervise("verify", move || verifier.clone().run(token.clone()));
         let convergences = Convergences { group, outside, clock };
         let token = self.tasks.cancel_token();
         self.tasks.supervise("converge", move || convergences.clone().run(token.clone()));

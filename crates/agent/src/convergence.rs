@@ -290,7 +290,7 @@ fn stands(view: &View, service: &ServiceId, epoch: Epoch) -> bool {
 }
 
 /// What is asked about a service's name, in which zone, and what has to come; `None` where it has no answer.
-fn question(view: &View, service: &ServiceId) -> Option<(Lookup, Arc<Zone>, Expected)> {
+pub(crate) fn question(view: &View, service: &ServiceId) -> Option<(Lookup, Arc<Zone>, Expected)> {
     let name = &view.services.get(service)?.spec.dns.name;
     let apex = &zone_of(&view.answers, name)?.zone.name;
     let (zone, _) = view.zones.get(apex)?;

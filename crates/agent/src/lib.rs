@@ -62,6 +62,7 @@ mod testing;
 mod troubles;
 mod unsealing;
 mod updates;
+mod verify;
 mod windows;
 pub mod world;
 

@@ -192,6 +192,7 @@ impl From<Rejection> for Refusal {
             Rejection::Denied { next_step, .. } => (Code::PermissionDenied, shown_step(next_step)),
             Rejection::Signing { next_step, .. }
             | Rejection::Frozen { next_step, .. }
+            | Rejection::Run { next_step, .. }
             | Rejection::Unsafe { next_step, .. }
             | Rejection::Membership { next_step, .. } => (Code::FailedPrecondition, next_step),
         };

@@ -138,6 +138,22 @@ fn detail(event: &Event) -> String {
             format!("{} {} {result} ({})", e.hook, e.action, e.key)
         }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
+        Event::RunStarted(e) => with_reason(format!("run {} of plan {}", e.run, e.plan), &e.reason),
+        Event::RunStepChanged(e) => {
+            let state = holdfast_core::run::StepState::from_proto(e.state);
+            let (state, wave) = (state.map_or("", |state| state.label()), u64::from(e.wave) + 1);
+            with_reason(format!("run {}, wave {wave}: {} {state}", e.run, e.step), &e.note)
+        }
+        Event::RunChanged(e) => {
+            let change = holdfast_core::run::RunChange::from_proto(e.change);
+            let change = change.map_or("change", |change| change.label());
+            with_reason(format!("{change} of run {}", e.run), &e.reason)
+        }
+        Event::RunEnded(e) => {
+            let state = holdfast_core::run::RunState::from_proto(e.state);
+            let state = state.map_or("", |state| state.label());
+            with_reason(format!("run {} of plan {} {state}", e.run, e.plan), &e.note)
+        }
         Event::ObjectiveRecorded(e) => {
             let entry = e.entry.clone().and_then(|entry| LedgerEntry::from_proto(entry).ok());
             entry.map_or_else(|| e.slo.clone(), |entry| format!("{} {entry}", e.slo))

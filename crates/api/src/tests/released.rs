@@ -50,6 +50,7 @@ fn rejections() -> [Rejection; 16] {
         Rejection::Membership { problem: text(), next_step: text() },
         Rejection::Denied { problem: text(), next_step: text() },
         Rejection::Frozen { problem: text(), next_step: text() },
+        Rejection::Run { problem: text(), next_step: text() },
         Rejection::Unsafe { problem: text(), next_step: text() },
     ]
 }

@@ -130,6 +130,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     | Command::AcknowledgeWithdrawals { .. }
                     | Command::ReleaseAuthorization { .. }
                     | Command::ReportAlerts { .. }
+                    | Command::ReportHeadroom { .. }
                     | Command::RecordEvents { term: None, .. }
             )
         || matches!(

@@ -79,6 +79,12 @@ pub enum AlertFamily {
     ResolutionLate,
     /// Nobody has responded to an incident within the time of its rule.
     ResponseLate,
+    /// A run of a recovery plan has failed.
+    RunFailed,
+    /// A step of a run tells people something.
+    RunNotice,
+    /// A run waits for an approval, or one of its steps is blocked.
+    RunWaits,
     /// Of the endpoints that serve a service, fewer are up than down.
     ServiceDegraded,
     /// Clients of a service get no endpoint that is up.
@@ -91,7 +97,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 34] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
@@ -119,6 +125,9 @@ impl AlertFamily {
         Self::RegionDown,
         Self::ResolutionLate,
         Self::ResponseLate,
+        Self::RunFailed,
+        Self::RunNotice,
+        Self::RunWaits,
         Self::ServiceDegraded,
         Self::ServiceDown,
         Self::SilenceEnds,
@@ -155,6 +164,9 @@ impl AlertFamily {
             Self::RegionDown => "RegionDown",
             Self::ResolutionLate => "ResolutionLate",
             Self::ResponseLate => "ResponseLate",
+            Self::RunFailed => "RunFailed",
+            Self::RunNotice => "RunNotice",
+            Self::RunWaits => "RunWaits",
             Self::ServiceDegraded => "ServiceDegraded",
             Self::ServiceDown => "ServiceDown",
             Self::SilenceEnds => "SilenceEnds",
@@ -190,6 +202,7 @@ impl AlertFamily {
             Self::RedundancyLost => "docs/runbooks/redundancy-lost.md",
             Self::RegionDown => "docs/runbooks/region-down.md",
             Self::ResolutionLate | Self::ResponseLate => "docs/runbooks/incident-late.md",
+            Self::RunFailed | Self::RunNotice | Self::RunWaits => "docs/runbooks/run-stopped.md",
             Self::ServiceDegraded => "docs/runbooks/service-degraded.md",
             Self::ServiceDown => "docs/runbooks/service-down.md",
             Self::SilenceEnds => "docs/runbooks/silence-ends.md",
@@ -241,6 +254,9 @@ impl AlertFamily {
             | Self::PauseEnds
             | Self::QuorumAtRisk
             | Self::ReceiverFails
+            | Self::RunFailed
+            | Self::RunNotice
+            | Self::RunWaits
             | Self::ResolutionLate
             | Self::ResponseLate => Scope::Group,
         }
@@ -258,7 +274,10 @@ impl AlertFamily {
             | Self::BudgetBurnsFast
             | Self::FailoverBlocked
             | Self::JourneyFails
+            | Self::RunFailed
+            | Self::RunWaits
             | Self::ServiceDown => outage,
+            Self::RunNotice => Severity::Info,
             Self::BreakglassUsed => Severity::Critical,
             Self::CheckUnjudged
             | Self::FailedOver

@@ -14,7 +14,7 @@ pub const SERVICE_LABELS: [&str; 4] = ["namespace", "service", "tier", "owner"];
 pub const ENDPOINT_LABELS: [&str; 7] =
     ["namespace", "service", "tier", "owner", "pool", "endpoint", "region"];
 /// Names of the labels that an alert of Holdfast can have.
-pub const ALERT_LABELS: [&str; 18] = [
+pub const ALERT_LABELS: [&str; 20] = [
     "alertname",
     "severity",
     "namespace",
@@ -33,6 +33,8 @@ pub const ALERT_LABELS: [&str; 18] = [
     "silence",
     "journey",
     "slo",
+    "plan",
+    "run",
 ];
 
 /// Returns the labels of a service.

@@ -134,6 +134,8 @@ number!(/// Id of an override: the log index of the entry that set it.
     OverrideId, u64);
 number!(/// Id of an incident: the log index of the entry that opened it.
     IncidentId, u64);
+number!(/// Id of a run of a recovery plan, counted from 1.
+    RunId, u64);
 number!(/// Id of a change from outside: the log index of the entry that reported its begin.
     ChangeId, u64);
 number!(/// Id of a call of a hook; each call has the next number.

@@ -32,6 +32,7 @@ use crate::resource::{
     ResourceKey, ResourceKind, ResourceSpec, Resources, Role, RoleBinding, Verb,
 };
 use crate::revision::DeclarationKey;
+use crate::run::RunChange;
 use crate::time::Timestamp;
 
 /// Logic version from which bindings decide who may change what.
@@ -158,6 +159,12 @@ impl Ask {
             C::ReportChange(_) => Self { verb: Report, on: String::new() },
             C::ReportAlerts { .. } => Self::new(Report, "cluster", "alerts"),
             C::RecordEvents { slo, term: None, .. } => Self::new(Report, "slo", slo),
+            C::ReportHeadroom { service, .. } => Self::of_service(Report, service),
+            // Each service of the run needs a right of its own.
+            C::ChangeRun { change: RunChange::Approve, .. } => {
+                Self { verb: Verb::Read, on: String::new() }
+            }
+            C::StartRun(_) | C::ChangeRun { .. } => Self { verb: Order, on: String::new() },
             C::Noted { change, .. } => return Self::of(change, service_of),
             // Each declaration that it is about needs a right of its own.
             C::SettleChange { .. } => Self { verb: Verb::Read, on: String::new() },
@@ -186,6 +193,7 @@ impl Ask {
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }
             | C::RecordPlan { .. }
+            | C::RecordSeen { .. }
             | C::RecordEvents { term: Some(_), .. }
             | C::RecoverGroup { .. } => return None,
         })

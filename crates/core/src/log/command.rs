@@ -19,7 +19,7 @@ use crate::copied::Fetched;
 use crate::guidance::SteerRequest;
 use crate::id::{
     AgentId, AgentName, BootId, EndpointName, Epoch, IncidentId, OverrideId, PoolName, RegionName,
-    RequestId, ResourceName, ServiceId,
+    RequestId, ResourceName, RunId, ServiceId,
 };
 use crate::incident::{ChangeReport, IncidentChange, NewIncident};
 use crate::membership::MembershipChange;
@@ -33,6 +33,7 @@ use crate::plan::Plan;
 use crate::propagation::Convergence;
 use crate::resource::{Resource, ResourceKey};
 use crate::revision::Note;
+use crate::run::{RunChange, RunRequest};
 use crate::signing::SigningChange;
 use crate::spec::{Endpoint, Record, Service, SettingsChange, Zone};
 use crate::time::Timestamp;
@@ -465,6 +466,35 @@ pub enum Command {
         /// Epoch of the grant.
         epoch: Epoch,
     },
+    /// Starts a run of a recovery plan; the revision in the reply is the id of the run.
+    StartRun(RunRequest),
+    /// Approves, pauses, resumes, aborts or rolls back a run.
+    ChangeRun {
+        /// Id of the run.
+        id: RunId,
+        /// The change.
+        change: RunChange,
+        /// Reason for the change; may be empty.
+        reason: String,
+        /// Further safety rules that the run overrides from now on.
+        override_rules: Vec<ResourceName>,
+    },
+    /// Records how much further load a pool can take.
+    ReportHeadroom {
+        /// Service of the pool.
+        service: ServiceId,
+        /// Name of the pool.
+        pool: PoolName,
+        /// Percentage of the service's whole load.
+        percent: u16,
+    },
+    /// Records that name servers and resolvers give the answers for which a run waits.
+    RecordSeen {
+        /// Id of the run.
+        run: RunId,
+        /// Services with the epochs of the answers that the leader saw.
+        seen: Vec<(ServiceId, Epoch)>,
+    },
 }
 
 impl Command {
@@ -538,6 +568,10 @@ impl Command {
             Self::ReportAlerts { .. } => "report_alerts",
             Self::RecordEvents { .. } => "record_events",
             Self::KeepWatch => "keep_watch",
+            Self::StartRun(_) => "start_run",
+            Self::ChangeRun { .. } => "change_run",
+            Self::ReportHeadroom { .. } => "report_headroom",
+            Self::RecordSeen { .. } => "record_seen",
             Self::ChangeCall { .. } => "change_call",
             Self::TestHook(_) => "test_hook",
             Self::SetPause { .. } => "set_pause",
@@ -660,6 +694,14 @@ pub enum Rejection {
         /// Step that has to come first, or an alternative.
         next_step: String,
     },
+    /// The run cannot start, or the change does not fit its state.
+    #[error("{problem}")]
+    Run {
+        /// Condition that forbids it.
+        problem: String,
+        /// Step that has to come first, or an alternative.
+        next_step: String,
+    },
 }
 
 impl Rejection {
@@ -677,6 +719,7 @@ impl Rejection {
             Self::LimitReached { .. } => "LIMIT_REACHED",
             Self::Denied { .. } => "PERMISSION_DENIED",
             Self::Frozen { .. } => "FROZEN",
+            Self::Run { .. } => "RUN",
             Self::Unsafe { .. } => "UNSAFE",
             Self::Signing { .. } => "SIGNING",
             Self::Update(_) => "UPDATE",

@@ -12,7 +12,7 @@ use crate::call::CallResult;
 use crate::decision::{BlockReason, Cause, Selection};
 use crate::guidance::GuidanceChange;
 use crate::id::{
-    AgentId, ChangeId, CheckName, EndpointName, Epoch, IncidentId, ResourceName, ServiceId,
+    AgentId, ChangeId, CheckName, EndpointName, Epoch, IncidentId, ResourceName, RunId, ServiceId,
 };
 use crate::membership::MembershipChange;
 use crate::name::DnsName;
@@ -22,6 +22,7 @@ use crate::pauses::PausedPart;
 use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Verdict};
 use crate::resource::{Resource, ResourceKey};
+use crate::run::{RunChange, RunSummary, StepState};
 use crate::sample::Abstention;
 use crate::spec::{AllDown, Settings};
 use crate::time::Timestamp;
@@ -450,6 +451,41 @@ pub enum Event {
         /// The step.
         step: AuthorizationStep,
     },
+    /// A run of a recovery plan started.
+    RunStarted {
+        /// Id of the run.
+        run: RunId,
+        /// Name of the plan.
+        plan: ResourceName,
+        /// Reason for the run.
+        reason: String,
+        /// Number of services that it moves.
+        services: u32,
+    },
+    /// A step of a run began, was blocked, went on or ended.
+    RunStepChanged {
+        /// Id of the run.
+        run: RunId,
+        /// Wave of the step, from 0.
+        wave: u16,
+        /// Name of the step, behind `undo ` in a rollback.
+        step: String,
+        /// New state of the step.
+        state: StepState,
+        /// What the step waits for, or why it ended; may be empty.
+        note: String,
+    },
+    /// An actor changed a run.
+    RunChanged {
+        /// Id of the run.
+        run: RunId,
+        /// The change.
+        change: RunChange,
+        /// Reason for the change; may be empty.
+        reason: String,
+    },
+    /// A run ended; it does so again after a later rollback.
+    RunEnded(RunSummary),
 }
 
 impl Event {
@@ -511,6 +547,10 @@ impl Event {
             Self::PartResumed { .. } => "automation.part_resumed",
             Self::BreakglassUsed { .. } => "access.breakglass",
             Self::ObjectiveRecorded { .. } => "objective.recorded",
+            Self::RunStarted { .. } => "run.started",
+            Self::RunStepChanged { .. } => "run.step_changed",
+            Self::RunChanged { .. } => "run.changed",
+            Self::RunEnded(_) => "run.ended",
             Self::CallOpened { .. } => "hook.called",
             Self::CallEnded { .. } => "hook.ended",
             Self::Guided(change) => change.kind(),

@@ -52,6 +52,8 @@ impl Command {
             | Self::Steer { .. }
             | Self::AcknowledgeAlert { .. }
             | Self::OpenIncident(_)
+            | Self::StartRun(_)
+            | Self::ChangeRun { .. }
             | Self::TestHook(_)
             | Self::ChangeIncident { .. }
             | Self::ReportChange(_) => CommandFamily::Order,
@@ -70,6 +72,8 @@ impl Command {
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }
             | Self::RecordEvents { .. }
+            | Self::ReportHeadroom { .. }
+            | Self::RecordSeen { .. }
             | Self::ReportAlerts { .. } => CommandFamily::Observe,
             Self::SilenceObserver { .. }
             | Self::BeginTerm { .. }

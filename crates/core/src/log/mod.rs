@@ -9,3 +9,4 @@ pub mod family;
 pub mod membership;
 pub mod plan;
 pub mod revision;
+pub mod run;

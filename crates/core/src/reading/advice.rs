@@ -154,6 +154,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::RegionDown) => format!("almost every endpoint in region {subject} is down"),
         Some(F::ResolutionLate) => format!("incident {subject} is open for too long"),
         Some(F::ResponseLate) => format!("nobody has responded to incident {subject} in time"),
+        Some(F::RunFailed | F::RunNotice | F::RunWaits) => about_run(view, service, part),
         Some(F::ServiceDegraded) => {
             format!("{service} is served, but most of the endpoints are down")
         }
@@ -173,6 +174,16 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
             None => key.to_string(),
         },
     }
+}
+
+/// Returns the message of a run's step; without a step, why the run waits or has failed.
+fn about_run(view: &View, id: &str, step: &str) -> String {
+    let run = id.parse().ok().and_then(|id| view.runs.get(&crate::id::RunId(id)));
+    let Some(run) = run else { return format!("run {id} is over") };
+    let step = run.spec.steps.iter().find(|one| one.name() == step);
+    let text = step.and_then(|step| step.message.as_deref()).unwrap_or(&run.note);
+    let text = if text.is_empty() { run.state.label() } else { text };
+    format!("run {id} of plan {}: {text}", run.plan)
 }
 
 /// Returns who paused automatic moves, or those of a part such as `region:eu`, and until when.
@@ -246,6 +257,9 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
         (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
         (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
         (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),
+        (Some(F::RunFailed | F::RunNotice | F::RunWaits), _) => {
+            format!("holdfast plan status {}", subject.split(':').next().unwrap_or(subject))
+        }
         (Some(F::SilenceEnds), _) => format!("holdfast alert show {subject}"),
         (Some(F::ZoneStale), _) => format!("holdfast zone get {subject}"),
         (_, Some(id)) => format!("holdfast service explain {id}"),

@@ -32,6 +32,7 @@ mod matchers;
 mod percent;
 mod period;
 mod receiver;
+mod recovery_plan;
 mod role;
 mod safety_rule;
 mod sealed_text;
@@ -64,6 +65,9 @@ pub use maintenance::{Effect, Maintenance};
 pub use percent::Percent;
 pub use period::Period;
 pub use receiver::{Receiver, ReceiverType};
+pub use recovery_plan::{
+    Direction, OnFailure, PlanStep, RecoveryPlan, StepType, Trigger, Ungraceful,
+};
 pub use role::{Role, Verb};
 pub use safety_rule::{SafetyRule, SafetySwitch};
 pub use silence::Silence;
@@ -234,6 +238,8 @@ kinds! {
     "switch" Switch(SafetySwitch);
     /// A safety rule, which refuses moves of services.
     "safetyrule" SafetyRule(SafetyRule);
+    /// A recovery plan, whose steps move services from one place to another.
+    "plan" Plan(RecoveryPlan);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }

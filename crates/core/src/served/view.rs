@@ -36,6 +36,7 @@ use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
+use crate::run::{Headrooms, Runs};
 use crate::safety::{RuleBook, Shift, Situation};
 use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
@@ -298,6 +299,10 @@ pub struct View {
     pub objectives: Objectives,
     /// Open calls of hooks, and the latest tests.
     pub calls: HookCalls,
+    /// Open runs of recovery plans, and the last ones that ended.
+    pub runs: Runs,
+    /// Last reported headroom of pools.
+    pub headroom: Headrooms,
 }
 
 impl View {

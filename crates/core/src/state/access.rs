@@ -61,6 +61,7 @@ impl State {
             self.ask_to_waive(command).or_else(|| self.ask_to_approve(command)).unwrap_or(ask);
         let ask = self.ask_to_count(command).unwrap_or(ask);
         let binding = self.index.rights.check(actor, &ask)?.cloned();
+        let binding = self.may_run(actor, command)?.or(binding);
         let after = match command.change() {
             Command::ApplyService { service, .. } => {
                 self.may_take_name(actor, service)?;

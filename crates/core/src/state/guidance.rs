@@ -207,11 +207,6 @@ impl State {
             || self.orders_of(&service.spec.id).any(|order| takes_out(&order.order))
     }
 
-    /// Returns `true` if a plan with a trigger covers the service.
-    pub(super) fn has_trigger(&self, _: &ServiceId) -> bool {
-        false
-    }
-
     /// Returns who moves a service between pools, as a brake; `None` if the verdicts do.
     pub(super) fn leader_of_moves(&self, id: &ServiceId) -> Option<BlockReason> {
         let spec = &self.data.services.get(id)?.spec;

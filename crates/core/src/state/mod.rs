@@ -42,6 +42,7 @@ mod receivers;
 mod regions;
 mod replies;
 mod revisions;
+mod runs;
 mod safety;
 mod silence_ends;
 mod snapshot;
@@ -251,6 +252,8 @@ impl State {
         let orders = order.into_iter().chain(pause).chain(pending).chain(warning).chain(silence);
         let burn = self.index.objectives.next_due();
         let burn = burn.map(|at| Deadline { at, reason: "an objective is judged again" });
+        let run = self.next_run_due().into_iter().chain(self.next_trigger());
+        let orders = orders.chain(run.map(|at| Deadline { at, reason: "a run goes on" }));
         let orders = orders.chain(used).chain(reminder).chain(burn);
         let orders = orders.chain(notice).chain(window).chain(outside).chain(failure).chain(late);
         service.into_iter().chain(orders).chain(key).chain(end).min_by_key(|deadline| deadline.at)
@@ -296,8 +299,10 @@ impl State {
             // Its own marks lead to no further zones.
             self.published.take_zone_marked();
         }
+        self.advance_runs(&mut work);
         self.measure_objectives(&mut work);
         self.compare_alerts(&mut work);
+        self.fire_for_regions(&mut work);
         self.gather_incidents(&mut work);
         self.tell_people(&mut work);
         self.tell_changes(&mut work);
@@ -403,6 +408,18 @@ impl State {
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
             Command::AdvanceTime => Ok(Reply::Done),
             Command::KeepWatch => Ok(self.keep_watch()),
+            Command::StartRun(request) => {
+                let by = work.entry.actor.clone();
+                let id = self.start_run(work, request, by, None)?;
+                Ok(Reply::Stored { revision: id.0, changed: true })
+            }
+            Command::ChangeRun { id, change, reason, override_rules } => {
+                self.order_run(work, (*id, *change), reason, override_rules)
+            }
+            Command::ReportHeadroom { service, pool, percent } => {
+                self.report_headroom((service, pool), *percent)
+            }
+            Command::RecordSeen { run, seen } => Ok(self.record_seen(*run, seen)),
             Command::ChangeCall { agent, id, change } => {
                 self.change_call(work, (*agent, *id), change)
             }

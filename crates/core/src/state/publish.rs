@@ -206,6 +206,8 @@ impl Published {
             pauses: data.pauses.clone(),
             journeys: data.journeys.clone(),
             objectives: data.objectives.clone(),
+            runs: data.runs.clone(),
+            headroom: data.headroom.clone(),
             calls: data.calls.clone(),
         });
         self.view.clone()

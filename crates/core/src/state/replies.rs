@@ -32,7 +32,9 @@ impl State {
         let data = self.data.unindexed();
         data.replies.insert(id, outcome.clone());
         let order = match entry.command {
-            Command::UpdateZone(_) | Command::RecordEvents { .. } => data.update_order,
+            Command::UpdateZone(_)
+            | Command::RecordEvents { .. }
+            | Command::ReportHeadroom { .. } => data.update_order,
             _ => data.reply_order,
         };
         order.push_back((*data.at, id));

@@ -37,6 +37,7 @@ use crate::propagation::Convergence;
 use crate::quorum::Verdict;
 use crate::resource::Resources;
 use crate::revision::{Pending, Revisions};
+use crate::run::{Headrooms, Runs};
 use crate::sample::{Abstention, Failure};
 use crate::selection::{Automatic, Blocked, Departures};
 use crate::shared_map::SharedMap;
@@ -138,6 +139,12 @@ pub struct Snapshot {
     pub calls: HookCalls,
     /// Writers of exclusive services.
     pub authorizations: Authorizations,
+    /// Open runs of recovery plans, and the last ones that ended.
+    pub runs: Runs,
+    /// Last reported headroom of pools.
+    pub headroom: Headrooms,
+    /// Plans whose trigger has fired for a failure that still lasts.
+    pub fired: BTreeSet<ResourceName>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -381,6 +388,9 @@ impl Snapshot {
             journeys: SharedMap::new(),
             objectives: Objectives::new(),
             watched: false,
+            runs: Runs::new(),
+            headroom: Headrooms::new(),
+            fired: BTreeSet::new(),
             calls: HookCalls::default(),
             authorizations: Authorizations::new(),
         }

@@ -30,6 +30,7 @@ use crate::outages::Outages;
 use crate::plan::Plan;
 use crate::resource::ResourceKey;
 use crate::revision::{Revision, Revisions, Undo};
+use crate::run::PlanRun;
 use crate::shared_map::SharedMap;
 use crate::spec::{Record, Zone};
 use crate::stored;
@@ -64,6 +65,7 @@ enum Change {
     /// Outages of a service.
     Outages(Pair<(ServiceId, Arc<Outages>)>),
     Objective(Pair<(ResourceName, Arc<Objective>)>),
+    Run(Pair<Arc<PlanRun>>),
 }
 
 type Pair<T> = [Option<T>; 2];
@@ -119,6 +121,8 @@ impl Sum {
             let with_name = |one: Option<&Arc<Objective>>| Some((name.clone(), one?.clone()));
             self.open.push(Change::Objective([with_name(old), with_name(new)]));
         }
+        let runs = before.runs.differences(&next.runs);
+        self.open.extend(runs.map(|(_, old, new)| Change::Run([old.cloned(), new.cloned()])));
         let gone = before.zones.iter().filter(|(apex, _)| !next.zones.contains_key(*apex));
         gone.for_each(|(_, old)| self.open.extend(of_zone([Some(old), None])));
         for (apex, new) in &next.zones {
@@ -149,6 +153,7 @@ impl Sum {
                 Change::Incident(pair) => lanes(pair, version, |incident| (10, incident)),
                 Change::Outages(pair) => lanes(pair, version, |outages| (11, outages)),
                 Change::Objective(pair) => lanes(pair, version, |objective| (12, objective)),
+                Change::Run(pair) => lanes(pair, version, |run| (22, run)),
             };
             for (lane, (old, new)) in self.lanes.iter_mut().zip(old.into_iter().zip(new)) {
                 *lane = lane.wrapping_sub(old).wrapping_add(new);
@@ -178,6 +183,7 @@ impl Sum {
             incidents,
             outages: SharedMap::new(),
             objectives: SharedMap::new(),
+            runs: SharedMap::new(),
             ..of.clone()
         };
         let all = (self.lanes, rest);

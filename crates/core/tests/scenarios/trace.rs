@@ -138,6 +138,12 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         Event::CallOpened { hook, action, .. } => format!("calls {hook} {action}"),
         Event::CallEnded { hook, action, result, .. } => format!("call {hook} {action} {result}"),
         Event::Guided(change) => format!("{service}: {change}"),
+        Event::RunStarted { run, plan, .. } => format!("run {run} of plan {plan} starts"),
+        Event::RunStepChanged { run, step, state, .. } => {
+            format!("run {run} {step} {}", state.label())
+        }
+        Event::RunChanged { run, change, .. } => format!("run {run} {}", change.label()),
+        Event::RunEnded(ended) => format!("run {} {}", ended.run, ended.state.label()),
         Event::ObjectiveRecorded { slo, entry } => format!("objective {slo} {entry}"),
         Event::AuthorizationChanged { endpoint, step, .. } => {
             format!("{service} writer {endpoint} {}", step.label())

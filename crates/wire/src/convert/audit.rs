@@ -2,7 +2,7 @@
 
 use holdfast_core::audit::{Content, Hash, Head, Record};
 use holdfast_core::event::Event;
-use holdfast_core::id::{ChangeId, IncidentId};
+use holdfast_core::id::{ChangeId, IncidentId, RunId};
 use holdfast_core::membership::MembershipChange;
 use holdfast_core::overrides::{Override, Pause};
 use holdfast_core::propagation::Convergence;
@@ -325,6 +325,20 @@ fn to_kind(event: &Event) -> Kind {
                 result: Some(result.to_proto()),
             })
         }
+        Event::RunStarted { run, plan, reason, services } => {
+            let (plan, reason) = (plan.to_string(), reason.clone());
+            Kind::RunStarted(pb::RunStarted { run: run.0, plan, reason, services: *services })
+        }
+        Event::RunStepChanged { run, wave, step, state, note } => {
+            let (run, wave, state) = (run.0, u32::from(*wave), state.to_proto());
+            let (step, note) = (step.clone(), note.clone());
+            Kind::RunStepChanged(pb::RunStepChanged { run, wave, step, state, note })
+        }
+        Event::RunChanged { run, change, reason } => {
+            let (change, reason) = (change.to_proto(), reason.clone());
+            Kind::RunChanged(pb::RunChanged { run: run.0, change, reason })
+        }
+        Event::RunEnded(summary) => Kind::RunEnded(summary.to_proto()),
         Event::ObjectiveRecorded { slo, entry } => {
             let (slo, entry) = (slo.to_string(), Some(entry.to_proto()));
             Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry })
@@ -513,6 +527,17 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             let (hook, result) = (parse("hook", &hook)?, required("result", result)?);
             Ok(Event::CallEnded { key, hook, action, agent, attempts, result })
         }
+        Kind::RunStarted(pb::RunStarted { run, plan, reason, services }) => {
+            Ok(Event::RunStarted { run: RunId(run), plan: parse("plan", &plan)?, reason, services })
+        }
+        Kind::RunStepChanged(pb::RunStepChanged { run, wave, step, state, note }) => {
+            let (wave, state) = (narrow("wave", wave)?, enumerated("state", state)?);
+            Ok(Event::RunStepChanged { run: RunId(run), wave, step, state, note })
+        }
+        Kind::RunChanged(pb::RunChanged { run, change, reason }) => {
+            Ok(Event::RunChanged { run: RunId(run), change: enumerated("change", change)?, reason })
+        }
+        Kind::RunEnded(summary) => Convert::from_proto(summary).map(Event::RunEnded),
         Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry }) => {
             let (slo, entry) = (parse("slo", &slo)?, required("entry", entry)?);
             Ok(Event::ObjectiveRecorded { slo, entry })

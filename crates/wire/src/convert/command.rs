@@ -198,6 +198,14 @@ fn to_kind(command: &Command) -> Kind {
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
         Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
+        Command::StartRun(request) => Kind::StartRun(request.to_proto()),
+        Command::ChangeRun { id, change, reason, override_rules } => {
+            Kind::ChangeRun(super::run::change(*id, *change, reason, override_rules))
+        }
+        Command::ReportHeadroom { service, pool, percent } => {
+            Kind::ReportHeadroom(super::run::report(service, pool, *percent))
+        }
+        Command::RecordSeen { run, seen } => Kind::RecordSeen(super::run::seen(*run, seen)),
         Command::ChangeCall { agent, id, change } => {
             Kind::ChangeCall(call::change(*agent, *id, change))
         }
@@ -418,6 +426,10 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         }
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
+        Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
+        Kind::ChangeRun(proto) => super::run::from_change(proto),
+        Kind::ReportHeadroom(proto) => super::run::from_report(&proto),
+        Kind::RecordSeen(proto) => super::run::from_seen(&proto),
         Kind::ChangeCall(proto) => call::from_change(proto),
         Kind::TestHook(proto) => HookTest::from_proto(proto).map(Command::TestHook),
         Kind::RaiseLogicVersion(proto) => Ok(Command::RaiseLogicVersion { version: proto.version }),
@@ -509,6 +521,10 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeSettings(_) => "change_settings",
         Kind::AdvanceTime(_) => "advance_time",
         Kind::KeepWatch(_) => "keep_watch",
+        Kind::StartRun(_) => "start_run",
+        Kind::ChangeRun(_) => "change_run",
+        Kind::ReportHeadroom(_) => "report_headroom",
+        Kind::RecordSeen(_) => "record_seen",
         Kind::ChangeCall(_) => "change_call",
         Kind::TestHook(_) => "test_hook",
         Kind::RaiseLogicVersion(_) => "raise_logic_version",

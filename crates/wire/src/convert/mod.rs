@@ -31,6 +31,7 @@ mod record;
 mod resilience;
 mod resource;
 mod revision;
+mod run;
 mod sealed;
 mod service;
 mod settings;

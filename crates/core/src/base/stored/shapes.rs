@@ -201,7 +201,9 @@ const SHAPES: &[Shape] = shapes! {
         ChangeCall @13 { agent id change } TestHook @13
         Steer @13 { service request reason overriding }
         AcknowledgeWithdrawals @13 { agent grants } ExpireLeases @13 { grants }
-        ReleaseAuthorization @13 { service endpoint epoch } ]
+        ReleaseAuthorization @13 { service endpoint epoch }
+        StartRun @13 ChangeRun @13 { id change reason override_rules } ReportHeadroom @13 { service pool percent }
+        RecordSeen @13 { run seen } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -214,6 +216,7 @@ const SHAPES: &[Shape] = shapes! {
     Departures { times @2 }
     Dependency { service soft }
     Destination { receiver group }
+    Direction [ away back rebuild ]
     DnsCheck { port name record_type expect_rcode expect_data }
     Dnssec { algorithm denial validity delays }
     Ds { tag algorithm digest_type digest }
@@ -243,7 +246,9 @@ const SHAPES: &[Shape] = shapes! {
         BreakglassUsed @10 { binding command } ObjectiveRecorded @11 { slo entry }
         CallOpened @13 { key hook action owner epoch } CallEnded @13 { key hook action agent attempts result }
         Guided @13
-        AuthorizationChanged @13 { epoch endpoint step } ]
+        AuthorizationChanged @13 { epoch endpoint step }
+        RunStarted @13 { run plan reason services } RunStepChanged @13 { run wave step state note }
+        RunChanged @13 { run change reason } RunEnded @13 ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -264,6 +269,7 @@ const SHAPES: &[Shape] = shapes! {
     Fitness [ Unknown Good Bad ]
     FollowUp { number text owner due done_at added_at @10 }
     Former { peer_address @2 since @2 name @4 }
+    FormerPlace { active placed }
     Freeze { matchers risk reason ask start duration repeat except waivers }
     GatePolicy { warn_below block_below risk }
     GateWaiver { approved_by reason until }
@@ -277,6 +283,7 @@ const SHAPES: &[Shape] = shapes! {
         FaultWithdrawn { drill reason } MoveApproved { pool reason } RuleOverridden { rule problem }
         DrainWithheld { rule problem } ]
     Head { length hash }
+    Headroom { percent at }
     HeartbeatCheck { ttl }
     Hole { start low to owed }
     Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
@@ -320,6 +327,7 @@ const SHAPES: &[Shape] = shapes! {
     Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
     Observation { target fingerprint state failure latency since abstention @2 }
     ObserverState [ Unknown Up Down ]
+    OnFailure [ stop continue rollback ask ]
     OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
     Outage [ None Partial Major ]
@@ -344,6 +352,10 @@ const SHAPES: &[Shape] = shapes! {
     Phase [ Resolve Connect Tls Send FirstByte Body Assert Heartbeat ]
     Pick [ All Rotate Weighted Sticky Steered ]
     Plan { declared rules until spans }
+    PlanRun { id plan spec children by reason parent drill ungraceful override_rules state heading note paused
+        started_at ended_at targets left_out waves steps phases due }
+    PlanStep { type name with_previous once services timeout on_failure ungraceful hook ungraceful_hook action
+        parameters undo undo_hook max_lag needs headroom share shares every max_errors duration message by_other plan }
     Policy [ Failover Weighted Multivalue { max } Sticky Steered ]
     Pool { name region priority weight min_up endpoints }
     PoolLayout { pool share drained }
@@ -366,6 +378,7 @@ const SHAPES: &[Shape] = shapes! {
         value } Ptr Svcb Https Alias Dname Ds { key_tag algorithm digest_type digest } Other { kind data } ]
     RecordSet { ttl pick records }
     RecoveryObjectives { rto rpo mtd }
+    RecoveryPlan { steps direction services region from to wave_size trigger rto }
     Redundancy { policy needs anti_affinity }
     RedundancyPolicy [ OneSpare Double ]
     RegionRule [ Any Majority All AtLeast Percent ]
@@ -373,22 +386,32 @@ const SHAPES: &[Shape] = shapes! {
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner
         next_step } OutsideZones { name zones } InUse { name user next_step } InvalidOrder Superseded LimitReached
         { what limit } Signing { problem next_step } Update Membership { problem next_step } Denied @5 { problem next_step }
-        Frozen @9 { problem next_step } Unsafe @13 { problem next_step } ]
+        Frozen @9 { problem next_step } Unsafe @13 { problem next_step }
+        Run @13 { problem next_step } ]
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
     Report { agent boot sequence extent observations }
     Requested { index request_id change }
     Resource { name spec }
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13 ]
+        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
+        Plan @13 ]
     ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
-        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13 ]
+        Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
+        Plan @13 ]
     ResourceState { spec revision }
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
     Role { allow }
     RoleBinding { role subjects on until }
     Rules { v4 v6 places sites }
+    RunChange [ Approve Pause Resume Abort Rollback ]
+    RunOf [ Plan Region { region to back wave_size } ]
+    RunPhases { failed_at detected_at decided_at acted_at switched_at seen_at }
+    RunRequest { of reason ungraceful override_rules }
+    RunState [ Running Waiting Blocked Paused RollingBack Succeeded Failed Aborted RolledBack ]
+    RunSummary { run plan direction state note services started_at ended_at phases rpo drill }
+    RunTarget { wave from to ungraceful lag baseline before }
     SafetyRule { matchers min_regions switch wait }
     SafetySwitch { enabled reason }
     Scope [ Endpoint Pool ]
@@ -420,7 +443,8 @@ const SHAPES: &[Shape] = shapes! {
         resources @5 bindings_used @5 revisions @6 owners @6 pending @6 deleted_serials @7
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
         warned_at @10 journeys @10 objectives @11 watched @12 calls @13
-        authorizations @13 }
+        authorizations @13
+        runs @13 headroom @13 fired @13 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -433,6 +457,10 @@ const SHAPES: &[Shape] = shapes! {
     Steering { geo regions by_place pools rows columns groups }
     Step [ Pinned { pool order } Pool { pool priority up held out min_up standing } Wanted { active endpoints }
         AllDown { policy } Blocked { reason until } Kept Moved { cause } ]
+    StepRecord { wave step undo state began_at ended_at deadline note child tasks spared }
+    StepState [ Running Waiting Blocked Done Skipped Overridden Failed Cancelled ]
+    StepTask { service call stage until retry_at problem failed }
+    StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan ]
     Target { service endpoint check }
     TcpCheck { port send expect }
     TlsCheck { port options }
@@ -441,11 +469,13 @@ const SHAPES: &[Shape] = shapes! {
     TrailTurn { at weight fitness }
     Trails { settled endpoints }
     Transfer { allow keys notify }
+    Trigger [ manual ask auto ]
     TsigAlgorithm [ HmacSha256 HmacSha384 HmacSha512 ]
     TsigKey { algorithm secret }
     Ttl { served cause forgotten_at calm_since grown_at relapses next }
     TtlCause [ Declared Ordered Doubted AllDown HoldEnds OrderEnds Settling ]
     Undo { name before first revision owner was_up @8 }
+    Ungraceful [ same skip try ]
     UnknownTime [ exclude up down ]
     UpdateCode [ NameExists SetExists NameMissing SetMissing NotOurs NotInZone Refused ]
     UpdateRefusal { code problem }

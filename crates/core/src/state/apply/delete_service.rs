@@ -33,6 +33,7 @@ impl State {
         self.keep_former_ttl(&spec.dns.name, former);
         self.touch_zone(&spec.dns.name, work.index);
         self.remove_service(id);
+        self.data.unindexed().headroom.remove(id);
         work.say(Some(id), Event::ServiceDeleted);
         self.settle_authorization(work, id);
         let before = Some((revision, Declaration::Service(spec)));

@@ -81,6 +81,7 @@ impl State {
             let (what, limit) = (key.kind.plural(), ResourceKind::LIMIT);
             return Err(Rejection::LimitReached { what, limit: limit as u64 });
         }
+        self.check_depth(resource)?;
         self.keep_an_admin(&key, Some(&state))?;
         Ok(Declared { revision, changed: true })
     }
@@ -156,11 +157,15 @@ impl State {
         self.end_silence(key);
         self.end_window(work, key);
         let before = self.declared_resource(key);
+        self.touch_triggered(work, key);
         self.remove_resource(key);
         self.touch_ruled(work, key);
         match key.kind {
             ResourceKind::Binding => {
                 Arc::make_mut(self.data.unindexed().bindings_used).remove(&key.name);
+            }
+            ResourceKind::Plan => {
+                self.data.unindexed().fired.remove(&key.name);
             }
             ResourceKind::Receiver => {
                 Arc::make_mut(self.data.unindexed().outbox).forget(&key.name);
@@ -203,7 +208,9 @@ impl State {
         self.end_window(work, &key);
         let before = self.declared_resource(&key);
         let state = ResourceState { spec: resource.spec.clone(), revision: work.index };
+        self.touch_triggered(work, &key);
         self.put_resource(&key, state);
+        self.touch_triggered(work, &key);
         self.begin_window(work, &key);
         self.touch_ruled(work, &key);
         if key.kind == ResourceKind::Binding && self.data.logic_version < RECORDS_ONLY_USES {

@@ -20,6 +20,7 @@ mod services;
 mod store;
 #[cfg(test)]
 mod tests;
+mod triggers;
 mod windows;
 pub(super) mod zone_records;
 mod zones;
@@ -40,6 +41,7 @@ use self::objectives::{ObjectiveIndex, indexed_objective};
 use self::orders::OrderIndex;
 use self::revisions::RevisionIndex;
 use self::services::IndexedService;
+use self::triggers::TriggerIndex;
 use self::windows::WindowIndex;
 use self::zone_records::ZoneRecords;
 use self::zones::IndexedZone;
@@ -96,6 +98,8 @@ pub(super) struct Index {
     pub(super) objectives: ObjectiveIndex,
     /// Safety rules with their matchers.
     pub(super) rules: RuleBook,
+    /// Recovery plans that have a trigger.
+    pub(super) triggers: TriggerIndex,
 }
 
 impl Index {
@@ -146,6 +150,7 @@ impl Index {
         reschedule(&mut self.ends, key, [end(before), end(after)]);
         self.windows.resource_changed(key, after);
         self.journeys.changed(key, before, after);
+        self.triggers.changed(key, before, after);
         self.rules.changed(key, after);
     }
 

@@ -7,7 +7,7 @@
 //! `put_…` and `remove_…` mark their changes for the next view. Callers of `change_…` mark them
 //! themselves. All mark services and zones whose alerts have to be compared.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -33,6 +33,7 @@ use crate::pauses::Pauses;
 use crate::plan::Plan;
 use crate::resource::{ResourceKey, ResourceKind, ResourceState};
 use crate::revision::{Pending, Revisions};
+use crate::run::{Headrooms, Runs};
 use crate::shared_map::SharedMap;
 use crate::spec::Settings;
 use crate::state::publish::zone_of;
@@ -112,6 +113,9 @@ split_snapshot! {
     pauses: Pauses,
     warned_at: Timestamp,
     watched: bool,
+    runs: Runs,
+    headroom: Headrooms,
+    fired: BTreeSet<ResourceName>,
     journeys: SharedMap<ResourceName, Arc<Outages>>,
 }
 

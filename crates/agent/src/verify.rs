@@ -1,0 +1,99 @@
+//! Carries out the `verify` steps of runs: asks name servers and resolvers for the new answers.
+//!
+//! ```text
+//! view ─ open verify steps ─▶ a look from every agent ─▶ all responses agree ─▶ RecordSeen
+//! ```
+//!
+//! Only the leader does, and it keeps nothing: the next one reads the open steps from its view.
+//! Servers and agents that do not respond are not counted, because a lost region has some.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_consensus::{Group, RaftRole};
+use holdfast_core::id::RunId;
+use holdfast_core::propagation::{Expected, Sighting};
+use holdfast_core::{Actor, Command, Epoch, ServiceId, View};
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::convergence::{Outside, question};
+
+/// Services that are looked at side by side.
+const AT_ONCE: usize = 32;
+/// Pause between two rounds.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// What the task works with.
+#[derive(Clone)]
+pub(crate) struct Verifier {
+    /// The group: its view, and where results are proposed.
+    pub(crate) group: Group,
+    /// Who looks.
+    pub(crate) outside: Arc<dyn Outside>,
+}
+
+impl Verifier {
+    /// Verifies while this agent leads, until cancelled.
+    pub(crate) async fn run(self, cancel: CancellationToken) {
+        let mut views = self.group.steady_view();
+        let is_wanted =
+            |view: &Arc<View>| view.runs.values().any(|run| run.unverified().next().is_some());
+        let rounds = async {
+            while let Ok(view) = views.wait_for(is_wanted).await.map(|view| view.clone()) {
+                let leads = self.group.status().borrow().role == RaftRole::Leader;
+                if leads {
+                    self.round(&view).await;
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        };
+        cancel.run_until_cancelled(rounds).await;
+        cancel.cancelled().await;
+    }
+
+    /// Looks once at each service for which a step waits.
+    async fn round(&self, view: &Arc<View>) {
+        let of_runs = view.runs.values().map(|run| (run.id, run.unverified().cloned().collect()));
+        let wanted: Vec<(RunId, Vec<ServiceId>)> = of_runs.collect();
+        for (run, services) in wanted {
+            for some in services.chunks(AT_ONCE) {
+                let mut looks = JoinSet::new();
+                for id in some {
+                    looks.spawn(look(self.outside.clone(), view.clone(), id.clone()));
+                }
+                let mut seen: Vec<_> = looks.join_all().await.into_iter().flatten().collect();
+                seen.sort_unstable();
+                self.record(run, seen).await;
+            }
+        }
+    }
+
+    async fn record(&self, run: RunId, seen: Vec<(ServiceId, Epoch)>) {
+        if seen.is_empty() {
+            return;
+        }
+        let command = Command::RecordSeen { run, seen };
+        if let Err(error) = self.group.propose(None, Actor::system(), command).await {
+            tracing::debug!(%run, %error, "what a run waits to see could not be recorded");
+        }
+    }
+}
+
+/// Returns a service with the epoch of its answer, if that is what is seen from outside.
+async fn look(
+    outside: Arc<dyn Outside>,
+    view: Arc<View>,
+    id: ServiceId,
+) -> Option<(ServiceId, Epoch)> {
+    let epoch = view.services.get(&id)?.epoch;
+    let (lookup, zone, expected) = question(&view, &id)?;
+    let looked = outside.sample(lookup, &zone).await;
+    is_seen(&expected, &looked.sightings).then_some((id, epoch))
+}
+
+/// Returns `true` if a server has responded, and all that did lead clients where they should.
+fn is_seen(expected: &Expected, sightings: &[Sighting]) -> bool {
+    let mut responses = sightings.iter().filter_map(|one| one.seen.as_ref().ok()).peekable();
+    !expected.refused && responses.peek().is_some() && responses.all(|seen| expected.agrees(seen))
+}

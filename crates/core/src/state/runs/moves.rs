@@ -1,0 +1,205 @@
+//! Steps that move clients: they lay placements on services, end them, and restore the former ones.
+//!
+//! A move is done when the answer has followed it. For an exclusive service, the new endpoint must
+//! also be authorized, so the old one has certainly stopped before the next step begins.
+
+use alloc::format;
+use alloc::string::ToString;
+
+use super::NEXT_ENTRY;
+use super::gates::enough;
+use super::tasks::{AGAIN_AFTER, Progress, Turn, done_if};
+use crate::guidance::{PlaceRequest, PoolLayout, Unplaceable};
+use crate::id::{ResourceName, ServiceId};
+use crate::resource::{PlanStep, StepType};
+use crate::run::{FormerPlace, PlanRun, RunTarget};
+use crate::state::{State, Work};
+
+impl State {
+    /// Returns the layout that a step lays on a service, which keeps the earlier drains.
+    pub(super) fn layout_for(
+        &self,
+        (id, target): (&ServiceId, &RunTarget),
+        step: &PlanStep,
+        share: u8,
+    ) -> PoolLayout {
+        let mut layout = self.placement_of(id).map(|it| it.layout.clone()).unwrap_or_default();
+        if step.r#type == StepType::Drain {
+            layout.drained.extend(target.from.iter().cloned());
+            if layout.pool.take_if(|pool| target.from.contains(pool)).is_some() {
+                layout.share = 0;
+            }
+        } else {
+            (layout.pool, layout.share) = (Some(target.to.clone()), share);
+        }
+        layout.drained.remove(&target.to);
+        layout
+    }
+
+    pub(super) fn drain_sources(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
+        if turn.target().is_some_and(|target| target.from.is_empty()) {
+            return Progress::Done;
+        }
+        self.switch_share(work, turn, 0)
+    }
+
+    pub(super) fn switch_share(
+        &mut self,
+        work: &mut Work<'_>,
+        turn: &mut Turn<'_>,
+        share: u8,
+    ) -> Progress {
+        let Some(taker) = turn.task.service.as_ref().zip(turn.target()) else {
+            return Progress::Done;
+        };
+        let (layout, plan) = (self.layout_for(taker, turn.step, share), turn.run.plan.clone());
+        self.lead(work, turn, (&plan, layout))
+    }
+
+    /// Lays a layout on the task's service once its pool is up, and waits until the answer follows.
+    fn lead(
+        &mut self,
+        work: &mut Work<'_>,
+        turn: &mut Turn<'_>,
+        (plan, layout): (&ResourceName, PoolLayout),
+    ) -> Progress {
+        let (Some(id), run) = (turn.task.service.clone(), turn.run.id.0) else {
+            return Progress::Done;
+        };
+        let present = self.placement_of(&id).filter(|it| it.run == run && it.layout == layout);
+        if let Some(placed) = present {
+            return done_if(placed.reached && self.is_authorized(&id));
+        }
+        if let Some(Err(problem)) = layout.pool.as_ref().map(|pool| self.check_up(&id, pool)) {
+            return Progress::Held(problem);
+        }
+        let before = self.former_place(&id);
+        let request = PlaceRequest { plan, run, layout, overriding: &turn.run.override_rules };
+        match self.place(work, &id, &request) {
+            Ok(()) => {
+                turn.remember(before);
+                Progress::Open
+            }
+            Err(Unplaceable::Impossible(problem)) => Progress::Failed(problem),
+            Err(refused) => {
+                turn.task.retry_at.get_or_insert(self.data.at + AGAIN_AFTER);
+                Progress::Held(refused.to_string())
+            }
+        }
+    }
+
+    /// Takes back a placement of a run that the answer has not followed yet.
+    pub(super) fn withdraw_move(
+        &mut self,
+        work: &mut Work<'_>,
+        run: &PlanRun,
+        id: &ServiceId,
+        undo: bool,
+    ) {
+        if self.placement_of(id).is_none_or(|it| it.run != run.id.0 || it.reached) {
+            return;
+        }
+        let before = run.targets.get(id).and_then(|target| target.before.as_ref()?.placed.clone());
+        let is_restored = before.filter(|_| !undo).is_some_and(|(plan, layout)| {
+            let overriding = run.override_rules.as_slice();
+            let request = PlaceRequest { plan: &plan, run: run.id.0, layout, overriding };
+            self.place(work, id, &request).is_ok()
+        });
+        if !is_restored {
+            self.unplace(work, id, false, &format!("run {} no longer waits for it", run.id));
+        }
+    }
+
+    fn former_place(&self, id: &ServiceId) -> FormerPlace {
+        let active = self.data.services.get(id).and_then(|it| it.selection.active.clone());
+        let placed = self.placement_of(id).map(|it| (it.plan.clone(), it.layout.clone()));
+        FormerPlace { active, placed }
+    }
+
+    /// Leads each share to the target and watches it. Reported headroom must cover each further share.
+    pub(super) fn ramp(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
+        let (Some((id, to)), step) = (turn.destination(), turn.step) else { return Progress::Done };
+        while let Some(&share) = step.shares.get(usize::from(turn.task.stage)) {
+            if turn.task.until.is_none() {
+                let there =
+                    self.placement_of(&id).filter(|it| it.layout.pool.as_ref() == Some(&to));
+                let more = share.saturating_sub(there.map_or(0, |it| it.layout.share));
+                let has = self.known_headroom((&id, &to), step).filter(|_| more > 0);
+                if let Some(Err(problem)) = has.map(|has| enough(&to, Some(has), more.into())) {
+                    return Progress::Held(problem);
+                }
+                match self.switch_share(work, turn, share) {
+                    Progress::Done => {}
+                    other => return other,
+                }
+            }
+            match self.watch_target(work, turn) {
+                Progress::Done if turn.run.paused => return Progress::Open,
+                Progress::Done => (turn.task.stage, turn.task.until) = (turn.task.stage + 1, None),
+                other => return other,
+            }
+        }
+        Progress::Done
+    }
+
+    /// Ends the placement. Unless it leads to the target, the pool from before it takes charge.
+    pub(super) fn release_placement(
+        &mut self,
+        work: &mut Work<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Progress {
+        let Some((id, to)) = turn.destination() else { return Progress::Done };
+        if let Some(placed) = self.placement_of(&id) {
+            let (back, before) = (placed.layout.pool != Some(to), self.former_place(&id));
+            turn.remember(before);
+            self.unplace(work, &id, back, &format!("run {} released it", turn.run.id));
+            turn.task.until = Some(self.data.at + NEXT_ENTRY);
+        }
+        done_if(turn.task.until.is_none_or(|until| until <= self.data.at))
+    }
+
+    /// Brings a service back to where it was before the run.
+    pub(super) fn restore_place(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
+        let before = turn.target().and_then(|target| target.before.clone());
+        let Some((id, FormerPlace { active, placed })) = turn.task.service.clone().zip(before)
+        else {
+            // The answer follows the end of a placement in the next entry.
+            return done_if(turn.task.until.is_none_or(|until| until <= self.data.at));
+        };
+        let was_placed = placed.is_some();
+        let was_released = self.placement_of(&id).is_none_or(|it| it.run != turn.run.id.0);
+        let is_exclusive =
+            self.service_of(turn).is_some_and(|it| it.spec.failover.exclusive.is_some());
+        // The end of a placement moves neither an exclusive service back nor a released one.
+        let present = self.former_place(&id).active;
+        let must_lead = (is_exclusive || was_released) && active != present;
+        let active = active.filter(|_| must_lead || turn.task.stage > 0);
+        let active = active.map(|pool| (turn.run.plan.clone(), PoolLayout::to(pool, 100)));
+        let is_led = active.is_some();
+        if let Some((plan, layout)) = placed.or(active) {
+            turn.task.stage = 1;
+            match self.lead(work, turn, (&plan, layout)) {
+                Progress::Done => {}
+                other => return other,
+            }
+        }
+        if let Some(target) = turn.target_mut() {
+            target.before = None;
+        }
+        if was_placed {
+            return Progress::Done;
+        }
+        self.unplace(work, &id, !is_led, &format!("run {} was rolled back", turn.run.id));
+        turn.task.until = Some(self.data.at + NEXT_ENTRY);
+        Progress::Open
+    }
+}
+
+impl Turn<'_> {
+    /// Notes where the service was, unless the run has changed its placement before.
+    fn remember(&mut self, before: FormerPlace) {
+        if let Some(target) = self.target_mut() {
+            target.before.get_or_insert(before);
+        }
+    }
+}

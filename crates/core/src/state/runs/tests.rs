@@ -1,0 +1,1 @@
+//! Runs of plans, from their start to their end.

@@ -1,0 +1,146 @@
+//! Triggers: a verdict that a plan's old place is down starts a run, once for each failure.
+//!
+//! A plan that has fired is kept in `Snapshot::fired` until that place works again. So a run that
+//! failed or was aborted does not start again by itself, also under a new leader.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::vec::Vec;
+
+use crate::command::{Actor, Rejection};
+use crate::event::Event;
+use crate::guidance::PoolLayout;
+use crate::id::{PoolName, ResourceName, ServiceId};
+use crate::pauses::PausedPart;
+use crate::resource::{RecoveryPlan, ResourceKey, ResourceKind, Trigger};
+use crate::run::{PlanRun, RunOf, RunRequest};
+use crate::state::{ServiceState, State, Touch, Work};
+use crate::time::Timestamp;
+
+fn sources(plan: &RecoveryPlan, service: &ServiceState) -> Vec<PoolName> {
+    plan.sources(&service.spec).iter().map(|pool| pool.name.clone()).collect()
+}
+
+impl State {
+    /// Returns `true` if a plan that names a service starts when its pool in charge fails.
+    pub(in crate::state) fn has_trigger(&self, id: &ServiceId) -> bool {
+        self.index.triggers.of_service(id).any(|name| {
+            let plan = RecoveryPlan::named(&self.data.resources, name);
+            plan.zip(self.data.services.get(id)).is_some_and(|(plan, service)| {
+                let active = service.automatic.active.as_ref();
+                active.is_none_or(|active| sources(plan, service).contains(active))
+            })
+        })
+    }
+
+    /// Marks the services of a plan with a trigger for a new decision, before and after a change.
+    pub(in crate::state) fn touch_triggered(&self, work: &mut Work<'_>, key: &ResourceKey) {
+        let plan = (key.kind == ResourceKind::Plan).then_some(&key.name);
+        let plan = plan.and_then(|name| RecoveryPlan::named(&self.data.resources, name));
+        let triggered = plan.filter(|plan| plan.trigger != Trigger::Manual);
+        for id in triggered.iter().flat_map(|plan| &plan.services) {
+            work.touch(id, Touch::Ordered);
+        }
+    }
+
+    /// Starts the plans whose services have failed. Returns `true` if a run has started.
+    pub(super) fn fire_triggers(&mut self, work: &mut Work<'_>) -> bool {
+        let triggers = &self.index.triggers;
+        let has_ended =
+            work.happenings.iter().any(|(_, it)| matches!(it.event, Event::RunEnded(_)));
+        let concerned: BTreeSet<ResourceName> = match has_ended {
+            // A plan may have waited for the services of that run.
+            true => triggers.of_services().cloned().collect(),
+            false => {
+                let changed = self.unchecked.services.iter();
+                changed.flat_map(|id| triggers.of_service(id)).cloned().collect()
+            }
+        };
+        let mut has_started = false;
+        for name in concerned {
+            has_started |= self.fire_for_services(work, &name);
+        }
+        has_started
+    }
+
+    fn fire_for_services(&mut self, work: &mut Work<'_>, name: &ResourceName) -> bool {
+        let Some(plan) = RecoveryPlan::named(&self.data.resources, name) else { return false };
+        let services = self.services_of(plan);
+        if self.data.fired.contains(name) {
+            if !services.iter().any(|it| self.are_out(&it.spec.id, &sources(plan, it))) {
+                self.data.unindexed().fired.remove(name);
+            }
+            return false;
+        }
+        // A real failure counts before an injected one.
+        let failures = services.iter().filter_map(|service| {
+            let left = sources(plan, service);
+            let placed = self.placement_of(&service.spec.id).filter(|it| it.reached);
+            let has_left = |layout: &PoolLayout| {
+                layout.share == PoolLayout::WHOLE && layout.pool.iter().all(|it| !left.contains(it))
+            };
+            if placed.is_some_and(|placed| has_left(&placed.layout)) {
+                return None;
+            }
+            let failed = self.failed_pools(&service.spec.id);
+            let failed = failed.iter().find(|failed| left.contains(&failed.pool))?;
+            let fault = service.guidance.fault.as_ref().filter(|_| failed.injected);
+            Some(fault.map(|fault| fault.drill.clone()))
+        });
+        let Some(drill) = failures.min() else { return false };
+        if self.data.runs.values().any(|run| run.is_open() && run.plan == *name) {
+            // That run is the answer to this failure, however it ends.
+            self.data.unindexed().fired.insert(name.clone());
+            return false;
+        }
+        self.fire_plan(work, name, drill).is_ok()
+    }
+
+    /// Starts the plans whose region is down; their runs take their first steps in the next entry.
+    pub(in crate::state) fn fire_for_regions(&mut self, work: &mut Work<'_>) {
+        let data = &*self.data;
+        let is_held = data.pause.is_some() || data.at < data.warm_up_until;
+        let changed = self.index.triggers.of_regions().filter_map(|(name, region)| {
+            let is_down = self.index.regions.is_down(region);
+            let is_paused =
+                || is_held || data.pauses.contains_key(&PausedPart::Region(region.clone()));
+            let changes =
+                if data.fired.contains(name) { !is_down } else { is_down && !is_paused() };
+            changes.then(|| (name.clone(), is_down))
+        });
+        for (name, is_down) in changed.collect::<Vec<_>>() {
+            if !is_down {
+                self.data.unindexed().fired.remove(&name);
+            } else if let Err(refusal) = self.fire_plan(work, &name, None) {
+                let message = format!("plan {name} did not start: {refusal}");
+                let (command, reason) = ("start_run".into(), refusal.reason().into());
+                work.say_of_itself(None, Event::CommandRefused { command, reason, message });
+                self.data.unindexed().fired.insert(name);
+            }
+        }
+    }
+
+    /// Returns the end of the warm-up, if the plan of a region that is down waits for it.
+    pub(in crate::state) fn next_trigger(&self) -> Option<Timestamp> {
+        let mut regions = self.index.triggers.of_regions();
+        let waits = regions.any(|(_, region)| self.index.regions.is_down(region));
+        Some(self.data.warm_up_until).filter(|until| waits && *until > self.data.at)
+    }
+
+    fn fire_plan(
+        &mut self,
+        work: &mut Work<'_>,
+        name: &ResourceName,
+        drill: Option<ResourceName>,
+    ) -> Result<(), Rejection> {
+        let request = RunRequest {
+            of: RunOf::Plan(name.clone()),
+            reason: PlanRun::TRIGGERED.into(),
+            ungraceful: false,
+            override_rules: Vec::new(),
+        };
+        self.start_run(work, &request, Actor::system(), drill)?;
+        self.data.unindexed().fired.insert(name.clone());
+        Ok(())
+    }
+}
