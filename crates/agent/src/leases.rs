@@ -74,8 +74,8 @@ impl Leasing {
     async fn keep_renewing(&self) {
         let mut views = self.group.steady_view();
         loop {
-            let known = views.wait_for(|view| !view.authorizations.is_empty()).await;
-            let Ok(known) = known.map(|view| view.authorizations.clone()) else { return };
+            let some = views.wait_for(|view| !view.authorizations.is_empty());
+            let Ok(known) = some.await.map(|view| view.authorizations.clone()) else { return };
             let shortest = known.values().map(|grant| grant.lease).min().unwrap_or_default();
             let due = Instant::now() + renew_every(shortest);
             if timeout(shortest / 2, self.read()).await != Ok(Some(())) {

@@ -185,6 +185,10 @@ impl State {
         grants: &[GrantKey],
     ) -> Reply {
         for (id, epoch) in grants {
+            // An agent repeats itself until it sees its acknowledgement.
+            if self.withdrawal(id).is_none_or(|open| !open.agents.contains(&agent)) {
+                continue;
+            }
             self.change_withdrawal(work, (id, *epoch), |_, open| {
                 open.agents.remove(&agent);
                 None
@@ -203,8 +207,7 @@ impl State {
                 (agents || endpoint).then_some(AuthorizationStep::Expired)
             });
             expired.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
-            let open = self.data.authorizations.get(id).and_then(|one| one.withdrawal.as_ref());
-            let last = open.and_then(|open| open.fence);
+            let last = self.withdrawal(id).and_then(|open| open.fence);
             if last.is_some_and(|call| !self.data.calls.open.contains_key(&call)) {
                 self.change_withdrawal(work, (id, *epoch), |_, open| {
                     open.fence = None;
@@ -252,6 +255,10 @@ impl State {
             grant.withdrawal.iter_mut().for_each(|open| open.agents.extend(left_out));
             self.put_authorization(id, Some(grant));
         }
+    }
+
+    fn withdrawal(&self, id: &ServiceId) -> Option<&Withdrawal> {
+        self.data.authorizations.get(id)?.withdrawal.as_ref()
     }
 
     /// Changes the withdrawal of this grant, if it goes on, and returns the event of the step.
