@@ -266,6 +266,11 @@ const ROWS: &[(&str, &[Value])] = &[
     ("duration of an order", &[(APPLY, "mod.rs/LONGEST_ORDER", "")]),
     ("endpoints of a service", &[(SERVICE, "MAX_ENDPOINTS", "")]),
     ("pools of a service", &[(SERVICE, "MAX_POOLS", "")]),
+    ("lease of an exclusive service", &[("core/src/spec/exclusive.rs", "LONGEST_LEASE", "")]),
+    (
+        "withdrawals that an agent ends in one log entry",
+        &[("core/src/health/authorization/watch.rs", "MOST", "")],
+    ),
     ("checks of a service", &[(SERVICE, "MAX_CHECKS", "")]),
     (
         "services that a service depends on",

@@ -237,6 +237,18 @@ fn a_plain_http_check_arrives_with_its_defaults() {
 }
 
 #[test]
+fn the_key_exclusive_never_leaves_a_service_shared_or_returning_by_itself() {
+    let rules = |keys: &str| match yaml(&format!("{SMALL}  failover:\n    {keys}\n")).ok()?.pop()? {
+        Manifest::Service(service) => Some(service.failover),
+        _ => None,
+    };
+    let usual = rules("exclusive: {}").expect("it is enough");
+    assert_eq!((usual.failback, &usual.exclusive), (Failback::Manual, &Some(Default::default())));
+    assert!(rules("exclusive:").is_none_or(|bare| bare == usual));
+    assert_eq!(rules("exclusive: {}\n    failback: auto"), None);
+}
+
+#[test]
 fn every_other_kind_of_check_arrives() {
     let service = service(FULL);
     let kind = |name: &str| kind_of(&service, name);

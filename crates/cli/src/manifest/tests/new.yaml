@@ -226,6 +226,16 @@ spec:
 ---
 apiVersion: holdfast/v1
 kind: Service
+metadata: { name: db }
+spec:
+  dns: { name: db.example.test }
+  pools: [{ name: eu, endpoints: [{ name: db-eu, address: "198.51.100.10:5432" }] }]
+  checks: [{ name: port, type: tcp }]
+  failover:
+    exclusive: { lease: 5s, guarded: false, fence: pg }
+---
+apiVersion: holdfast/v1
+kind: Service
 metadata: { name: shop }
 spec:
   tier: 0
