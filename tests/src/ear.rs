@@ -72,6 +72,8 @@ struct Memory {
     heard: Vec<Heard>,
     /// How it answers the next notifications.
     answers: VecDeque<Answer>,
+    /// How it answers those after them.
+    rule: Option<fn(&Heard) -> Answer>,
 }
 
 /// A receiver of notifications.
@@ -130,6 +132,11 @@ impl Ear {
         lock(&self.memory).answers = answers.into_iter().collect();
     }
 
+    /// Answers by what arrives, in place of accepting everything.
+    pub fn answer_by(&self, rule: fn(&Heard) -> Answer) {
+        lock(&self.memory).rule = Some(rule);
+    }
+
     /// Everything that arrived, in order.
     pub fn heard(&self) -> Vec<Heard> {
         lock(&self.memory).heard.clone()
@@ -174,8 +181,9 @@ fn hear(stream: TcpStream, from: IpAddr, memory: &Mutex<Memory>) -> Result<()> {
     let heard = read(&mut stream, from)?;
     let answer = {
         let mut memory = lock(memory);
+        let usual = memory.rule.map_or(Answer::Accept, |rule| rule(&heard));
         memory.heard.push(heard);
-        memory.answers.pop_front().unwrap_or(Answer::Accept)
+        memory.answers.pop_front().unwrap_or(usual)
     };
     let (status, header) = match answer {
         Answer::Accept => (200, String::new()),

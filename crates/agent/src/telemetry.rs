@@ -5,6 +5,7 @@ mod help;
 mod objectives;
 mod otlp;
 pub(crate) mod push;
+mod runs;
 mod samples;
 mod services;
 

@@ -106,7 +106,8 @@ pub(crate) fn view_of_objectives(
     view_after(at, first.into_iter().chain(objectives.into_iter().map(declare)))
 }
 
-fn view_after(at: Timestamp, commands: impl Iterator<Item = Command>) -> View {
+/// The view of a state with the zone, after these commands.
+pub(crate) fn view_after(at: Timestamp, commands: impl Iterator<Item = Command>) -> View {
     let mut state = State::new(GroupId(1));
     let zone = Command::ApplyZone { zone: zone(), if_revision: None };
     for command in [zone].into_iter().chain(commands) {

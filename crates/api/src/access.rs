@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 78] = {
+const NEEDS: [(&str, Need); 84] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -81,6 +81,13 @@ const NEEDS: [(&str, Need); 78] = {
         ("OverrideService/PreviewOverride", May(Read)),
         ("OverrideService/ApproveMove", Change(Order, "service", &[2])),
         ("OverrideService/EndPlacement", Change(Order, "service", &[2])),
+        ("PlanService/StartRun", Change(Order, "plan", &[2, 1])),
+        ("PlanService/PreviewRun", May(Read)),
+        ("PlanService/GetRun", May(Read)),
+        ("PlanService/ListRuns", May(Read)),
+        // Approvers give approvals without the right to order.
+        ("PlanService/ChangeRun", Change(Read, "run", &[2])),
+        ("PlanService/ReportHeadroom", Change(Report, "service", &[2])),
         ("RegistryService/ApplyService", Change(Declare, "service", &[2, 1])),
         ("RegistryService/GetService", May(Read)),
         ("RegistryService/ListServices", May(Read)),

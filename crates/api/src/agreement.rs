@@ -12,6 +12,7 @@ use holdfast_core::audit::{Hash, Head};
 use holdfast_core::membership::MembershipChange;
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
+use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
 use holdfast_core::{
@@ -82,6 +83,9 @@ pub trait Consensus: Send + Sync + 'static {
         order: &Order,
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection>;
+
+    /// What a run would do now, as far as it is known here. Errors: it would be refused.
+    fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection>;
 
     /// The latest opinions on a service, as far as this node has them; `None` if it knows no such service.
     fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory>;

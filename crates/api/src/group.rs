@@ -13,6 +13,7 @@ use holdfast_consensus::{
 use holdfast_core::audit::Hash;
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
+use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory};
 use holdfast_core::{Actor, Command, Outcome, Rejection, ServiceId, Timestamp, View};
@@ -125,6 +126,10 @@ impl Consensus for Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         Self::preview_order(self, service, order, lasting)
+    }
+
+    fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
+        Self::dry_run(self, request)
     }
 
     fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {

@@ -19,6 +19,7 @@ use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
 use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
 use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
 use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
+use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
 use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
@@ -180,6 +181,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         registry,
         resources,
         overrides,
+        runs,
         explain,
         status,
         audit,
@@ -197,6 +199,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(RegistryServiceServer, registry))
         .add_service(capped!(ResourceServiceServer, resources))
         .add_service(capped!(OverrideServiceServer, overrides))
+        .add_service(capped!(PlanServiceServer, runs))
         .add_service(capped!(ExplainServiceServer, explain))
         .add_service(capped!(StatusServiceServer, status))
         .add_service(capped!(AuditServiceServer, audit))

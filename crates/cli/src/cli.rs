@@ -85,6 +85,12 @@ pub(crate) enum Command {
     /// Set, show and clear orders that outrank automatic decisions.
     #[command(subcommand)]
     Override(overrides::Args),
+    /// Run recovery plans, follow their steps, and approve, pause or undo them.
+    #[command(subcommand)]
+    Plan(crate::command::plan::Args),
+    /// Move all services out of a region, and back.
+    #[command(subcommand)]
+    Region(crate::command::region::Args),
     /// Turn the switches of safety rules on and off.
     #[command(subcommand)]
     Switch(safety::SwitchArgs),
@@ -278,6 +284,16 @@ mod tests {
         "override set shop --force-down endpoint/e1 --for 30m --reason broken",
         "override set shop --drain pool/eu --for 30m --reason racks --ticket OPS-7 --dry-run",
         "override clear 77 --reason done",
+        "plan run db-away --dry-run",
+        "plan run db-away --reason fire --ticket OPS-7 --ungraceful --override-rule two --wait",
+        "plan status",
+        "plan status db-away --wait",
+        "plan approve 7 --override --reason accepted --wait",
+        "plan rollback 7 --yes",
+        "plan history db-away --stale",
+        "plan headroom shop us 120",
+        "region evacuate eu --to us --wave-size 50 --reason flood",
+        "region return eu --dry-run",
         "override set shop --drain pool/eu --for 30m --reason racks --override-rule two-on",
         "service approve shop --to us --reason checked --override-rule master",
         "service unplace shop --reason rebuilt",
@@ -443,6 +459,10 @@ mod tests {
             ("override set shop --drain e1 --for 30m --reason r", "endpoint/NAME or pool/NAME"),
             ("override set Shop --pin eu --for 30m --reason r", "a-z"),
             ("alert ack ServiceDown/shop", "--comment"),
+            ("plan run db-away", "--reason"),
+            ("plan approve 7 --override", "--reason"),
+            ("plan abort Seven", "`holdfast plan history`"),
+            ("region evacuate eu --wave-size 0 --reason r", "0 is not in 1"),
             ("alert ack --comment mine", "KEY"),
             ("alert ack ServiceDown/shop --label service=shop --comment mine", "cannot be used"),
             ("alert show shop", "FAMILY/SUBJECT"),

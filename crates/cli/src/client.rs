@@ -29,6 +29,7 @@ use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
 use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
+use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
@@ -138,6 +139,7 @@ stubs! {
     registry: RegistryServiceClient;
     resources: ResourceServiceClient;
     overrides: OverrideServiceClient;
+    plans: PlanServiceClient;
     explain: ExplainServiceClient;
     status: StatusServiceClient;
     audit: AuditServiceClient;

@@ -155,6 +155,12 @@ words! {
     slo_condition: SloCondition, "SLO_CONDITION_";
     /// What the gate says of a change.
     gate_answer: GateAnswer, "GATE_ANSWER_";
+    /// State of a run.
+    run_state: RunState, "RUN_STATE_";
+    /// State of a step of a run.
+    step_state: StepState, "STEP_STATE_";
+    /// Change of a run.
+    run_change: RunChange, "RUN_CHANGE_";
     /// What becomes of a notification.
     notification_state: NotificationState, "NOTIFICATION_STATE_";
     /// What came of a test of a receiver.

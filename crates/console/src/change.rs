@@ -6,7 +6,7 @@
 use axum::http::StatusCode;
 
 use crate::command::CommandLine;
-use crate::pages::{Visit, service_link};
+use crate::pages::{Visit, run_link, service_link};
 use crate::query::{Query, link};
 use crate::screen::{Field, Form, Link, Panel, Part, Screen};
 use crate::source::Printed;
@@ -49,7 +49,7 @@ impl Change {
             "pause" | "resume" => Some(Self::pause(query, cluster)),
             "silence" | "unsilence" => Some(Self::silence(query)),
             "ack" | "unack" => Some(Self::acknowledge(query)),
-            _ => None,
+            other => Self::of_run(other.strip_suffix("-run")?, query),
         }
     }
 
@@ -187,6 +187,29 @@ impl Change {
         }
     }
 
+    fn of_run(change: &str, query: &Query) -> Option<Self> {
+        let (words, verb, effect) = match change {
+            "approve" => ("plan approve", "Approve", "The run goes on at once."),
+            "pause" => ("plan pause", "Pause", "No further step begins. Those under way go on."),
+            "resume" => ("plan resume", "Resume", "The run goes on, and repeats a failed step."),
+            "abort" => ("plan abort", "Abort", "The run ends. Finished steps stay in force."),
+            "rollback" => {
+                ("plan rollback --yes", "Roll back", "Steps are undone in reverse order.")
+            }
+            _ => return None,
+        };
+        let id = query.get("id");
+        Some(Self {
+            title: format!("{verb} run {id}"),
+            effect,
+            asked: &[REASON],
+            command: given(CommandLine::of(words).name(id), query, &["reason"]),
+            preview: CommandLine::of("plan status").name(id),
+            row: None,
+            name: query.or("name", id).to_owned(),
+        })
+    }
+
     fn is_filled(&self, query: &Query) -> bool {
         self.asked.iter().all(|(name, _, _, hint)| !hint.is_empty() || !query.get(name).is_empty())
     }
@@ -322,6 +345,7 @@ fn undo(query: &Query, printed: &Printed) -> Option<String> {
 fn back(label: &str, query: &Query) -> Link {
     let href = match (query.get("do"), query.get("service")) {
         ("silence" | "unsilence" | "ack" | "unack", _) => "alerts".to_owned(),
+        (change, _) if change.ends_with("-run") => run_link(query.get("id")),
         (_, "") => "./".to_owned(),
         (_, service) => service_link(service),
     };

@@ -10,7 +10,7 @@ use crate::lane::Lane;
 use crate::source::{ClusterPulse, ExplainedLine, Printed, PrintedBlock, Shade};
 
 /// Entries of the navigation: page, name, and the key that follows `g`.
-const SECTIONS: [(&str, &str, char); 10] = [
+const SECTIONS: [(&str, &str, char); 11] = [
     ("./", "Overview", 'o'),
     ("services", "Services", 's'),
     ("outage", "Impact", 'm'),
@@ -18,6 +18,7 @@ const SECTIONS: [(&str, &str, char); 10] = [
     ("dns", "DNS", 'd'),
     ("alerts", "Alerts", 'a'),
     ("incidents", "Incidents", 'i'),
+    ("runs", "Runs", 'r'),
     ("objectives", "Objectives", 'b'),
     ("audit", "Audit", 'u'),
     ("cluster", "Cluster", 'c'),

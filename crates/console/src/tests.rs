@@ -104,6 +104,10 @@ fn canned(line: &str) -> Option<Printed> {
             let all = json!([{ "id": 8, "services": ["s00001"] }, { "id": 9, "services": ["x"] }]);
             (json!({ "incidents": all }), table(&["INCIDENT"], &[&["8"], &["9"]]))
         }
+        "plan status 7" => {
+            (json!({ "run": { "id": 7, "plan": "db-away", "state": "waiting" } }), Vec::new())
+        }
+        "plan status 8" => (json!({ "run": { "id": 8, "state": "blocked" } }), Vec::new()),
         "incident show 8" => {
             (json!({ "incident": { "services": ["s00001"], "began_at_ms": 900_001 } }), Vec::new())
         }
@@ -315,10 +319,21 @@ async fn alerts_and_silences_of_a_service_leave_its_namesakes_alone() {
 }
 
 #[tokio::test]
+async fn a_run_offers_an_approval_only_while_it_waits_for_one() {
+    let browser = Browser::new().await;
+    assert!(browser.get("run?id=7").await.contains("do=approve-run"));
+    let blocked = browser.get("run?id=8").await;
+    assert!(blocked.contains("do=abort-run") && !blocked.contains("do=approve-run"), "{blocked}");
+    let form = browser.get("change?do=rollback-run&id=7&name=db-away&reason=worse").await;
+    assert!(form.contains("holdfast plan rollback --yes 7 --reason worse"), "{form}");
+    assert!(form.contains("Type db-away to confirm"), "{form}");
+}
+
+#[tokio::test]
 async fn texts_of_users_stay_text_and_every_page_names_its_command() {
     let browser = Browser::new().await;
     let pages = "services service impact dns propagation alerts alert incidents incident objectives \
-                 objective audit proof cluster change outage teams team";
+                 objective audit proof cluster change outage teams team runs run";
     for page in pages.split(' ').chain([""]) {
         let odd =
             ["id", "name", "key", "q", "service", "what", "for", "reason"].map(|name| (name, ODD));

@@ -28,6 +28,7 @@ mod orders;
 mod packages;
 mod peers;
 mod placements;
+mod plans;
 mod policies;
 mod pools;
 mod power;

@@ -12,7 +12,7 @@ use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{objectives, samples, services};
+use super::{objectives, runs, samples, services};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
@@ -52,8 +52,9 @@ impl Exposition {
             let view = self.view.as_ref().map(|view| view.borrow().clone());
             let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
             let services = services::page_of(&view, &self.limits);
-            let objectives = objectives::page_of(&view, self.clock.now().max(view.answers.at));
-            limited(&(self.handle.render() + &objectives), &self.limits) + &services
+            let now = self.clock.now().max(view.answers.at);
+            let computed = objectives::page_of(&view, now) + &runs::page_of(&view, now);
+            limited(&(self.handle.render() + &computed), &self.limits) + &services
         })
     }
 }

@@ -54,6 +54,12 @@ to_group! {
     GetSloRequest
     ReportEventsRequest
     CheckGateRequest
+    StartRunRequest
+    PreviewRunRequest
+    GetRunRequest
+    ListRunsRequest
+    ChangeRunRequest
+    ReportHeadroomRequest
     PreviewStatusPageRequest
     SetPauseRequest
     EndPauseRequest

@@ -23,6 +23,7 @@ mod recovery_time;
 mod registry;
 mod resources;
 mod revisions;
+mod runs;
 mod sealing;
 mod slos;
 mod status;
@@ -46,10 +47,11 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 13] = [
+pub(crate) const NAMES: [&str; 14] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
+    "holdfast.v1.PlanService",
     "holdfast.v1.ExplainService",
     "holdfast.v1.StatusService",
     "holdfast.v1.AuditService",
@@ -71,6 +73,7 @@ pub(crate) struct Services {
     pub(crate) registry: registry::Registry,
     pub(crate) resources: resources::Declarations,
     pub(crate) overrides: overrides::Overrides,
+    pub(crate) runs: runs::Runs,
     pub(crate) explain: explain::Explain,
     pub(crate) status: status::Overview,
     pub(crate) audit: audit::Audit,
@@ -90,6 +93,7 @@ impl Services {
             registry: registry::Registry(context.clone()),
             resources: resources::Declarations(context.clone()),
             overrides: overrides::Overrides(context.clone()),
+            runs: runs::Runs(context.clone()),
             explain: explain::Explain(context.clone()),
             status: status::Overview(context.clone()),
             audit: audit::Audit(context.clone()),

@@ -92,7 +92,7 @@ fn answer(answers: &NameAnswers) -> pb::NameAnswer {
 }
 
 /// Every order has a reason.
-fn reasoned(reason: &str) -> Result<String, Refusal> {
+pub(super) fn reasoned(reason: &str) -> Result<String, Refusal> {
     if reason.trim().is_empty() {
         return Err(Refusal::field("reason", "it is missing; say why, others will ask"));
     }
@@ -100,7 +100,7 @@ fn reasoned(reason: &str) -> Result<String, Refusal> {
 }
 
 /// The end of an order may do without one.
-fn optional(reason: &str) -> Result<String, Refusal> {
+pub(super) fn optional(reason: &str) -> Result<String, Refusal> {
     check_reason(reason).map(|()| reason.to_owned())
 }
 

@@ -6,6 +6,7 @@ use holdfast_core::alert::owner_of;
 use holdfast_core::explain::{Troubled, Unjudged, forced_by, troubled, unjudged};
 use holdfast_core::overrides::Override;
 use holdfast_core::quorum::Verdict;
+use holdfast_core::run::PlanRun;
 use holdfast_core::spec::Tier;
 use holdfast_core::steering_windows::SteeringWindows;
 use holdfast_core::view::{EndpointStatus, ServiceStatus};
@@ -17,7 +18,7 @@ use holdfast_wire::pb::v1::status_service_server::StatusService;
 use tonic::{Request, Response, Status};
 
 use super::alerts::AlertSummary;
-use super::{alerts, count, in_namespace, incidents, journeys, pages};
+use super::{alerts, count, in_namespace, incidents, journeys, pages, runs};
 use crate::agreement::GroupOverview;
 use crate::caller::Call;
 use crate::context::{Context, at};
@@ -72,6 +73,7 @@ impl StatusService for Overview {
             changes_refused: self.0.deps.facts.changes_refused().unwrap_or_default(),
             journeys: journeys::lines(&view, &call.body.namespace),
             unheard_alerts: unheard,
+            runs: runs::list(&view, self.0.deps.agreement.time(), PlanRun::is_open),
         };
         Ok(at(index, response))
     }

@@ -155,6 +155,12 @@ OverrideService/EndPause            .      .         .        x        x        
 OverrideService/PreviewOverride     x      x         x        x        x          x       x       x     x        x
 OverrideService/ApproveMove         .      .         .        x        x          .       x       x     .        x
 OverrideService/EndPlacement        .      .         .        x        x          .       x       x     .        x
+PlanService/StartRun                .      .         .        x        x          .       x       x     .        x
+PlanService/PreviewRun              x      x         x        x        x          x       x       x     x        x
+PlanService/GetRun                  x      x         x        x        x          x       x       x     x        x
+PlanService/ListRuns                x      x         x        x        x          x       x       x     x        x
+PlanService/ChangeRun               x      x         x        x        x          x       x       x     x        x
+PlanService/ReportHeadroom          .      x         x        .        x          .       x       x     .        .
 RegistryService/ApplyService        .      .         x        .        x          .       x       x     .        .
 RegistryService/GetService          x      x         x        x        x          x       x       x     x        x
 RegistryService/ListServices        x      x         x        x        x          x       x       x     x        x

@@ -17,6 +17,7 @@ use holdfast_core::overrides::Order;
 use holdfast_core::propagation::{Delegation, ParentSighting, Seen, Sighting, Unasked};
 use holdfast_core::recovery::GroupTimes;
 use holdfast_core::resource::Resource;
+use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::seam::Clock;
 use holdfast_core::signing::Ds;
 use holdfast_core::spec::{Service, SpecError, Zone};
@@ -278,6 +279,10 @@ impl Consensus for Replica {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.state.lock().expect("not poisoned").preview_order(service, order, lasting)
+    }
+
+    fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
+        self.state.lock().expect("not poisoned").dry_run(request)
     }
 
     /// It keeps no changes, so a history has the present opinions alone.

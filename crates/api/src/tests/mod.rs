@@ -25,6 +25,7 @@ mod refusals;
 mod registry;
 mod released;
 mod reported_changes;
+mod runs;
 mod settings;
 mod shares;
 mod signing;

@@ -39,9 +39,11 @@ pub(crate) mod man;
 pub(crate) mod overrides;
 pub(crate) mod page;
 pub(crate) mod pause;
+pub(crate) mod plan;
 mod planned;
 pub(crate) mod policy;
 mod records;
+pub(crate) mod region;
 pub(crate) mod report;
 pub(crate) mod resources;
 pub(crate) mod safety;
@@ -89,6 +91,8 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::GuardKeeper(args) => guard::keeper::run(&args).await,
         Command::Check(args) => check::run(args, &session).await,
         Command::Override(args) => overrides::run(args, &session).await,
+        Command::Plan(args) => plan::run(args, &session).await,
+        Command::Region(args) => region::run(args, &session).await,
         Command::Switch(args) => safety::switch(args, &session).await,
         Command::Alert(args) => alert::run(args, &session).await,
         Command::Silence(args) => silence::run(args, &session).await,

@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1 as pb;
 use crate::client::{Client, status};
 use crate::clock;
 use crate::command::alert::unheard;
-use crate::command::{history, incident};
+use crate::command::{history, incident, plan};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
@@ -232,6 +232,7 @@ fn warnings(
             .push(format!("stale: this is what {} knows at index {}", answer.node, answer.index));
     }
     warnings.extend(refused(answer));
+    warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {
         warnings.push(format!(
             "paused by {} for another {}: {} (holdfast resume)",

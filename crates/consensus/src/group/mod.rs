@@ -38,6 +38,7 @@ use std::time::Duration;
 use holdfast_core::audit::{Hash, Head};
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
+use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
 use holdfast_core::stored::needed_for;
@@ -293,6 +294,11 @@ impl Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.0.machine.preview_order(service, order, lasting)
+    }
+
+    /// Computes what a run would do now, and changes nothing. Errors: the reason of a refusal.
+    pub fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
+        self.0.machine.dry_run(request)
     }
 
     /// Returns the latest opinions on a service; `None` if there is no such service.

@@ -27,6 +27,7 @@ use holdfast_core::family::CommandFamily;
 use holdfast_core::membership::{Former, Member, MembershipChange};
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
+use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{
     AnswerChange, Deadline, Declared, OpinionChange, OpinionHistory, OpinionLog, Snapshot,
@@ -225,6 +226,11 @@ impl StateMachine {
         lasting: Duration,
     ) -> std::result::Result<Vec<AnswerChange>, Rejection> {
         self.lock().state.preview_order(service, order, lasting)
+    }
+
+    /// What a run would do, as far as the log is applied.
+    pub(crate) fn dry_run(&self, request: &RunRequest) -> std::result::Result<DryRun, Rejection> {
+        self.lock().state.dry_run(request)
     }
 
     /// The latest opinions on a service, as far as the log is applied.

@@ -7,6 +7,7 @@ mod dns;
 mod objectives;
 mod overview;
 mod records;
+mod runs;
 mod service;
 mod services;
 mod teams;
@@ -16,6 +17,7 @@ use std::time::Duration;
 use axum::http::StatusCode;
 use holdfast_core::time::spelled;
 
+pub(crate) use self::runs::run_link;
 use crate::change;
 use crate::command::CommandLine;
 use crate::grid::Pager;
@@ -48,6 +50,8 @@ pub(crate) fn show(source: &dyn ConsoleSource, page: &str, query: &Query) -> (St
         "incident" => Some(records::incident(visit)),
         "objectives" => Some(objectives::page(visit)),
         "objective" => Some(objectives::one(visit)),
+        "runs" => Some(runs::page(visit)),
+        "run" => Some(runs::one(visit)),
         "audit" => Some(records::audit(visit)),
         "proof" => Some(records::proof(visit)),
         "cluster" => Some(records::cluster(visit)),

@@ -12,5 +12,6 @@ pub mod muting;
 pub mod placement;
 pub mod policy_replay;
 pub mod prospects;
+pub mod run_progress;
 pub mod steering_windows;
 pub mod timeline;

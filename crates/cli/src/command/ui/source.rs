@@ -22,8 +22,8 @@ use crate::client::{Client, resources};
 use crate::clock;
 use crate::command::audit::recent::Searches;
 use crate::command::{
-    alert, audit, cluster, dns, events, freeze, incident, maintenance, overrides, pause, service,
-    silence, slo, status,
+    alert, audit, cluster, dns, events, freeze, incident, maintenance, overrides, pause, plan,
+    service, silence, slo, status,
 };
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -165,7 +165,11 @@ impl ConsoleSource for Source {
             let error = error.to_string();
             error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ").to_owned()
         })?;
-        let work = async { run(cli.command, &self.session(cli.options.request_id)).await };
+        let work = async {
+            let mut session = self.session(cli.options.request_id);
+            session.options.yes |= cli.options.yes;
+            run(cli.command, &session).await
+        };
         Ok(self.wait(work)?.1)
     }
 }
@@ -176,6 +180,7 @@ async fn run(command: Command, session: &Session) -> Outcome {
         Command::Status(args) => async move { status::run(&args, session).await }.boxed_local(),
         Command::Service(args) => service::run(args, session).boxed_local(),
         Command::Override(args) => overrides::run(args, session).boxed_local(),
+        Command::Plan(args) => plan::run(args, session).boxed_local(),
         Command::Pause(args) => pause::pause(args, session).boxed_local(),
         Command::Resume(args) => pause::resume(args, session).boxed_local(),
         Command::Alert(args) => alert::run(args, session).boxed_local(),

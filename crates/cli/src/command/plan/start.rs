@@ -1,0 +1,84 @@
+//! Starts a run, of a declared plan or an evacuation: show what it would do, ask, then order it.
+
+use holdfast_core::overrides::with_ticket;
+use holdfast_wire::pb::v1 as pb;
+
+use super::{afterwards, pages};
+use crate::client::{Client, plans};
+use crate::command::safety::Overriding;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::note;
+use crate::reading::read;
+use crate::session::{Outcome, Session};
+
+/// Arguments of each start of a run.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StartArgs {
+    /// Reason for the run, recorded in the audit log.
+    #[arg(long, required_unless_present = "dry_run", value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
+    reason: Option<String>,
+    /// Ticket of the work, such as OPS-1234; it is added to the reason.
+    #[arg(long, default_value = "", value_name = "TEXT", hide_default_value = true)]
+    ticket: String,
+    /// Treat the old place as unable to answer, whatever its verdicts say.
+    #[arg(long)]
+    ungraceful: bool,
+    #[command(flatten)]
+    overriding: Overriding,
+    /// Print what each step would do now, and start nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Print each step until the run ends or needs a person.
+    #[arg(long, conflicts_with = "dry_run")]
+    wait: bool,
+}
+
+/// Starts a run. `what` completes "cannot …".
+pub(crate) async fn start(
+    session: &Session,
+    (of, what): (pb::run_terms::Of, &str),
+    args: StartArgs,
+) -> Outcome {
+    let client = session.client()?;
+    let override_rules = args.overriding.names();
+    let terms = pb::RunTerms { of: Some(of), ungraceful: args.ungraceful, override_rules };
+    if args.dry_run {
+        let answer = preview(&client, what, &terms).await?;
+        session.out.page(&pages::preview(&answer))?;
+        return Ok(Exit::Success);
+    }
+    // With `--yes` nobody reads a preview. It would also refuse a repeated request, whose run is open.
+    if !session.options.yes {
+        session.out.aside(&pages::preview(&preview(&client, what, &terms).await?));
+    }
+    session.confirm(what)?;
+    let message = pb::StartRunRequest {
+        request_id: client.request_id(),
+        terms: Some(terms),
+        reason: with_ticket(&args.reason.unwrap_or_default(), &args.ticket),
+        ..Default::default()
+    };
+    client.begin_again();
+    let answer = client.settle(what, async |channel| {
+        plans(channel).start_run(client.request(message.clone())).await
+    });
+    let id = answer.await?.value.id;
+    if args.wait {
+        note(&format!("run {id} has started; it goes on if you end this command"));
+    }
+    afterwards(session, &client, id, args.wait.then_some(pb::RunState::Succeeded)).await
+}
+
+async fn preview(
+    client: &Client,
+    what: &str,
+    terms: &pb::RunTerms,
+) -> Result<pb::PreviewRunResponse, Failure> {
+    read(client, what, false, async |channel, consistency| {
+        let terms = Some(terms.clone());
+        let message = pb::PreviewRunRequest { consistency, terms, ..Default::default() };
+        plans(channel).preview_run(client.request(message)).await
+    })
+    .await
+}

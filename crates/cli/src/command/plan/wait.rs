@@ -1,0 +1,85 @@
+//! `--wait`: follows a run through changes of the leader, until it ends or needs a person.
+
+use std::time::Duration;
+
+use holdfast_wire::pb::v1 as pb;
+use tokio::time::Instant;
+
+use super::pages;
+use crate::client::{Client, plans};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::note;
+use crate::session::{Outcome, Session};
+
+/// First and longest pause between two looks at a run.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
+/// Time for which the cluster may give no answer before the command gives up.
+const LONGEST_SILENCE: Duration = Duration::from_secs(120);
+
+/// Prints each step of a run to standard error, and at last the run itself.
+///
+/// The command succeeds if the run ends in the `wanted` state.
+pub(super) async fn follow(
+    session: &Session,
+    client: &Client,
+    id: u64,
+    wanted: pb::RunState,
+) -> Outcome {
+    let (mut told, mut pause) = (Vec::new(), PAUSES.0);
+    loop {
+        let answer = look(session, client, id).await?;
+        news(&answer.steps, &mut told).iter().for_each(|line| note(line));
+        if let Some(exit) = answer.run.as_ref().and_then(|run| ending(run, wanted)) {
+            session.out.page(&pages::brief(&answer))?;
+            return Ok(exit);
+        }
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(PAUSES.1);
+    }
+}
+
+/// Reads the agreed state of a run, and waits for a quorum meanwhile.
+async fn look(session: &Session, client: &Client, id: u64) -> Result<pb::GetRunResponse, Failure> {
+    let until = Instant::now() + session.options.timeout.unwrap_or(LONGEST_SILENCE);
+    let (what, mut is_told) = (format!("follow run {id}"), false);
+    loop {
+        client.begin_again();
+        let answer = client.call_harmless(&what, async |channel| {
+            let message = pb::GetRunRequest { id, ..Default::default() };
+            plans(channel).get_run(client.request(message)).await
+        });
+        match answer.await {
+            Ok(answer) => return Ok(answer.value),
+            Err(failure) if failure.exit() != Exit::Unavailable => return Err(failure),
+            Err(failure) if Instant::now() >= until => {
+                let next =
+                    format!("the run goes on with a quorum: holdfast plan status {id} --wait");
+                return Err(failure.instead(next));
+            }
+            Err(failure) if !is_told => note(&format!("{}; trying on", failure.message())),
+            Err(_) => {}
+        }
+        is_told = true;
+        tokio::time::sleep(PAUSES.1).await;
+    }
+}
+
+/// Returns a line for each step whose state is new, and remembers the states in `told`.
+pub(super) fn news(steps: &[pb::RunStepStatus], told: &mut Vec<i32>) -> Vec<String> {
+    let is_new =
+        |(place, step): &(usize, &pb::RunStepStatus)| told.get(*place) != Some(&step.state);
+    let lines = steps.iter().enumerate().filter(is_new).map(|(_, step)| pages::step_line(step));
+    let lines = lines.collect();
+    *told = steps.iter().map(|step| step.state).collect();
+    lines
+}
+
+/// Returns how the command ends; `None` while the run goes on by itself.
+pub(super) fn ending(run: &pb::RunStatus, wanted: pb::RunState) -> Option<Exit> {
+    match run.ended_at_ms {
+        Some(_) if run.state() == wanted => Some(Exit::Success),
+        Some(_) => Some(Exit::Error),
+        None => run.needs_person.then_some(Exit::Blocked),
+    }
+}

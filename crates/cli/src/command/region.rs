@@ -1,0 +1,52 @@
+//! `holdfast region …`: moves all services out of a region, and back, without a declared plan.
+
+use holdfast_core::{RegionName, ResourceName};
+use holdfast_wire::pb::v1 as pb;
+
+use super::plan::{StartArgs, start};
+use crate::session::{Outcome, Session};
+
+/// Commands of `region`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Move all services out of a region in waves, until `region return`.
+    Evacuate(EvacuateArgs),
+    /// End the evacuation of a region, in waves.
+    Return(RegionArgs),
+}
+
+/// Arguments of `region evacuate`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct EvacuateArgs {
+    #[command(flatten)]
+    common: RegionArgs,
+    /// Region or pool that takes the clients [default: each service's other pools].
+    #[arg(long, value_name = "PLACE")]
+    to: Option<ResourceName>,
+}
+
+/// Arguments of both directions.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RegionArgs {
+    /// Region of the pools.
+    region: RegionName,
+    /// Most services in one wave [default: all whose dependencies have moved].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..), value_name = "NUMBER")]
+    wave_size: Option<u16>,
+    #[command(flatten)]
+    start: StartArgs,
+}
+
+/// Runs a command about a region.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    let (args, to, back) = match args {
+        Args::Evacuate(EvacuateArgs { common, to }) => (common, to, false),
+        Args::Return(common) => (common, None, true),
+    };
+    let region = args.region.to_string();
+    let what = format!("{} region {region}", if back { "return to" } else { "evacuate" });
+    let to = to.map(|place| place.to_string()).unwrap_or_default();
+    let wave_size = args.wave_size.unwrap_or_default().into();
+    let of = pb::run_terms::Of::Evacuation(pb::Evacuation { region, to, back, wave_size });
+    start(session, (of, &what), args.start).await
+}
