@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 84] = {
+const NEEDS: [(&str, Need); 86] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [

@@ -38,7 +38,7 @@ enumeration!(
     StepState,
     StepState { Running, Waiting, Blocked, Done, Skipped, Overridden, Failed, Cancelled }
 );
-enumeration!(RunChange, RunChange { Approve, Pause, Resume, Abort, Rollback });
+enumeration!(RunChange, RunChange { Approve, Pause, Resume, Abort, Rollback, Override });
 enumeration!(Direction, PlanDirection { Away, Back, Rebuild });
 
 fn stamp(at: Option<Timestamp>) -> Option<u64> {

@@ -405,7 +405,7 @@ const SHAPES: &[Shape] = shapes! {
     Role { allow }
     RoleBinding { role subjects on until }
     Rules { v4 v6 places sites }
-    RunChange [ Approve Pause Resume Abort Rollback ]
+    RunChange [ Approve Pause Resume Abort Rollback Override ]
     RunOf [ Plan Region { region to back wave_size } ]
     RunPhases { failed_at detected_at decided_at acted_at switched_at seen_at }
     RunRequest { of reason ungraceful override_rules }

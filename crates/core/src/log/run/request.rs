@@ -44,7 +44,7 @@ pub enum RunOf {
 /// A change of a run that somebody orders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RunChange {
-    /// Gives an approval, or lets the run go on without a blocked step.
+    /// Gives an approval. It passes no gate, so one that comes late does no harm.
     Approve,
     /// Lets no further step begin.
     Pause,
@@ -54,6 +54,8 @@ pub enum RunChange {
     Abort,
     /// Undoes the steps in reverse order.
     Rollback,
+    /// Lets the run go on without a blocked step.
+    Override,
 }
 
 impl RunChange {
@@ -65,6 +67,7 @@ impl RunChange {
             Self::Resume => "resume",
             Self::Abort => "abort",
             Self::Rollback => "rollback",
+            Self::Override => "override",
         }
     }
 }

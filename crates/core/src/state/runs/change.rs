@@ -168,7 +168,9 @@ impl State {
             RunChange::Pause if run.heading.is_some() => return Err(unfit(&run, change)),
             RunChange::Pause => self.pause_run(&mut run, true),
             RunChange::Resume => self.resume_run(work, &mut run)?,
-            RunChange::Approve => self.approve_run(work, &mut run, &because)?,
+            RunChange::Approve | RunChange::Override => {
+                self.approve_run(work, &mut run, change, &because)?
+            }
         }
         if run.ended_at.is_none() {
             show_state(&mut run);
@@ -245,17 +247,18 @@ impl State {
         Ok(())
     }
 
-    /// Gives the first open approval; without one, overrides the first blocked step.
+    /// Gives the first open approval, or overrides the first blocked step.
     fn approve_run(
         &mut self,
         work: &mut Work<'_>,
         run: &mut PlanRun,
+        change: RunChange,
         because: &str,
     ) -> Result<(), Rejection> {
         let actor = &work.entry.actor;
-        let waiting = places_of(run, StepState::Waiting).into_iter();
-        let place = waiting.chain(places_of(run, StepState::Blocked)).next();
-        let place = place.ok_or_else(|| unfit(run, RunChange::Approve))?;
+        let held =
+            if change == RunChange::Approve { StepState::Waiting } else { StepState::Blocked };
+        let place = places_of(run, held).first().copied().ok_or_else(|| unfit(run, change))?;
         let record = &run.steps[place];
         let (step, name) = (&run.spec.steps[usize::from(record.step)], name_of(run, record));
         let is_starter = (actor.kind, &actor.name) == (run.by.kind, &run.by.name);
