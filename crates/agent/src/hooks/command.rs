@@ -201,3 +201,18 @@ fn variables(request: &Value) -> Vec<(String, String)> {
     }
     all
 }
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_command_ends_when_the_pipes_of_its_agent_close() {
+        let started = ProcessGroup::start(Command::new("sleep").arg("60"));
+        let (mut group, mut child) = started.expect("it is installed");
+        drop(group.warden.as_mut().expect("there is a shell").stdin.take());
+        assert_eq!(child.wait().await.expect("it ends").signal(), Some(9));
+    }
+}

@@ -37,10 +37,12 @@ pub use self::command::check_commands;
 use crate::config::AgentConfig;
 use crate::tasks::Tasks;
 
-/// Most commands that an agent runs at once.
+/// Most commands of one hook that an agent runs at once. So a slow hook holds up no other.
 const MOST_COMMANDS: usize = 32;
-/// Most calls over the network that the leader makes at once.
-const MOST_REQUESTS: usize = 256;
+/// Most calls of one hook that the leader makes over the network at once.
+const MOST_REQUESTS: usize = 128;
+/// Most turns of an agent at once.
+const MOST_TURNS: usize = 512;
 /// Time in which an agent that stops gives its claims back.
 const FAREWELL: Duration = Duration::from_millis(500);
 
@@ -84,7 +86,7 @@ async fn run(caller: Arc<Caller>, cancel: CancellationToken) {
 /// What this agent does about one claim of a call.
 struct Turn {
     claim: u32,
-    is_command: bool,
+    hook: ResourceName,
     task: AbortHandle,
 }
 
@@ -132,11 +134,8 @@ impl Turns {
 
     /// Begins a turn for each call that this agent may claim or has to give back, oldest first.
     fn begin_due(&mut self, view: &Arc<View>) {
-        let commands = self.own.values().filter(|turn| turn.is_command).count();
-        let mut room = [
-            MOST_REQUESTS.saturating_sub(self.own.len() - commands),
-            MOST_COMMANDS.saturating_sub(commands),
-        ];
+        let mut busy: BTreeMap<ResourceName, usize> = BTreeMap::new();
+        self.own.values().for_each(|turn| *busy.entry(turn.hook.clone()).or_default() += 1);
         for call in view.calls.open.values() {
             let is_mine = call.claimed_by() == Some(self.caller.id);
             if self.own.contains_key(&call.id) || !(is_mine || call.phase == CallPhase::Waiting) {
@@ -144,18 +143,22 @@ impl Turns {
             }
             let hook = Hook::named(&view.resources, &call.hook);
             let is_command = hook.is_some_and(|hook| hook.command.is_some());
-            let room = &mut room[usize::from(is_command)];
-            if *room == 0 || !(is_mine || hook.is_some_and(|it| self.may_claim(view, it, call))) {
+            let most = if is_command { MOST_COMMANDS } else { MOST_REQUESTS };
+            let busy = busy.entry(call.hook.clone()).or_default();
+            let has_room = *busy < most && self.own.len() < MOST_TURNS;
+            if !(is_mine || (has_room && hook.is_some_and(|hook| self.may_claim(view, hook, call))))
+            {
                 continue;
             }
-            *room -= 1;
+            *busy += 1;
+            let hook = call.hook.clone();
             let (id, claim) = (call.id, call.claims.saturating_add(u32::from(!is_mine)));
             let (caller, view, call) = (self.caller.clone(), view.clone(), call.clone());
             let task = match is_mine {
                 true => self.tasks.spawn(async move { caller.release(id, claim).await }),
                 false => self.tasks.spawn(async move { caller.attempt(view, &call).await }),
             };
-            self.own.insert(id, Turn { claim, is_command, task });
+            self.own.insert(id, Turn { claim, hook, task });
         }
     }
 
