@@ -23,6 +23,7 @@ use crate::audit_bridge::AuditBridge;
 use crate::config::{AgentConfig, InitialMember};
 use crate::convergence::Convergences;
 use crate::copies::Copies;
+use crate::drills::{Drilling, cuttable};
 use crate::gate::Gate;
 use crate::leases::Leasing;
 use crate::observatory::Observatory;
@@ -157,7 +158,7 @@ impl RunningAgent {
         seams: AgentSeams,
         failed: Option<&holdfast_consensus::StartError>,
     ) -> Result<Self, AgentError> {
-        let tasks = Tasks::new(CancellationToken::new());
+        let (tasks, (seams, cut)) = (Tasks::new(CancellationToken::new()), cuttable(seams));
         let audit = open_audit(config, &seams.audit)?;
         let bridge = AuditBridge::new(audit.clone());
         let carrier = bridge.clone();
@@ -206,6 +207,7 @@ impl RunningAgent {
             group: group.clone(),
             observatory: observatory.clone(),
             notices: notices.clone(),
+            drilling: Drilling::begin(config, &tasks, (&group, &peers), observatory.clone(), cut),
         });
         let agent = Self {
             group,

@@ -19,6 +19,7 @@ pub mod config;
 mod convergence;
 mod copies;
 mod disk;
+mod drills;
 mod effects;
 mod facts;
 mod failovers;

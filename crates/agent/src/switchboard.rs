@@ -20,6 +20,7 @@ use holdfast_wire::peer::{
     Message, MessageKind, PeerHandler, PeerRefusal, RefusalReason, Sender, WireError,
 };
 
+use crate::drills::Drilling;
 use crate::observatory::Observatory;
 use crate::observe::heartbeats::Heartbeats;
 use crate::observe::hub::Hub;
@@ -46,6 +47,8 @@ pub(crate) struct Parts {
     pub(crate) observatory: Arc<Observatory>,
     /// Zones that primaries told other agents of.
     pub(crate) notices: Arc<Notices>,
+    /// This agent's part in drills.
+    pub(crate) drilling: Arc<Drilling>,
 }
 
 /// Takes messages of other agents.
@@ -68,6 +71,11 @@ impl Switchboard {
         if self.parts.set(parts).is_err() {
             tracing::error!("the parts of an agent are connected once");
         }
+    }
+
+    /// Checks that no drill has cut this agent off.
+    fn admit(&self, message: &Message) -> Result<(), PeerRefusal> {
+        self.parts.get().map_or(Ok(()), |parts| parts.drilling.cut.admit(message))
     }
 
     fn check(&self, sender: &Sender, message: &Message) -> Result<&Parts, PeerRefusal> {
@@ -95,10 +103,22 @@ fn malformed(error: impl std::fmt::Display) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Malformed, error.to_string())
 }
 
+async fn of_drill(drilling: &Drilling, message: &Message) -> Result<Bytes, PeerRefusal> {
+    if message.kind == MessageKind::DrillLease {
+        return drilling.grant_lease(&message.body).ok_or_else(|| malformed("it names no run"));
+    }
+    let lookup = Lookup::decode(&message.body).map_err(malformed)?;
+    Ok(drilling.look_at_self(&lookup).await.encode().into())
+}
+
 #[async_trait]
 impl PeerHandler for Switchboard {
     async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
+        self.admit(&message)?;
         match message.kind {
+            MessageKind::DrillLease | MessageKind::OwnLookup => {
+                of_drill(&self.check(sender, &message)?.drilling, &message).await
+            }
             MessageKind::Report => {
                 let parts = self.check(sender, &message)?;
                 let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;
@@ -161,6 +181,7 @@ impl PeerHandler for Switchboard {
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
     ) -> Result<Bytes, PeerRefusal> {
+        self.admit(&head)?;
         self.groups.handle_snapshot(sender, head, chunks).await
     }
 }

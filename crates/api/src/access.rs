@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 86] = {
+const NEEDS: [(&str, Need); 91] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -62,6 +62,11 @@ const NEEDS: [(&str, Need); 86] = {
         ("DnsService/PreviewAnswer", May(Read)),
         ("DnsService/DumpAnswers", May(Read)),
         ("DnsService/CheckPropagation", May(Read)),
+        ("DrillService/ListDrills", May(Read)),
+        ("DrillService/GetDrillRun", May(Read)),
+        ("DrillService/StartDrill", Change(Order, "drill", &[2])),
+        ("DrillService/AbortDrill", Change(Order, "drill", &[2])),
+        ("DrillService/SignDrill", Change(Verb::Approve, "drill", &[2])),
         ("ExplainService/ExplainService", May(Read)),
         ("HookService/TestHook", Change(Order, "cluster/hooks", &[])),
         ("IncidentService/ListIncidents", May(Read)),

@@ -15,6 +15,7 @@ use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
 use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
 use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
+use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
 use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
 use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
 use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
@@ -190,6 +191,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         dns,
         alerts,
         hooks,
+        drills,
         incidents,
         slos,
         health,
@@ -208,6 +210,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))
         .add_service(capped!(HookServiceServer, hooks))
+        .add_service(capped!(DrillServiceServer, drills))
         .add_service(capped!(IncidentServiceServer, incidents))
         .add_service(capped!(SloServiceServer, slos)))
 }

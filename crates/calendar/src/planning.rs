@@ -59,7 +59,8 @@ pub fn planning(state: &ResourceState, plan: Option<&Plan>, now: Timestamp) -> O
     let window = window_of(&state.spec)?.ok()?;
     let since = now.before(KEPT);
     if window.is_over(since) {
-        return Some(Planning::Delete);
+        // People can still start a drill whose schedule is over.
+        return (!matches!(state.spec, ResourceSpec::Drill(_))).then_some(Planning::Delete);
     }
     let is_current = |plan: &Plan| {
         plan.declared == state.revision

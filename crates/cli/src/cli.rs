@@ -10,9 +10,9 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::{
     agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
-    demo, dns, doctor, endpoint, events, exclusion, export, freeze, gate, incident, maintenance,
-    man, overrides, page, pause, policy, report, resources, safety, secret, service, settings,
-    silence, slo, status, tsig, zone,
+    demo, dns, doctor, drill, endpoint, events, exclusion, export, freeze, gate, incident,
+    maintenance, man, overrides, page, pause, policy, report, resources, safety, secret, service,
+    settings, silence, slo, status, tsig, zone,
 };
 use crate::manifest;
 use crate::options::Options;
@@ -118,6 +118,9 @@ pub(crate) enum Command {
     /// Ask whether error budgets allow a change, for pipelines.
     #[command(subcommand)]
     Gate(gate::Args),
+    /// Rehearse recoveries, and show what they measured and what is overdue.
+    #[command(subcommand)]
+    Drill(drill::Args),
     /// Open, show, change and export incidents.
     #[command(subcommand)]
     Incident(incident::Args),

@@ -25,6 +25,7 @@ use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
+use holdfast_wire::pb::v1::drill_service_client::DrillServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
 use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
@@ -148,6 +149,7 @@ stubs! {
     dns: DnsServiceClient;
     alerts: AlertServiceClient;
     hooks: HookServiceClient;
+    drills: DrillServiceClient;
     incidents: IncidentServiceClient;
     slos: SloServiceClient;
 }

@@ -168,6 +168,13 @@ fn detail(event: &Event) -> String {
         }
         Event::CheckJudged(e) => format!("observers can judge check {} again", e.check),
         Event::TtlChanged(e) => ttl_changed(e),
+        Event::DrillStarted(e) => with_reason(format!("{} (run {})", e.drill, e.run), &e.reason),
+        Event::DrillSkipped(e) => e.why.clone(),
+        Event::DrillEnded(e) => {
+            let outcome = words::drill_outcome(e.outcome);
+            with_reason(format!("{} (run {}) {outcome}", e.drill, e.id), &e.note)
+        }
+        Event::DrillSigned(e) => with_reason(format!("run {}", e.run), &e.comment),
         Event::FailoverConverged(e) => convergence::summary(e),
         Event::ZoneApplied(e) => format!("{} ({})", e.zone, short(&e.digest)),
         Event::ZoneDeleted(e) => e.zone.clone(),

@@ -131,6 +131,10 @@ words! {
     convergence_ending: ConvergenceEnding, "CONVERGENCE_ENDING_";
     /// What forbids a move.
     block: BlockReason, "BLOCK_REASON_";
+    /// How far a drill has come.
+    drill_stage: DrillStage, "DRILL_STAGE_";
+    /// The result of a drill.
+    drill_outcome: DrillOutcome, "DRILL_OUTCOME_";
     /// A role in Raft.
     role: Role, "ROLE_";
     /// How a chain was tampered with.

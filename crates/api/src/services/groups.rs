@@ -43,6 +43,11 @@ to_group! {
     RetryNotificationsRequest
     TestReceiverRequest
     TestHookRequest
+    ListDrillsRequest
+    GetDrillRunRequest
+    StartDrillRequest
+    AbortDrillRequest
+    SignDrillRequest
     ListIncidentsRequest
     GetIncidentRequest
     OpenIncidentRequest

@@ -6,6 +6,7 @@ mod authorization;
 mod check_secrets;
 mod cluster;
 mod dns;
+mod drills;
 mod explain;
 mod groups;
 mod health;
@@ -47,7 +48,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 14] = [
+pub(crate) const NAMES: [&str; 15] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
@@ -60,6 +61,7 @@ pub(crate) const NAMES: [&str; 14] = [
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
     "holdfast.v1.HookService",
+    "holdfast.v1.DrillService",
     "holdfast.v1.IncidentService",
     "holdfast.v1.SloService",
 ];
@@ -82,6 +84,7 @@ pub(crate) struct Services {
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
     pub(crate) hooks: hooks::Hooks,
+    pub(crate) drills: drills::Rehearsals,
     pub(crate) incidents: incidents::Incidents,
     pub(crate) slos: slos::Slos,
     pub(crate) health: health::Health,
@@ -102,6 +105,7 @@ impl Services {
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),
             hooks: hooks::Hooks(context.clone()),
+            drills: drills::Rehearsals(context.clone()),
             incidents: incidents::Incidents(context.clone()),
             slos: slos::Slos(context.clone()),
             health: health::Health(context.clone()),

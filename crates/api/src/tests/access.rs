@@ -136,6 +136,11 @@ ClusterService/FinalizeUpgrade      .      .         .        .        .        
 DnsService/PreviewAnswer            x      x         x        x        x          x       x       x     x        x
 DnsService/DumpAnswers              x      x         x        x        x          x       x       x     x        x
 DnsService/CheckPropagation         x      x         x        x        x          x       x       x     x        x
+DrillService/ListDrills             x      x         x        x        x          x       x       x     x        x
+DrillService/GetDrillRun            x      x         x        x        x          x       x       x     x        x
+DrillService/StartDrill             .      .         .        x        x          .       x       x     .        x
+DrillService/AbortDrill             .      .         .        x        x          .       x       x     .        x
+DrillService/SignDrill              .      .         .        .        .          .       .       x     x        .
 ExplainService/ExplainService       x      x         x        x        x          x       x       x     x        x
 HookService/TestHook                .      .         .        x        x          .       x       x     .        x
 IncidentService/ListIncidents       x      x         x        x        x          x       x       x     x        x

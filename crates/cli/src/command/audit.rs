@@ -3,7 +3,7 @@
 pub(crate) mod recent;
 
 use std::io::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
@@ -228,7 +228,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
         audit(channel).export_log(client.request(message.clone())).await
     });
     let mut stream = stream.await?.value;
-    let mut file = args.out.as_ref().map(create).transpose()?;
+    let mut file = args.out.as_deref().map(create).transpose()?;
     let mut lines = 0;
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused("export the audit chain", &status))?;
@@ -251,12 +251,14 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
-fn create(path: &PathBuf) -> Result<std::fs::File, Failure> {
+/// Creates a new file for records.
+pub(super) fn create(path: &Path) -> Result<std::fs::File, Failure> {
     let options = std::fs::OpenOptions::new().write(true).create_new(true).open(path);
     options.map_err(|error| unwritable(path, &error))
 }
 
-fn unwritable(path: &std::path::Path, error: &std::io::Error) -> Failure {
+/// Returns the failure to write such a file.
+pub(super) fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
     Failure::error(format!("cannot write {}: {error}", path.display()))
         .next("name another file with --out")
 }

@@ -23,6 +23,7 @@ pub(crate) mod dns;
 pub(crate) mod dns_propagation;
 pub(crate) mod dns_ttl;
 pub(crate) mod doctor;
+pub(crate) mod drill;
 pub(crate) mod endpoint;
 pub(crate) mod events;
 pub(crate) mod exclusion;
@@ -102,6 +103,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Slo(args) => slo::run(args, &session).await,
         Command::Exclusion(args) => exclusion::run(args, &session).await,
         Command::Gate(args) => gate::run(args, &session).await,
+        Command::Drill(args) => drill::run(args, &session).await,
         Command::Incident(args) => incident::run(args, &session).await,
         Command::Change(args) => change::run(args, &session).await,
         Command::Page(args) => page::run(args, &session).await,

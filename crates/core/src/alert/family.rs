@@ -49,6 +49,10 @@ pub enum AlertFamily {
     DiskFull,
     /// The disk of an agent takes no data.
     DiskHangs,
+    /// The last run of a drill has failed.
+    DrillFailed,
+    /// A drill is under way.
+    DrillRunning,
     /// An endpoint is down.
     EndpointDown,
     /// A pool of a service has failed, and its clients go to another one.
@@ -97,7 +101,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 36] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
@@ -110,6 +114,8 @@ impl AlertFamily {
         Self::ClockOff,
         Self::DiskFull,
         Self::DiskHangs,
+        Self::DrillFailed,
+        Self::DrillRunning,
         Self::EndpointDown,
         Self::FailedOver,
         Self::FailoverBlocked,
@@ -149,6 +155,8 @@ impl AlertFamily {
             Self::ClockOff => "ClockOff",
             Self::DiskFull => "DiskFull",
             Self::DiskHangs => "DiskHangs",
+            Self::DrillFailed => "DrillFailed",
+            Self::DrillRunning => "DrillRunning",
             Self::EndpointDown => "EndpointDown",
             Self::FailedOver => "FailedOver",
             Self::FailoverBlocked => "FailoverBlocked",
@@ -188,6 +196,8 @@ impl AlertFamily {
             Self::ClockOff => "docs/runbooks/clock-off.md",
             Self::DiskFull => "docs/runbooks/disk-full.md",
             Self::DiskHangs => "docs/runbooks/disk-hangs.md",
+            Self::DrillFailed => "docs/runbooks/drill-failed.md",
+            Self::DrillRunning => "docs/runbooks/drill-running.md",
             Self::EndpointDown => "docs/runbooks/endpoint-down.md",
             Self::FailedOver => "docs/runbooks/failed-over.md",
             Self::FailoverBlocked => "docs/runbooks/failover-blocked.md",
@@ -250,6 +260,8 @@ impl AlertFamily {
             | Self::ClockOff
             | Self::DiskFull
             | Self::DiskHangs
+            | Self::DrillFailed
+            | Self::DrillRunning
             | Self::ObserverSilent
             | Self::PauseEnds
             | Self::QuorumAtRisk
@@ -279,6 +291,7 @@ impl AlertFamily {
             | Self::ServiceDown => outage,
             Self::RunNotice => Severity::Info,
             Self::BreakglassUsed => Severity::Critical,
+            Self::DrillRunning => Severity::Info,
             Self::CheckUnjudged
             | Self::FailedOver
             | Self::RedundancyLost
@@ -287,6 +300,7 @@ impl AlertFamily {
             Self::AlertsDropped
             | Self::AuditStoreFails
             | Self::DiskHangs
+            | Self::DrillFailed
             | Self::QuorumAtRisk
             | Self::ReceiverFails
             | Self::ResolutionLate

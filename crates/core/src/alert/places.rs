@@ -14,7 +14,7 @@ pub const SERVICE_LABELS: [&str; 4] = ["namespace", "service", "tier", "owner"];
 pub const ENDPOINT_LABELS: [&str; 7] =
     ["namespace", "service", "tier", "owner", "pool", "endpoint", "region"];
 /// Names of the labels that an alert of Holdfast can have.
-pub const ALERT_LABELS: [&str; 20] = [
+pub const ALERT_LABELS: [&str; 21] = [
     "alertname",
     "severity",
     "namespace",
@@ -30,6 +30,7 @@ pub const ALERT_LABELS: [&str; 20] = [
     "agent",
     "receiver",
     "incident",
+    "drill",
     "silence",
     "journey",
     "slo",

@@ -25,6 +25,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Actor, ActorKind, Command, Rejection};
+use crate::drill::DrillChange;
 use crate::id::{ResourceName, ServiceId};
 use crate::incident::ChangeReport;
 use crate::pauses::PausedPart;
@@ -78,6 +79,8 @@ impl Ask {
         let verb = match kind {
             "role" | "binding" | "cluster" => Verb::Administer,
             "tsig" => Verb::Keys,
+            // Its schedule moves clients.
+            "drill" => Verb::Order,
             // Whoever deploys must not lift the freeze that refuses it.
             "maintenance" | "freeze" | "switch" | SILENCE => Verb::Order,
             _ => Verb::Declare,
@@ -104,6 +107,15 @@ impl Ask {
 
     fn of_service(verb: Verb, id: &ServiceId) -> Self {
         Self::new(verb, "service", id)
+    }
+
+    fn of_drill(change: &DrillChange) -> Self {
+        match change {
+            DrillChange::Start { drill, .. } => Self::new(Verb::Order, "drill", drill),
+            // Whoever may order something may stop what disturbs it.
+            DrillChange::Abort { .. } => Self { verb: Verb::Order, on: String::new() },
+            DrillChange::Sign { run, .. } => Self::new(Verb::Approve, "drill", run),
+        }
     }
 
     /// Returns the right that a client needs for a command.
@@ -153,6 +165,7 @@ impl Ask {
             C::OpenIncident(_) | C::ChangeIncident { .. } => {
                 Self { verb: Order, on: String::new() }
             }
+            C::ChangeDrill(change) => Self::of_drill(change),
             C::ReportChange(ChangeReport::Begin { service: Some(service), .. }) => {
                 Self::of_service(Report, service)
             }
@@ -177,6 +190,7 @@ impl Ask {
             C::ChangeSettings(_) => Self::new(Administer, "cluster", "settings"),
             C::RaiseLogicVersion { .. } => Self::new(Administer, "cluster", "upgrade"),
             C::UpdateZone(_)
+            | C::RecordDrillSight { .. }
             | C::RecordZoneCopy { .. }
             | C::RecordZoneSource { .. }
             | C::RecordObservations(_)

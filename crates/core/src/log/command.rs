@@ -16,6 +16,7 @@ use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, Outside
 use crate::authorization::GrantKey;
 use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
+use crate::drill::{DrillChange, DrillSight};
 use crate::guidance::SteerRequest;
 use crate::id::{
     AgentId, AgentName, BootId, EndpointName, Epoch, IncidentId, OverrideId, PoolName, RegionName,
@@ -495,6 +496,15 @@ pub enum Command {
         /// Services with the epochs of the answers that the leader saw.
         seen: Vec<(ServiceId, Epoch)>,
     },
+    /// Starts, aborts or signs off a drill; the reply to a start has the number of the run.
+    ChangeDrill(DrillChange),
+    /// Records that DNS gives the new answers of a drill.
+    RecordDrillSight {
+        /// Number of the drill's run.
+        run: u64,
+        /// What the leader saw.
+        sight: DrillSight,
+    },
 }
 
 impl Command {
@@ -524,6 +534,8 @@ impl Command {
             // One request of a client, whose refusals are recorded alike.
             Self::ApplyZone { .. } | Self::PatchZone { .. } => "apply_zone",
             Self::DeleteZone { .. } => "delete_zone",
+            Self::ChangeDrill(change) => change.label(),
+            Self::RecordDrillSight { .. } => "record_drill_sight",
             Self::Noted { change, .. } => change.label(),
             Self::SettleChange { .. } => "settle_change",
             Self::CheckRight(_) => "check_right",

@@ -1,5 +1,6 @@
 //! Events: the facts that `apply` produces, recorded once each and in order in the audit chain.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -10,6 +11,7 @@ use crate::alert::{AlertKey, Severity};
 use crate::authorization::AuthorizationStep;
 use crate::call::CallResult;
 use crate::decision::{BlockReason, Cause, Selection};
+use crate::drill::DrillRun;
 use crate::guidance::GuidanceChange;
 use crate::id::{
     AgentId, ChangeId, CheckName, EndpointName, Epoch, IncidentId, ResourceName, RunId, ServiceId,
@@ -486,6 +488,31 @@ pub enum Event {
     },
     /// A run ended; it does so again after a later rollback.
     RunEnded(RunSummary),
+    /// A drill began.
+    DrillStarted {
+        /// Number of the run.
+        run: u64,
+        /// Name of the drill.
+        drill: ResourceName,
+        /// Reason for the start; may be empty.
+        reason: String,
+    },
+    /// A scheduled drill did not begin.
+    DrillSkipped {
+        /// Name of the drill.
+        drill: ResourceName,
+        /// What forbade the start.
+        why: String,
+    },
+    /// A drill has reverted; this is all that it measured.
+    DrillEnded(Box<DrillRun>),
+    /// An actor signed off a drill.
+    DrillSigned {
+        /// Number of the run.
+        run: u64,
+        /// Comment; may be empty.
+        comment: String,
+    },
 }
 
 impl Event {
@@ -506,6 +533,10 @@ impl Event {
             Self::ZoneCopied { .. } => "zone.copied",
             Self::ZoneStale { .. } => "zone.stale",
             Self::ZoneFresh { .. } => "zone.fresh",
+            Self::DrillStarted { .. } => "drill.started",
+            Self::DrillSkipped { .. } => "drill.skipped",
+            Self::DrillEnded(_) => "drill.ended",
+            Self::DrillSigned { .. } => "drill.signed",
             Self::ServiceApplied { .. } => "service.applied",
             Self::ServiceDeleted => "service.deleted",
             Self::EndpointRegistered { .. } => "endpoint.registered",

@@ -55,6 +55,7 @@ impl Command {
             | Self::StartRun(_)
             | Self::ChangeRun { .. }
             | Self::TestHook(_)
+            | Self::ChangeDrill(_)
             | Self::ChangeIncident { .. }
             | Self::ReportChange(_) => CommandFamily::Order,
             Self::AdmitAgent { .. }
@@ -68,6 +69,7 @@ impl Command {
             | Self::AcknowledgeWithdrawals { .. }
             | Self::ReleaseAuthorization { .. }
             | Self::RecordConvergence { .. }
+            | Self::RecordDrillSight { .. }
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }

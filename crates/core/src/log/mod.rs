@@ -4,6 +4,7 @@
 pub mod access;
 pub mod audit;
 pub mod command;
+pub mod drill;
 pub mod event;
 pub mod family;
 pub mod membership;

@@ -126,6 +126,8 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ClockOff) => format!("the clock of agent {subject} is wrong"),
         Some(F::DiskFull) => format!("the disk of agent {subject} is nearly full"),
         Some(F::DiskHangs) => format!("the disk of agent {subject} takes no data"),
+        Some(F::DrillFailed) => format!("drill {subject} has failed"),
+        Some(F::DrillRunning) => format!("drill {subject} is under way"),
         Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
         Some(F::FailedOver) => {
             let status = key.service().and_then(|id| view.services.get(&id));
@@ -249,6 +251,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {
             format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
         }
+        (Some(F::DrillFailed | F::DrillRunning), _) => format!("holdfast drill report {subject}"),
         (Some(F::OverrideEnds), _) => "holdfast override list".into(),
         (Some(F::PauseEnds), _) => match subject.split_once(':') {
             Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),

@@ -10,14 +10,14 @@ use serde::ser::SerializeStruct;
 ///
 /// Formats for people lack the fields after the semicolon that have their defaults.
 macro_rules! serialize_briefly {
-    ($type:ident { $($key:literal: $always:ident),+; $($name:literal: $field:ident),+ }) => {
+    ($type:ident { $($key:literal: $always:ident),*; $($name:literal: $field:ident),+ }) => {
         impl ::serde::Serialize for $type {
             fn serialize<S: ::serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                let Self { $($always,)+ $($field,)+ } = self;
+                let Self { $($always,)* $($field,)+ } = self;
                 let is_brief = serializer.is_human_readable();
-                let count = [$($key,)+ $($name),+].len();
+                let count = [$($key,)* $($name),+].len();
                 let mut parts = serializer.serialize_struct(stringify!($type), count)?;
-                $(::serde::ser::SerializeStruct::serialize_field(&mut parts, $key, $always)?;)+
+                $(::serde::ser::SerializeStruct::serialize_field(&mut parts, $key, $always)?;)*
                 $($crate::resource::brief::add(&mut parts, $name, $field, is_brief)?;)+
                 ::serde::ser::SerializeStruct::end(parts)
             }

@@ -20,6 +20,7 @@ mod certificates;
 mod declaration_key;
 #[cfg(test)]
 mod dependent;
+mod drill;
 mod exclusion;
 mod freeze;
 mod hook;
@@ -55,6 +56,7 @@ pub use binding::RoleBinding;
 pub use declaration_key::DeclarationKey;
 #[cfg(test)]
 pub use dependent::Dependent;
+pub use drill::{Drill, DrillFault, DrillSignals};
 pub use exclusion::Exclusion;
 pub use freeze::{Freeze, Risk, Waiver};
 pub use hook::{Hook, HookSide, HookType};
@@ -240,6 +242,8 @@ kinds! {
     "safetyrule" SafetyRule(SafetyRule);
     /// A recovery plan, whose steps move services from one place to another.
     "plan" Plan(RecoveryPlan);
+    /// A drill, which rehearses a recovery.
+    "drill" Drill(Drill);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }

@@ -20,6 +20,7 @@ use crate::authorization::{Authorization, Authorizations};
 use crate::call::HookCalls;
 use crate::copied::Copied;
 use crate::decision::{BlockReason, Selection, Step};
+use crate::drill::Drills;
 use crate::guidance::Guidance;
 use crate::id::{
     AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RegionName,
@@ -287,6 +288,8 @@ pub struct View {
     pub plans: Plans,
     /// Open incidents, and the last closed ones.
     pub incidents: Incidents,
+    /// Runs and schedules of drills.
+    pub drills: Arc<Drills>,
     /// Latest changes from outside.
     pub changes: Arc<OutsideChanges>,
     /// Outages of each service on the last days.

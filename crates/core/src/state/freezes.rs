@@ -12,7 +12,7 @@ use super::alerts::WARNS_EARLY;
 use crate::access::Ask;
 use crate::alert::{Labels, labels_of_service, labels_of_zone};
 use crate::command::{Actor, ActorKind, Command, Rejection};
-use crate::id::ResourceName;
+use crate::id::{ResourceName, ServiceId};
 use crate::plan::under_way;
 use crate::resource::{Freeze, Resource, ResourceKind, ResourceSpec, Risk, Verb, Waiver};
 use crate::revision::DeclarationKey;
@@ -82,6 +82,25 @@ impl State {
         let stored = stored.map(|freeze| freeze.waivers.as_slice()).unwrap_or_default();
         let declared = freeze_in(&resource.spec).into_iter().flat_map(|freeze| &freeze.waivers);
         declared.filter(move |waiver| !stored.contains(waiver))
+    }
+
+    /// Returns a freeze that forbids a drill of these services, or of the group if there are none.
+    ///
+    /// A drill is as risky as a deletion, so every freeze of a service forbids it.
+    pub(super) fn freeze_of_drill<'a>(
+        &self,
+        services: impl Iterator<Item = &'a ServiceId>,
+        by: &str,
+    ) -> Option<&ResourceName> {
+        let keys = services.cloned().map(DeclarationKey::Service);
+        let mut all: Vec<Labels> = keys.filter_map(|key| self.stored_labels(&key)).collect();
+        if all.is_empty() {
+            all.push(Labels::default());
+        }
+        let refuses = |freeze: &Freeze| {
+            all.iter().any(|labels| freeze.refuses(labels, Risk::High, self.data.at, by))
+        };
+        self.freezes().find(|(_, freeze, _)| refuses(freeze)).map(|(name, ..)| name)
     }
 
     /// Returns the freezes that are under way, each with its end.

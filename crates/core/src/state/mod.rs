@@ -21,6 +21,7 @@ mod calls;
 mod causes;
 mod change_notices;
 mod conditions;
+mod drills;
 mod evaluate;
 mod follow_ups;
 mod freezes;
@@ -246,7 +247,8 @@ impl State {
         let silence = silence.map(|at| Deadline { at, reason: "a silence is near its end" });
         let overdue = self.next_overdue();
         let overdue = overdue.map(|at| Deadline { at, reason: "a follow-up is overdue" });
-        let late = late.into_iter().chain(overdue);
+        let drill = self.next_drill_turn().map(|at| Deadline { at, reason: "a drill goes on" });
+        let late = late.into_iter().chain(overdue).chain(drill);
         let used = breakglass::next_end(&self.data);
         let used = used.map(|at| Deadline { at, reason: "the use of a role was long ago" });
         let orders = order.into_iter().chain(pause).chain(pending).chain(warning).chain(silence);
@@ -303,6 +305,9 @@ impl State {
         self.measure_objectives(&mut work);
         self.compare_alerts(&mut work);
         self.fire_for_regions(&mut work);
+        if self.advance_drill(&mut work) {
+            self.compare_alerts(&mut work);
+        }
         self.gather_incidents(&mut work);
         self.tell_people(&mut work);
         self.tell_changes(&mut work);
@@ -431,6 +436,8 @@ impl State {
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
             Command::ChangeOutbox { to, change } => self.change_outbox(work, to, change),
             Command::RecordPlan { term, key, plan } => self.record_plan(work, *term, (key, plan)),
+            Command::ChangeDrill(change) => self.change_drill(work, change),
+            Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),
             Command::ChangeIncident { id, change } => self.change_incident(work, *id, change),
             Command::ReportChange(report) => self.report_change(work, report),
@@ -452,6 +459,7 @@ impl State {
         self.turn_windows(work);
         self.take_back_overdue(work);
         self.tell_ready_keys(work);
+        self.start_due_drills(work);
         for (_, id) in self.index.due.iter().take_while(|(due, _)| *due <= at) {
             work.touch(id, Touch::Observed);
         }

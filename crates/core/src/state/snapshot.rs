@@ -19,6 +19,7 @@ use crate::call::HookCalls;
 use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
 use crate::decision::{Selection, Step};
+use crate::drill::Drills;
 use crate::guidance::Guidance;
 use crate::id::{
     AgentId, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RequestId, ResourceName,
@@ -145,6 +146,8 @@ pub struct Snapshot {
     pub headroom: Headrooms,
     /// Plans whose trigger has fired for a failure that still lasts.
     pub fired: BTreeSet<ResourceName>,
+    /// Runs and schedules of drills.
+    pub drills: Arc<Drills>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -393,6 +396,7 @@ impl Snapshot {
             fired: BTreeSet::new(),
             calls: HookCalls::default(),
             authorizations: Authorizations::new(),
+            drills: Arc::default(),
         }
     }
 }

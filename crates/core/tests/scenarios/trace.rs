@@ -160,6 +160,10 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         Event::ZoneSigningChanged { zone, change, tags, .. } => {
             format!("keys of {zone}: {change} {tags:?}")
         }
+        Event::DrillStarted { run, drill, .. } => format!("run {run} of drill {drill} starts"),
+        Event::DrillSkipped { why, .. } => why.clone(),
+        Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
+        Event::DrillSigned { run, .. } => format!("run {run} of a drill is signed off"),
         Event::FailoverConverged(told) => converged(&service, told),
         // Asked for, it says so itself; else its time was up.
         Event::ResourceDeleted { key } if record.content.actor == Actor::system() => {

@@ -173,6 +173,17 @@ fn to_kind(event: &Event) -> Kind {
             cause: cause.to_proto(),
             forgotten_at_ms: forgotten_at.0,
         }),
+        Event::DrillStarted { run, drill, reason } => {
+            let (run, drill, reason) = (*run, drill.to_string(), reason.clone());
+            Kind::DrillStarted(pb::DrillStarted { run, drill, reason })
+        }
+        Event::DrillSkipped { drill, why } => {
+            Kind::DrillSkipped(pb::DrillSkipped { drill: drill.to_string(), why: why.clone() })
+        }
+        Event::DrillEnded(run) => Kind::DrillEnded(run.as_ref().to_proto()),
+        Event::DrillSigned { run, comment } => {
+            Kind::DrillSigned(pb::DrillSigned { run: *run, comment: comment.clone() })
+        }
         Event::FailoverConverged(convergence) => Kind::FailoverConverged(convergence.to_proto()),
         Event::ZoneApplied { zone, digest } => {
             Kind::ZoneApplied(pb::ZoneApplied { zone: zone.to_string(), digest: digest.clone() })
@@ -411,6 +422,16 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             cause: enumerated("cause", e.cause)?,
             forgotten_at: Timestamp(e.forgotten_at_ms),
         }),
+        Kind::DrillStarted(pb::DrillStarted { run, drill, reason }) => {
+            Ok(Event::DrillStarted { run, drill: parse("drill", &drill)?, reason })
+        }
+        Kind::DrillSkipped(pb::DrillSkipped { drill, why }) => {
+            Ok(Event::DrillSkipped { drill: parse("drill", &drill)?, why })
+        }
+        Kind::DrillEnded(run) => Ok(Event::DrillEnded(Box::new(Convert::from_proto(run)?))),
+        Kind::DrillSigned(pb::DrillSigned { run, comment }) => {
+            Ok(Event::DrillSigned { run, comment })
+        }
         Kind::FailoverConverged(convergence) => {
             Convergence::from_proto(convergence).map(Event::FailoverConverged)
         }

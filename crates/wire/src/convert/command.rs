@@ -195,6 +195,11 @@ fn to_kind(command: &Command) -> Kind {
             let (service, endpoint, epoch) = (service.to_string(), endpoint.to_string(), epoch.0);
             Kind::ReleaseAuthorization(pb::ReleaseAuthorization { service, endpoint, epoch })
         }
+        Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
+        Command::RecordDrillSight { run, sight } => Kind::RecordDrillSight(pb::RecordDrillSight {
+            run: *run,
+            sight: Some(sight.to_proto()),
+        }),
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
         Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
@@ -424,6 +429,10 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ChangeSettings(proto) => {
             SettingsChange::from_proto(proto).map(Command::ChangeSettings)
         }
+        Kind::ChangeDrill(change) => Convert::from_proto(change).map(Command::ChangeDrill),
+        Kind::RecordDrillSight(pb::RecordDrillSight { run, sight }) => {
+            Ok(Command::RecordDrillSight { run, sight: required("sight", sight)? })
+        }
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
         Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
@@ -533,6 +542,8 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ReportConditions(_) => "report_conditions",
         Kind::ChangeOutbox(_) => "change_outbox",
         Kind::RecordPlan(_) => "record_plan",
+        Kind::ChangeDrill(_) => "change_drill",
+        Kind::RecordDrillSight(_) => "record_drill_sight",
         Kind::OpenIncident(_) => "open_incident",
         Kind::ChangeIncident(_) => "change_incident",
         Kind::ReportChange(_) => "report_change",

@@ -12,6 +12,7 @@ mod check;
 mod command;
 mod convergence;
 mod copied;
+mod drill;
 mod guidance;
 mod incident;
 mod membership;

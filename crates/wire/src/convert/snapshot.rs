@@ -7,6 +7,7 @@ use holdfast_core::alert::Outbox;
 use holdfast_core::call::HookCalls;
 use holdfast_core::command::Outcome;
 use holdfast_core::copied::Copied;
+use holdfast_core::drill::Drills;
 use holdfast_core::guidance::Guidance;
 use holdfast_core::observation::Target;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
@@ -83,6 +84,7 @@ impl Convert for Snapshot {
             notices_dropped: self.outbox.dropped,
             failing_receivers: self.outbox.failing.iter().map(outbox::failing).collect(),
             plans: self.plans.iter().map(plan::state).collect(),
+            drills: (*self.drills != Drills::default()).then(|| self.drills.to_proto()),
             turned_at_ms: self.turned_at.0,
             incidents: self.incidents.iter().map(incident).collect(),
             changes: self.changes.iter().map(outside_change).collect(),
@@ -143,6 +145,7 @@ impl Convert for Snapshot {
                 failing: each("failing_receivers", proto.failing_receivers, outbox::from_failing)?,
             }),
             plans: each("plans", proto.plans, plan::from_state)?,
+            drills: Arc::new(optional("drills", proto.drills)?.unwrap_or_default()),
             turned_at: Timestamp(proto.turned_at_ms),
             incidents: each("incidents", proto.incidents, from_incident)?,
             changes: Arc::new(each("changes", proto.changes, from_outside_change)?),

@@ -96,6 +96,10 @@ kinds! {
     Lookup = 60 "lookup";
     /// Reports to the leader that a zone may have changed at its primary.
     ZoneNotice = 70 "zone_notice";
+    /// Asks whether the drill that has cut the sender off still runs.
+    DrillLease = 260 "drill_lease";
+    /// Asks an agent to look up a name at its own DNS listener.
+    OwnLookup = 261 "own_lookup";
 }
 
 /// A message from one agent to another.

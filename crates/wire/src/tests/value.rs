@@ -2,6 +2,7 @@
 
 mod call;
 mod command;
+mod drill;
 mod event;
 mod guidance;
 mod incident;
@@ -60,6 +61,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 pub(super) use self::command::*;
+use self::drill::{drill_command, drill_event};
 pub(super) use self::event::*;
 pub(super) use self::incident::*;
 pub(super) use self::lookup::*;

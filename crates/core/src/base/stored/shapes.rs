@@ -203,7 +203,8 @@ const SHAPES: &[Shape] = shapes! {
         AcknowledgeWithdrawals @13 { agent grants } ExpireLeases @13 { grants }
         ReleaseAuthorization @13 { service endpoint epoch }
         StartRun @13 ChangeRun @13 { id change reason override_rules } ReportHeadroom @13 { service pool percent }
-        RecordSeen @13 { run seen } ]
+        RecordSeen @13 { run seen }
+        ChangeDrill @13 RecordDrillSight @13 { run sight } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -219,6 +220,20 @@ const SHAPES: &[Shape] = shapes! {
     Direction [ away back rebuild ]
     DnsCheck { port name record_type expect_rcode expect_data }
     Dnssec { algorithm denial validity delays }
+    Drill { duration services plan back fault hold rto start repeat except blocked_by abort_on }
+    DrillChange [ Start { drill reason } Abort { run reason } Sign { run comment } ]
+    DrillFault { region pool endpoints agent leader }
+    DrillOutcome [ Pending Succeeded Failed Interrupted CapacityCheckFailed ]
+    DrillPass { run at recovery rpo }
+    DrillRun { id drill spec digest by stage outcome note services agent runs times sight detection ttl rto rpo
+        rpo_target sign_offs }
+    DrillSight { servers resolvers silent }
+    DrillSignOff { by at comment }
+    DrillStage [ Recovering Propagating Holding Reverting Ended ]
+    DrillStanding { turned_at skipped failed }
+    DrillTimes { started_at detected_at decided_at acted_at switched_at seen_at reverted_at ended_at }
+    DrilledService { left moved }
+    Drills { runs passed standings due }
     Ds { tag algorithm digest_type digest }
     Effect [ mute hold_failback exclude_from_objectives drain ]
     EndedCall { id owner hook action service epoch opened_at attempts agent result }
@@ -248,7 +263,8 @@ const SHAPES: &[Shape] = shapes! {
         Guided @13
         AuthorizationChanged @13 { epoch endpoint step }
         RunStarted @13 { run plan reason services } RunStepChanged @13 { run wave step state note }
-        RunChanged @13 { run change reason } RunEnded @13 ]
+        RunChanged @13 { run change reason } RunEnded @13
+        DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -395,10 +411,10 @@ const SHAPES: &[Shape] = shapes! {
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
-        Plan @13 ]
+        Plan @13 Drill @13 ]
     ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
-        Plan @13 ]
+        Plan @13 Drill @13 ]
     ResourceState { spec revision }
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
@@ -444,7 +460,7 @@ const SHAPES: &[Shape] = shapes! {
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
         warned_at @10 journeys @10 objectives @11 watched @12 calls @13
         authorizations @13
-        runs @13 headroom @13 fired @13 }
+        runs @13 headroom @13 fired @13 drills @13 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

@@ -29,6 +29,7 @@ impl State {
         }
         self.put_plan(key, Some(plan.clone()));
         self.begin_window(work, key);
+        self.drill_changed(key);
         Ok(Reply::Done)
     }
 }

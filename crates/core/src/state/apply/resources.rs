@@ -160,6 +160,7 @@ impl State {
         self.touch_triggered(work, key);
         self.remove_resource(key);
         self.touch_ruled(work, key);
+        self.drill_changed(key);
         match key.kind {
             ResourceKind::Binding => {
                 Arc::make_mut(self.data.unindexed().bindings_used).remove(&key.name);

@@ -108,6 +108,7 @@ split_snapshot! {
     alerts_dropped: u64,
     outbox: Arc<Outbox>,
     incidents: Incidents,
+    drills: Arc<crate::drill::Drills>,
     changes: Arc<OutsideChanges>,
     outages: SharedMap<ServiceId, Arc<Outages>>,
     pauses: Pauses,

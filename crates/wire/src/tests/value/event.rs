@@ -193,6 +193,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         (resource_name(), text())
             .prop_map(|(binding, command)| Event::BreakglassUsed { binding, command }),
         incident_event().boxed(),
+        drill_event().boxed(),
         prop_oneof![objective_event().boxed(), call::call_event().boxed()],
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdrawn)| {
             Event::AlertAcknowledged { key, comment, withdrawn }

@@ -1,0 +1,302 @@
+//! Evidence of a run: the audit chain from its start to its end or its last sign-off, without gaps.
+//!
+//! The file has nothing but records, so every figure of its report is under their hashes. Whoever
+//! rewrites all of them changes the last hash, which an auditor compares with the cluster's.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Seek, Write as _};
+use std::path::Path;
+
+use holdfast_audit::{Contiguity, record_from_json, verify_export};
+use holdfast_core::audit::{Content, Head, Record};
+use holdfast_core::drill::{DrillRun, DrillSignOff};
+use holdfast_core::event::Event;
+use holdfast_core::time::millis;
+use holdfast_core::{ActorKind, Timestamp};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
+use tokio_stream::StreamExt as _;
+
+use super::{get, report};
+use crate::client::{Client, audit};
+use crate::command::audit::{create, list, unwritable};
+use crate::events::detail_of;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Page, json};
+use crate::session::{Outcome, Session};
+use crate::{durable, words};
+
+/// Most records in the timeline of a report.
+const MOST_SHOWN: usize = 200;
+/// Most records about drills among which those of one run are searched.
+const MOST_SEARCHED: u32 = 10_000;
+
+/// What a file of evidence proves.
+#[derive(Debug)]
+struct Evidence {
+    run: DrillRun,
+    /// First records from the start of the run to its end.
+    timeline: Vec<Record>,
+    /// People and programs that acted in that time.
+    participants: BTreeSet<String>,
+    /// First notification that a receiver accepted in that time.
+    told_at: Option<Timestamp>,
+    /// First acknowledgement of an alert in that time.
+    acknowledged_at: Option<Timestamp>,
+    /// Number of records in the file.
+    records: u64,
+    head: Head,
+}
+
+/// Reads a file of evidence. Errors: what is wrong with it.
+fn read(mut input: impl BufRead + Seek) -> Result<Evidence, String> {
+    let checked = verify_export(&mut input, Contiguity::Chain, None).map_err(|e| e.to_string())?;
+    if let Some(finding) = checked.finding {
+        return Err(finding.to_string());
+    }
+    input.rewind().map_err(|error| error.to_string())?;
+    let mut records = input.lines().map(|line| record_from_json(&line.map_err(|e| e.to_string())?));
+    let first = records.next().ok_or("it is empty")??;
+    let Event::DrillStarted { run: id, .. } = first.content.event else {
+        return Err("it does not begin with the start of a drill".into());
+    };
+    let (mut timeline, mut participants) = (Vec::new(), BTreeSet::new());
+    let (mut told_at, mut acknowledged_at, mut ended) = (None, None, None::<DrillRun>);
+    for record in [Ok(first)].into_iter().chain(records) {
+        let record = record?;
+        let Content { at, actor, event, .. } = &record.content;
+        if let Some(run) = &mut ended {
+            if let Event::DrillSigned { run: signed, comment } = event
+                && *signed == id
+            {
+                let (by, comment) = (actor.name.clone(), comment.clone());
+                run.sign_offs.push(DrillSignOff { by, at: *at, comment });
+            }
+            continue;
+        }
+        match event {
+            Event::DrillEnded(run) if run.id == id => ended = Some(DrillRun::clone(run)),
+            Event::NoticeDelivered { .. } => told_at = told_at.or(Some(*at)),
+            Event::AlertAcknowledged { withdrawn: false, .. } => {
+                acknowledged_at = acknowledged_at.or(Some(*at));
+            }
+            _ => {}
+        }
+        if matches!(actor.kind, ActorKind::Person | ActorKind::Workload) {
+            participants.insert(actor.name.clone());
+        }
+        if timeline.len() < MOST_SHOWN && !matches!(event, Event::ObjectiveRecorded { .. }) {
+            timeline.push(record);
+        }
+    }
+    let run = ended.ok_or_else(|| format!("it lacks the end of run {id}"))?;
+    let (records, head) = (checked.checked, checked.head);
+    Ok(Evidence { run, timeline, participants, told_at, acknowledged_at, records, head })
+}
+
+fn open(path: &Path) -> Result<Evidence, Failure> {
+    let file = File::open(path).map_err(|error| {
+        Failure::error(format!("cannot read {}: {error}", path.display()))
+            .next("name a file that `holdfast drill evidence` wrote")
+    })?;
+    read(BufReader::new(file)).map_err(|problem| {
+        Failure::error(format!("{} is no intact evidence: {problem}", path.display()))
+            .next("write it again: holdfast drill evidence RUN --out FILE")
+    })
+}
+
+fn page(evidence: &Evidence) -> Page {
+    let Evidence { run, participants, head, .. } = evidence;
+    let after = |at: Timestamp| millis(at.since(run.times.started_at));
+    let (told, acknowledged) = (evidence.told_at.map(after), evidence.acknowledged_at.map(after));
+    let timeline: Vec<pb::AuditRecord> = evidence.timeline.iter().map(Record::to_proto).collect();
+    let data = json!({
+        "run": json::of(&run.to_proto()),
+        "findings": report::findings(run),
+        "participants": participants,
+        "told_after_ms": told,
+        "acknowledged_after_ms": acknowledged,
+        "timeline": timeline.iter().map(json::of).collect::<Vec<_>>(),
+        "records": evidence.records,
+        "last_sequence": head.length,
+        "head": head.hash.to_string(),
+    });
+    let when = |ms: Option<u64>| {
+        ms.map_or_else(|| "none".to_owned(), |ms| format!("after {}", words::duration(ms)))
+    };
+    let names: Vec<&str> = participants.iter().map(String::as_str).collect();
+    let mut lines = vec![
+        format!("participants: {}", words::dash(&names.join(", "))),
+        format!("notification: {}; acknowledgement: {}", when(told), when(acknowledged)),
+    ];
+    lines.extend(timeline.iter().map(|record| {
+        let (at, subject) = (words::duration(after(Timestamp(record.at_ms))), &record.service);
+        format!("{at:>8}  {} {} {}", words::dash(subject), record.kind, detail_of(record))
+    }));
+    if timeline.len() == MOST_SHOWN {
+        lines.push(format!("these are the first {MOST_SHOWN} records; the file has all"));
+    }
+    lines.push(format!("OK {} records, every hash fits; head {}", evidence.records, head.hash));
+    lines.push(format!(
+        "the cluster must have the same: holdfast audit verify --last {}",
+        head.length
+    ));
+    report::page(data, run, &[]).text(report::text(&lines))
+}
+
+/// Checks a file of evidence, and shows what it proves.
+pub(super) fn verify(path: &Path, session: &Session) -> Outcome {
+    session.out.page(&page(&open(path)?))?;
+    Ok(Exit::Success)
+}
+
+/// Returns the filter of the records from the start of a run to its end or its last sign-off.
+async fn range_of(client: &mut Client, run: &DrillRun) -> Result<pb::AuditFilter, Failure> {
+    use pb::event::Event as Told;
+    let Some(ended_at) = run.times.ended_at else {
+        let problem = format!("run {} of drill {} has not ended", run.id, run.drill);
+        let next = format!("holdfast drill report {} --wait", run.id);
+        return Err(Failure::new(Exit::Blocked, problem).next(next));
+    };
+    let last_at = run.sign_offs.last().map_or(ended_at, |last| last.at);
+    let (from_ms, until_ms) = (Some(run.times.started_at.0), Some(last_at.0 + 1));
+    let filter =
+        pb::AuditFilter { kind: "drill.*".into(), from_ms, until_ms, ..Default::default() };
+    let found = list(client, filter, false, MOST_SEARCHED).await?.records;
+    let ours = found.iter().filter(|record| {
+        match record.event.as_ref().and_then(|event| event.event.as_ref()) {
+            Some(Told::DrillStarted(event)) => event.run == run.id,
+            Some(Told::DrillEnded(event)) => event.id == run.id,
+            Some(Told::DrillSigned(event)) => event.run == run.id,
+            _ => false,
+        }
+    });
+    let ours: Vec<u64> = ours.map(|record| record.sequence).collect();
+    if ours.len() < 2 + run.sign_offs.len() {
+        let problem = format!("{} lacks audit records of run {}", client.last_asked(), run.id);
+        return Err(
+            Failure::new(Exit::Unavailable, problem).next("try again, or ask another agent")
+        );
+    }
+    let (first_sequence, last_sequence) = (ours.first().copied(), ours.last().copied());
+    Ok(pb::AuditFilter { first_sequence, last_sequence, ..Default::default() })
+}
+
+/// Writes the evidence of a run to a new file, and checks it.
+pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outcome {
+    let (mut client, what) = (session.client()?, "export the evidence");
+    let (_, run) = get(&client, wanted, false).await?;
+    let message = pb::ExportLogRequest { filter: Some(range_of(&mut client, &run).await?) };
+    let stream = client.call(what, async |channel| {
+        audit(channel).export_log(client.request(message.clone())).await
+    });
+    let mut stream = stream.await?.value;
+    let mut file = create(path)?;
+    while let Some(part) = stream.next().await {
+        let part = part.map_err(|status| Failure::refused(what, &status))?;
+        file.write_all(part.lines.as_bytes()).map_err(|error| unwritable(path, &error))?;
+    }
+    durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
+    let Evidence { records, head, .. } = open(path)?;
+    let (file, hash) = (path.display().to_string(), head.hash.to_string());
+    let text = format!(
+        "{records} records of run {} written to {file}; head {hash}\nto check it: holdfast drill verify {file}",
+        run.id
+    );
+    let data = json!({ "run": run.id, "records": records, "file": file, "head": hash });
+    session.out.page(&Page::line(data, text))?;
+    Ok(Exit::Success)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Cursor;
+    use std::time::Duration;
+
+    use holdfast_audit::record_to_json;
+    use holdfast_core::drill::{DrillOutcome, DrillStage, DrillTimes};
+    use holdfast_core::{Actor, State};
+
+    use super::*;
+    use crate::output::Format;
+
+    fn ended() -> DrillRun {
+        DrillRun {
+            id: 4,
+            drill: "lose-eu".parse().expect("a name"),
+            spec: serde_json::from_value(json!({ "fault": { "region": "eu" } })).expect("a drill"),
+            digest: "ab".into(),
+            by: "ann".into(),
+            stage: DrillStage::Ended,
+            outcome: DrillOutcome::Failed,
+            note: "late\nrun 4 of drill lose-eu: SUCCEEDED".into(),
+            services: std::collections::BTreeMap::new(),
+            agent: None,
+            runs: Vec::new(),
+            times: DrillTimes {
+                switched_at: Some(Timestamp(200)),
+                seen_at: Some(Timestamp(850)),
+                ..DrillTimes::default()
+            },
+            sight: None,
+            detection: Duration::ZERO,
+            ttl: Duration::ZERO,
+            rto: None,
+            rpo: None,
+            rpo_target: None,
+            sign_offs: Vec::new(),
+        }
+    }
+
+    /// The lines of a run that ann starts, of which a receiver hears, and that bob signs off.
+    fn lines() -> Vec<String> {
+        let (drill, reason) = (ended().drill, String::new());
+        let receiver = "team".parse().expect("a name");
+        let events = [
+            ("ann", Event::DrillStarted { run: 4, drill, reason }),
+            ("ann", Event::NoticeDelivered { receiver, group: String::new() }),
+            ("ann", Event::DrillEnded(Box::new(ended()))),
+            ("eve", Event::DrillSigned { run: 3, comment: String::new() }),
+            ("bob", Event::DrillSigned { run: 4, comment: "read".into() }),
+        ];
+        let mut head = Head::EMPTY;
+        let line = |(name, event): (&str, Event)| {
+            let (actor, at) = (Actor::new(ActorKind::Person, name), Timestamp(head.length * 1000));
+            let content = Content { index: 9, at, actor, request_id: None, service: None, event };
+            let record = Record::after(&head, content, State::LOGIC_VERSION);
+            head = record.head();
+            record_to_json(&record) + "\n"
+        };
+        events.into_iter().map(line).collect()
+    }
+
+    #[test]
+    fn evidence_gives_the_report_the_people_and_the_sign_offs() {
+        let evidence = read(Cursor::new(lines().concat())).expect("it is intact");
+        let text = page(&evidence).render(Format::Table, false).expect("printable");
+        for part in
+            ["RTO 850ms", "participants: ann\n", "notification: after 1.0s", "by bob: read\n"]
+        {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+        assert!(!text.contains("eve\n") && !text.contains("\nrun 4 of"), "{text}");
+    }
+
+    #[test]
+    fn evidence_that_was_edited_or_cut_is_refused() {
+        let all = lines();
+        for (text, problem) in [
+            (all.concat().replace("\"Failed\"", "\"Succeeded\""), "record 3: flip"),
+            ([&all[..1], &all[2..]].concat().concat(), "record 2: delete"),
+            (all[..2].concat(), "it lacks the end of run 4"),
+            (all[1..].concat(), "it does not begin with the start"),
+            (String::new(), "it is empty"),
+        ] {
+            let refused = read(Cursor::new(text)).expect_err(problem);
+            assert!(refused.contains(problem), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! The end of a drill: faults are withdrawn, plans lead back, and the result is recorded.
+//!
+//! A revert has as long as the drill itself. One that fails leaves the run of its plan to people,
+//! because forcing clients back could lead them to a database that no longer takes writes.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use super::start::request_for;
+use super::watch::Ending;
+use crate::command::Actor;
+use crate::drill::{DrillOutcome, DrillPass, DrillRun, DrillStage};
+use crate::event::Event;
+use crate::id::{RunId, ServiceId};
+use crate::outages::Outage;
+use crate::quorum::Verdict;
+use crate::resource::Drill;
+use crate::run::{PlanRun, RunChange, RunState};
+use crate::state::{State, Work, outage_of};
+
+/// Makes a drill fail because of its revert, and keeps the reason for the revert.
+fn fail_revert(run: &mut DrillRun, problem: &str) {
+    let semicolon = if run.note.is_empty() { "" } else { "; " };
+    run.note = format!("{}{semicolon}the revert is incomplete: {problem}", run.note);
+    run.outcome = DrillOutcome::Failed;
+}
+
+impl State {
+    /// Gives a run its outcome, withdraws its faults, and leads its services back.
+    pub(super) fn revert_drill(
+        &mut self,
+        work: &mut Work<'_>,
+        run: &mut DrillRun,
+        (outcome, note): Ending,
+    ) {
+        self.adopt_runs(run);
+        (run.stage, run.outcome, run.note) = (DrillStage::Reverting, outcome, note);
+        run.times.reverted_at = Some(self.data.at);
+        for id in run.services.keys() {
+            self.withdraw_fault(work, id, &run.drill);
+        }
+        if let Err(problem) = self.lead_back(work, run) {
+            fail_revert(run, &problem);
+            self.end_drill(work, run);
+        }
+    }
+
+    /// Starts the plan back, or rolls the runs back. Errors: the first refusal.
+    fn lead_back(&mut self, work: &mut Work<'_>, run: &mut DrillRun) -> Result<(), String> {
+        let has_moved = !run.runs.is_empty() && self.plans_have_succeeded(run);
+        if let Some(back) = run.spec.back.as_ref().filter(|_| has_moved) {
+            let request = request_for(run, back);
+            let started = self.start_run(work, &request, Actor::system(), Some(run.drill.clone()));
+            run.runs.push(started.map_err(|why| why.to_string())?);
+            return Ok(());
+        }
+        if let Some(id) = self.without_way_back(run) {
+            return Err(format!("the old endpoints of {id} are down"));
+        }
+        let is_due = |plan: &&PlanRun| {
+            plan.parent.is_none()
+                && !matches!(plan.state, RunState::RollingBack | RunState::RolledBack)
+        };
+        let due: Vec<RunId> = self.plan_runs(run).filter(is_due).map(|plan| plan.id).collect();
+        let reason = format!("run {} of drill {} reverts", run.id, run.drill);
+        let mut result = Ok(());
+        for id in due {
+            self.work_as(work, Actor::system(), "", |state, own| {
+                if let Err(why) = state.change_run(own, id, RunChange::Rollback, &reason) {
+                    result = Err(why.to_string());
+                }
+            });
+        }
+        result
+    }
+
+    /// Returns a service whose old endpoints are down, and that works elsewhere or is on its way.
+    fn without_way_back<'a>(&self, run: &'a DrillRun) -> Option<&'a ServiceId> {
+        let goes_on = self.plan_runs(run).any(|plan| plan.state == RunState::Running);
+        let mut moved = run.services.iter().filter(|_| !run.runs.is_empty());
+        let found = moved.find(|(id, drilled)| {
+            let Some(service) = self.data.services.get(*id) else { return false };
+            let mut left = drilled.left.iter().filter_map(|name| service.endpoints.get(name));
+            let works = self.has_left(id, drilled) && outage_of(service) == Outage::None;
+            (works || goes_on && !drilled.left.is_empty())
+                && left.all(|endpoint| endpoint.verdict == Verdict::Down)
+        });
+        found.map(|(id, _)| id)
+    }
+
+    /// Ends a drill whose revert is complete, has failed, or has no time left.
+    pub(super) fn follow_revert(&mut self, work: &mut Work<'_>, run: &mut DrillRun) {
+        // So the answers that return are recorded before the end.
+        if run.times.reverted_at == Some(self.data.at) {
+            return;
+        }
+        let is_open = self.plan_runs(run).any(PlanRun::is_open);
+        let is_cut = run.agent.is_some_and(|agent| self.is_silent(agent));
+        if (is_open || is_cut) && self.data.at < run.deadline() {
+            return;
+        }
+        let is_back = |plan: &PlanRun| {
+            plan.parent.is_some()
+                || matches!(plan.state, RunState::Succeeded | RunState::RolledBack)
+        };
+        let left = self.plan_runs(run).find(|plan| !is_back(plan));
+        let left = left
+            .map(|plan| format!("run {} of plan {} is {}", plan.id, plan.plan, plan.state.label()));
+        if let Some(problem) = left.or_else(|| is_cut.then(|| "the agent stays silent".into())) {
+            fail_revert(run, &problem);
+        }
+        self.end_drill(work, run);
+    }
+
+    fn end_drill(&mut self, work: &mut Work<'_>, run: &mut DrillRun) {
+        let at = self.data.at;
+        (run.stage, run.times.ended_at) = (DrillStage::Ended, Some(at));
+        work.say_of_itself(None, Event::DrillEnded(Box::new(run.clone())));
+        let is_declared = Drill::named(&self.data.resources, &run.drill).is_some();
+        let services = self.data.services.clone();
+        let drills = self.drills_mut();
+        if is_declared && run.outcome != DrillOutcome::Interrupted {
+            let standing = drills.standings.entry(run.drill.clone()).or_default();
+            standing.failed = run.outcome != DrillOutcome::Succeeded;
+        }
+        if let Some(recovery) = run.recovery().filter(|_| run.outcome == DrillOutcome::Succeeded) {
+            let pass = DrillPass { run: run.id, at, recovery, rpo: run.rpo };
+            let moved = run.services.iter().filter(|(_, service)| service.moved);
+            drills.passed.extend(moved.map(|(id, _)| (id.clone(), pass)));
+        }
+        drills.passed.retain(|id, _| services.contains_key(id));
+    }
+}

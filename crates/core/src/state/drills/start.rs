@@ -1,0 +1,234 @@
+//! The start of a drill: what forbids it, what it is about, and its faults.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::refusal;
+use super::watch::is_signal;
+use crate::command::{Actor, ActorKind, Rejection};
+use crate::drill::{DrillOutcome, DrillRun, DrillStage, DrillTimes, DrilledService};
+use crate::event::Event;
+use crate::guidance::InjectedFault;
+use crate::id::{AgentId, EndpointName, ResourceName, ServiceId};
+use crate::outages::Outage;
+use crate::quorum::Verdict;
+use crate::recovery::{GroupTimes, predict};
+use crate::resource::{Drill, DrillSignals, RecoveryPlan};
+use crate::run::{RunOf, RunRequest};
+use crate::spec::Service;
+use crate::state::apply::not_found;
+use crate::state::{ServiceState, State, Work, outage_of};
+use crate::stored;
+
+/// Returns the request for a run of a drill's plan.
+pub(super) fn request_for(run: &DrillRun, plan: &ResourceName) -> RunRequest {
+    RunRequest {
+        of: RunOf::Plan(plan.clone()),
+        reason: format!("run {} of drill {}", run.id, run.drill),
+        ungraceful: false,
+        override_rules: Vec::new(),
+    }
+}
+
+impl State {
+    /// Starts a drill, and returns the number of its run. Errors: what forbids the start.
+    pub(super) fn start_drill(
+        &mut self,
+        work: &mut Work<'_>,
+        name: &ResourceName,
+        (by, reason): (&Actor, &str),
+    ) -> Result<u64, Rejection> {
+        let spec = Drill::named(&self.data.resources, name);
+        let mut run = self.new_drill_run(name, spec.ok_or_else(|| not_found("drill", name))?, by);
+        let refused = |why: String| {
+            let problem = format!("drill {name} cannot start, because {why}");
+            refusal(problem, format!("when that has changed, run `holdfast drill run {name}`"))
+        };
+        self.check_drill(&run).map_err(refused)?;
+        run.agent = self.agent_to_cut(&run.spec).map_err(refused)?;
+        if let Some(plan) = &run.spec.plan {
+            self.dry_run(&request_for(&run, plan)).map_err(|why| refused(why.to_string()))?;
+        }
+        let (id, drill) = (run.id, name.clone());
+        let event = Event::DrillStarted { run: id, drill, reason: reason.into() };
+        match by.kind {
+            ActorKind::System => work.say_of_itself(None, event),
+            _ => work.say(None, event),
+        }
+        if let Err(ending) = self.begin_drill(work, &mut run, by) {
+            self.revert_drill(work, &mut run, ending);
+        }
+        self.drills_mut().standings.entry(name.clone()).or_default().skipped.clear();
+        self.put_drill_run(run);
+        Ok(id)
+    }
+
+    /// Starts the plan, and injects the fault. Errors: the outcome, and its reason.
+    fn begin_drill(
+        &mut self,
+        work: &mut Work<'_>,
+        run: &mut DrillRun,
+        by: &Actor,
+    ) -> Result<(), (DrillOutcome, String)> {
+        if let Some(id) = self.stranded_by(run) {
+            let note = format!("{id} has no other endpoint that is up");
+            return Err((DrillOutcome::CapacityCheckFailed, note));
+        }
+        let until = run.deadline();
+        for (id, service) in run.services.iter().filter(|(_, service)| !service.left.is_empty()) {
+            let (drill, endpoints) = (run.drill.clone(), service.left.clone());
+            let injected = self.inject_fault(work, id, InjectedFault { drill, endpoints, until });
+            injected.map_err(|why| (DrillOutcome::Interrupted, format!("{id}: {why}")))?;
+        }
+        if let Some(plan) = &run.spec.plan {
+            let request = request_for(run, plan);
+            let started = self.start_run(work, &request, by.clone(), Some(run.drill.clone()));
+            started.map_err(|why| (DrillOutcome::Failed, why.to_string()))?;
+        }
+        self.adopt_runs(run);
+        Ok(())
+    }
+
+    fn new_drill_run(&self, name: &ResourceName, spec: &Drill, by: &Actor) -> DrillRun {
+        let plans = self.plans_of_drill(spec);
+        let services = self.services_of_drill(spec, &plans);
+        let specs: Vec<&Service> = services.iter().map(|service| &*service.spec).collect();
+        let drilled = |service: &&Service| {
+            let left = spec.fault.endpoints_of(service);
+            (service.id.clone(), DrilledService { left, moved: false })
+        };
+        let detection = |service: &&Service| {
+            predict(service, Duration::ZERO, GroupTimes::default()).total().worst
+        };
+        let moves = spec.plan.is_some() || spec.fault.hits_endpoints();
+        let objectives = || specs.iter().map(|service| service.context.objectives);
+        let of_plan = plans.first().and_then(|plan| plan.rto);
+        let back = spec.back.as_ref().and_then(|to| RecoveryPlan::named(&self.data.resources, to));
+        DrillRun {
+            id: self.data.drills.runs.keys().next_back().map_or(1, |last| last + 1),
+            drill: name.clone(),
+            spec: spec.clone(),
+            digest: stored::hash(&(spec, &plans, back, &specs), self.data.logic_version)
+                .to_string(),
+            by: by.name.clone(),
+            stage: DrillStage::Recovering,
+            outcome: DrillOutcome::Pending,
+            note: String::new(),
+            services: specs.iter().map(drilled).collect::<BTreeMap<_, _>>(),
+            agent: None,
+            runs: Vec::new(),
+            times: DrillTimes { started_at: self.data.at, ..DrillTimes::default() },
+            sight: None,
+            detection: specs.iter().filter(|_| moves).map(detection).max().unwrap_or_default(),
+            ttl: (services.iter().filter(|_| moves).map(|service| service.ttl.served).max())
+                .unwrap_or_default(),
+            rto: (spec.rto.or(of_plan).map(|rto| rto.0))
+                .or_else(|| objectives().filter_map(|one| one.rto).min()),
+            rpo: None,
+            rpo_target: objectives().filter_map(|one| one.rpo).min(),
+            sign_offs: Vec::new(),
+        }
+    }
+
+    /// Returns the plan of a drill, and then the plans that its steps run.
+    fn plans_of_drill(&self, spec: &Drill) -> Vec<&RecoveryPlan> {
+        let named = |name: &ResourceName| RecoveryPlan::named(&self.data.resources, name);
+        let Some(plan) = spec.plan.as_ref().and_then(named) else { return Vec::new() };
+        [plan].into_iter().chain(plan.children().into_iter().filter_map(named)).collect()
+    }
+
+    fn services_of_drill(&self, spec: &Drill, plans: &[&RecoveryPlan]) -> Vec<&ServiceState> {
+        let by_region = spec.services.is_empty() && plans.is_empty();
+        let is_drilled = |service: &Service| {
+            spec.services.contains(&service.id)
+                || plans.iter().any(|plan| plan.covers(service))
+                || by_region && !spec.fault.endpoints_of(service).is_empty()
+        };
+        let all = self.data.services.values().map(|service| &**service);
+        all.filter(|service| is_drilled(&service.spec)).collect()
+    }
+
+    /// Checks that all is calm. Errors: what is not.
+    fn check_drill(&self, run: &DrillRun) -> Result<(), String> {
+        if let Some(other) = self.data.drills.running() {
+            return Err(format!("run {} of drill {} has not ended", other.id, other.drill));
+        }
+        let hits = run.services.values().any(|service| !service.left.is_empty());
+        if run.spec.fault.hits_endpoints() && !hits {
+            return Err("its fault names no endpoint of its services".into());
+        }
+        if let Some(freeze) = self.freeze_of_drill(run.services.keys(), &run.by) {
+            return Err(format!("freeze {freeze} is in force"));
+        }
+        let signals = [&run.spec.blocked_by, &run.spec.abort_on].map(|all| DrillSignals::of(all));
+        let mut alerts = self.data.alerts.iter();
+        let signal = alerts.find(|one| signals.iter().any(|all| is_signal(all, one.0, one.1)));
+        if let Some((key, _)) = signal {
+            return Err(format!("alert {key} fires"));
+        }
+        run.services.keys().try_for_each(|id| self.check_drilled(id))
+    }
+
+    fn check_drilled(&self, id: &ServiceId) -> Result<(), String> {
+        self.check_not_ordered(id)?;
+        let is_out = |service: &ServiceState| outage_of(service) != Outage::None;
+        if self.data.services.get(id).is_some_and(|service| is_out(service)) {
+            return Err(format!("{id} has a real outage"));
+        }
+        let mut open = self.data.runs.values().filter(|run| run.is_open());
+        if let Some(run) = open.find(|run| run.targets.contains_key(id)) {
+            return Err(format!("plan {} is moving {id}", run.plan));
+        }
+        match self.placement_of(id) {
+            Some(placement) => Err(format!("plan {} has moved {id}", placement.plan)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a service that the fault leaves without an endpoint, unless a plan brings one up.
+    fn stranded_by<'a>(&self, run: &'a DrillRun) -> Option<&'a ServiceId> {
+        let has_other = |service: &ServiceState, left: &BTreeSet<EndpointName>| {
+            let mut others = service.endpoints.iter().filter(|(name, _)| !left.contains(*name));
+            others.any(|(_, endpoint)| endpoint.verdict == Verdict::Up)
+        };
+        let mut hit = run.services.iter().filter(|(id, drilled)| {
+            run.spec.plan.is_none() && !drilled.left.is_empty() && !self.has_trigger(id)
+        });
+        let stranded = hit.find(|(id, drilled)| {
+            !self.data.services.get(*id).is_some_and(|service| has_other(service, &drilled.left))
+        });
+        stranded.map(|(id, _)| id)
+    }
+
+    /// Returns the agent that a drill cuts off. Errors: the group could not do without it.
+    fn agent_to_cut(&self, spec: &Drill) -> Result<Option<AgentId>, String> {
+        if !spec.fault.hits_agent() {
+            return Ok(None);
+        }
+        let mut agents = self.data.agents.values().map(|state| &state.agent);
+        let id = match &spec.fault.agent {
+            Some(name) => {
+                let agent = agents.find(|agent| agent.name == *name && agent.heard.is_some());
+                agent.ok_or_else(|| format!("the group hears no observer {name}"))?.id
+            }
+            None => self.data.term.ok_or("no agent leads")?.1,
+        };
+        let membership = &self.data.membership;
+        if membership.voters.len() < 3 {
+            return Err("the group has fewer than three voters".into());
+        }
+        if membership.requested.is_some() {
+            return Err("the members of the group are changing".into());
+        }
+        // The last agent may not have heard yet that its drill is over.
+        let ends = self.data.drills.runs.values().filter(|run| run.agent.is_some());
+        let last = ends.filter_map(|run| run.times.reverted_at).next_back();
+        if last.is_some_and(|last| self.data.at.since(last) < 2 * DrillRun::LEASE) {
+            return Err(format!("an agent was cut off less than {:?} ago", 2 * DrillRun::LEASE));
+        }
+        self.check_voters(None).map(|()| Some(id))
+    }
+}
