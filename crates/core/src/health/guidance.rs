@@ -103,16 +103,18 @@ pub struct ServicePlacement {
     pub layout: PoolLayout,
     /// Time at which the layout began.
     pub set_at: Timestamp,
-    /// Pool that served before the run first placed the service; only for `failover`.
+    /// Pool in charge before the run first placed the service; only for `failover`.
     pub from: Option<PoolName>,
     /// `true` once the answer has followed the layout.
     pub reached: bool,
+    /// `true` if the layout's pool had all answers before the run gave it a share.
+    pub had_all: bool,
 }
 
 impl ServicePlacement {
     /// Returns `true` if the pool gets all answers; a ramp takes none from a pool that had them all.
     pub(crate) fn is_whole(&self) -> bool {
-        self.layout.share == PoolLayout::WHOLE || self.from == self.layout.pool
+        self.layout.share == PoolLayout::WHOLE || self.had_all
     }
 }
 

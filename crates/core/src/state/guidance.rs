@@ -14,7 +14,7 @@ use alloc::vec::Vec;
 
 use super::safety::{allows_placement, missing, overridden};
 use super::{ServiceState, State, Touch, Work};
-use crate::decision::{Basis, BlockReason, Footing, Served, Standing, Step};
+use crate::decision::{Basis, BlockReason, Footing, Selection, Served, Standing, Step};
 use crate::event::Event;
 use crate::guidance::{
     FailedPool, GuidanceChange, InjectedFault, PlaceRequest, ServicePlacement, Unplaceable,
@@ -298,13 +298,18 @@ impl ServiceState {
         match change {
             GuidanceChange::Placed { plan, run, layout } => {
                 let earlier = guidance.placement.take().filter(|placed| placed.run == *run);
+                let Selection { active, basis, .. } = &self.selection;
+                let has_all = active.is_some() && *active == layout.pool && *basis != Basis::Split;
+                let goes_on = earlier.as_ref().filter(|placed| placed.layout.pool == layout.pool);
+                let had_all = goes_on.map_or(has_all, |placed| placed.had_all);
                 guidance.placement = Some(ServicePlacement {
                     plan: plan.clone(),
                     run: *run,
                     layout: layout.clone(),
                     set_at: at,
-                    from: earlier.map_or_else(|| self.selection.active.clone(), |it| it.from),
+                    from: earlier.map_or_else(|| self.automatic.active.clone(), |it| it.from),
                     reached: false,
+                    had_all,
                 });
             }
             GuidanceChange::Unplaced { back, .. } => {

@@ -57,6 +57,7 @@ impl Convert for ServicePlacement {
             set_at_ms: self.set_at.0,
             former_pool: self.from.as_ref().map(ToString::to_string),
             reached: self.reached,
+            had_all: self.had_all,
         }
     }
 
@@ -68,6 +69,7 @@ impl Convert for ServicePlacement {
             set_at: Timestamp(proto.set_at_ms),
             from: parse_option("former_pool", proto.former_pool.as_ref())?,
             reached: proto.reached,
+            had_all: proto.had_all,
         })
     }
 }

@@ -439,7 +439,7 @@ const SHAPES: &[Shape] = shapes! {
     ServiceContext { owner depends_on objectives @11 redundancy @11 }
     ServiceDns { name ttl ttl_min tier txt https }
     ServiceOwner { team escalation runbook chat steward runbook_reviewed @10 }
-    ServicePlacement { plan run layout set_at from reached }
+    ServicePlacement { plan run layout set_at from reached had_all }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at
         endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13 }
     Settings { warm_up max_moves window ttl_floor upgrade_after @2 }

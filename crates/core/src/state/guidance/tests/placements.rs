@@ -161,6 +161,17 @@ fn a_fault_moves_the_answer_but_no_verdict_alert_or_budget_and_ends_by_itself() 
 }
 
 #[test]
+fn the_end_of_a_drill_leads_back_at_once_even_if_its_fault_moved_the_answer_first() {
+    let mut shop = Shop::new(|service| service.failover.failback = crate::spec::Failback::Manual);
+    shop.inject(&["eu"]).expect("possible");
+    shop.place(to("us", 10)).expect("possible");
+    assert_eq!(shop.serves(), "us");
+    shop.unplace(true);
+    shop.pass(MINUTE);
+    assert_eq!((shop.serves(), shop.brake()), ("eu".into(), None));
+}
+
+#[test]
 fn a_fault_yields_to_pauses_orders_and_real_failures() {
     let deeds: [fn(&mut Shop); 4] = [
         Shop::pause,
