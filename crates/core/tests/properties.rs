@@ -9,6 +9,8 @@ mod intent;
 mod lower;
 #[path = "properties/objectives.rs"]
 mod objectives;
+#[path = "properties/runs.rs"]
+mod runs;
 #[path = "properties/safety.rs"]
 mod safety;
 #[path = "properties/secondary.rs"]
@@ -99,7 +101,12 @@ impl Watched {
             let observed = ask(self.node, view, status, index);
             let answered = checker.check_answer(&observed);
             prop_assert_eq!(answered, Ok(()), "service {} at entry {}", id, index);
-            let ordered = view.overrides.values().any(|order| order.service == *id);
+            // The answer follows a placement, and its end, in the next entry.
+            let data = self.state.snapshot();
+            let is_due = data.services.get(id).is_some_and(|it| it.recheck == Some(data.at));
+            let ordered = view.overrides.values().any(|order| order.service == *id)
+                || status.guidance.placement.is_some()
+                || is_due && !data.runs.is_empty();
             let hidden = self.hidden_dead(id);
             prop_assert_eq!(hidden, None, "down, not told, and let in at entry {}", index);
             if status.blocked.is_none() && !ordered {
@@ -218,6 +225,11 @@ fn any_intents() -> impl Strategy<Value = Vec<Intent>> {
     ]
 }
 
+/// Those, or logs with runs, whose steps may take several entries of the same moment.
+fn any_or_runs() -> impl Strategy<Value = Vec<Intent>> {
+    prop_oneof![3 => any_intents().boxed(), 1 => runs::intents_with_runs(ENTRIES).boxed()]
+}
+
 proptest! {
     #![proptest_config(config())]
 
@@ -249,7 +261,7 @@ proptest! {
 
     /// A snapshot at any point and the rest of the log give what the whole log gives.
     #[test]
-    fn a_snapshot_and_the_tail_give_the_same(intents in any_intents(), at in 0usize..ENTRIES) {
+    fn a_snapshot_and_the_tail_give_the_same(intents in any_or_runs(), at in 0usize..ENTRIES) {
         let mut checker = Checker::new();
         let (entries, mut whole) = log_of(&intents, &mut checker)?;
         let at = at.min(entries.len());
@@ -270,6 +282,17 @@ proptest! {
         prop_assert_eq!(whole.hash(), restored.state.hash());
         prop_assert_eq!(whole.view(), restored.state.view());
         prop_assert_eq!(whole.next_deadline(), restored.state.next_deadline());
+    }
+
+    /// No service is in two open runs, and no run is stuck.
+    #[test]
+    fn every_run_goes_on_or_waits_for_a_person(intents in runs::intents_with_runs(ENTRIES)) {
+        let mut state = State::new(GroupId(1));
+        let mut clock = Timestamp(1_767_225_600_000);
+        for (index, intent) in (1..).zip(&intents) {
+            state.apply(index, &lower(intent, &state, &mut clock));
+            runs::check(state.snapshot())?;
+        }
     }
 
     /// The audit log alone gives every ledger, and no figure is impossible.
@@ -319,7 +342,7 @@ proptest! {
 
     /// After every entry, exactly those alerts fire whose conditions hold.
     #[test]
-    fn alerts_follow_from_the_state(intents in any_intents()) {
+    fn alerts_follow_from_the_state(intents in any_or_runs()) {
         let mut state = State::new(GroupId(1));
         let mut clock = Timestamp(1_767_225_600_000);
         let command = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };

@@ -109,6 +109,7 @@ pub(crate) enum What {
     Logic(u32),
     Objective(Measured),
     Safety(Careful),
+    Run(crate::runs::Planned),
 }
 
 #[derive(Debug, Clone)]

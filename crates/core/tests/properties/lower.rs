@@ -36,7 +36,7 @@ pub(crate) fn lower(intent: &Intent, state: &State, clock: &mut Timestamp) -> En
     };
     let command = command(&intent.what, state, at);
     let kind = match &command {
-        _ if matches!(intent.what, What::Objective(_)) => ActorKind::System,
+        _ if matches!(intent.what, What::Objective(_) | What::Run(_)) => ActorKind::System,
         Command::RecordObservations(_) => ActorKind::Agent,
         Command::AdvanceTime | Command::BeginTerm { .. } => ActorKind::System,
         _ => ActorKind::Person,
@@ -106,6 +106,7 @@ fn command(what: &What, state: &State, at: Timestamp) -> Command {
         What::Logic(version) => Command::RaiseLogicVersion { version: *version },
         What::Objective(what) => what.command(&service_id(0), at),
         What::Safety(what) => what.command(&service_id(0), state),
+        What::Run(what) => what.command(state),
     }
 }
 

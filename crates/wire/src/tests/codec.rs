@@ -123,6 +123,21 @@ proptest! {
     }
 
     #[test]
+    fn snapshots_hold_runs(run in value::plan_run(), percent: u16) {
+        let mut snapshot = State::new(GroupId(1)).snapshot().clone();
+        for (id, target) in &run.targets {
+            let report = holdfast_core::run::Headroom { percent, at: run.started_at };
+            snapshot.headroom.insert(id.clone(), [(target.to.clone(), report)].into());
+        }
+        snapshot.fired.insert(run.plan.clone());
+        snapshot.runs.insert(run.id, Arc::new(run));
+        prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
+        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        prop_assert_eq!(stored.unlisted, None);
+        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+    }
+
+    #[test]
     fn snapshots_hold_objectives(objective in value::objective()) {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         snapshot.objectives.insert("up".parse().expect("a name"), Arc::new(objective));

@@ -8,6 +8,7 @@ mod guidance;
 mod incident;
 mod lookup;
 mod objective;
+mod run;
 mod service;
 mod zone;
 
@@ -66,6 +67,7 @@ pub(super) use self::event::*;
 pub(super) use self::incident::*;
 pub(super) use self::lookup::*;
 pub(super) use self::objective::*;
+pub(super) use self::run::plan_run;
 pub(super) use self::service::*;
 pub(super) use self::zone::*;
 

@@ -252,3 +252,51 @@ spec:
     steward: ann
     runbook_reviewed: 2026-12-01
   depends_on: [{ service: payments }, { service: eu/search, type: soft }]
+---
+apiVersion: holdfast/v1
+kind: Plan
+metadata: { name: shop-away }
+spec:
+  direction: away
+  services: [eu/shop]
+  from: eu
+  to: us
+  trigger: ask
+  rto: 5m
+  steps:
+    - { type: check, timeout: 30s }
+    - { type: hook, name: close, hook: routes, action: withdraw, undo: announce, ungraceful: try }
+    - { type: lag, hook: storage, ungraceful_hook: replica-lag, max_lag: 5s }
+    - { type: switch, share: 100 }
+    - type: hook
+      name: promote
+      hook: storage
+      parameters: { volume: shop }
+      undo: demote
+      undo_hook: routes
+      on_failure: ask
+    - { type: wait_ttl }
+    - { type: verify, with_previous: true }
+    - { type: notify, message: the shop runs in us }
+---
+apiVersion: holdfast/v1
+kind: Plan
+metadata: { name: back-to-eu }
+spec:
+  direction: back
+  region: eu
+  wave_size: 50
+  steps:
+    - { type: approval, once: true, by_other: true }
+    - { type: capacity, needs: 100, headroom: 120 }
+    - { type: ramp, shares: [10, 50, 100], every: 2m, hook: replica-lag, max_errors: 0.5 }
+    - { type: bake, duration: 10m, services: [eu/shop] }
+    - { type: release }
+---
+apiVersion: holdfast/v1
+kind: Plan
+metadata: { name: everything }
+spec:
+  steps:
+    - { type: plan, plan: shop-away }
+    - { type: wait, duration: 1m }

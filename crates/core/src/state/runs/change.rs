@@ -28,7 +28,6 @@ impl State {
         actor: &Actor,
         command: &Command,
     ) -> Result<Option<ResourceName>, Rejection> {
-        let of_plan = |verb, name: &ResourceName| Ask::new(verb, "plan", name);
         let (name, plans, approves) = match command.change() {
             Command::StartRun(request) => {
                 let Ok((name, plan)) = self.plan_of(&request.of) else { return Ok(None) };
@@ -45,35 +44,43 @@ impl State {
             Command::ApplyResource { resource, .. } => {
                 if RecoveryPlan::of(&resource.spec).is_some_and(|it| it.trigger != Trigger::Manual)
                 {
-                    self.index.rights.check(actor, &of_plan(Verb::Order, &resource.name))?;
+                    self.index
+                        .rights
+                        .check(actor, &Ask::new(Verb::Order, "plan", &resource.name))?;
                 }
                 return Ok(None);
             }
             _ => return Ok(None),
         };
-        let may = |verb| {
-            let mut binding: Option<&ResourceName> = None;
-            for plan in &plans {
-                let services = self.services_of(plan).into_iter();
-                let mut asks: Vec<Ask> =
-                    services.map(|it| Ask::new(verb, "service", &it.spec.id)).collect();
-                if asks.is_empty() {
-                    asks.push(of_plan(verb, &name));
-                }
-                for ask in &asks {
-                    let found = self.index.rights.check(actor, ask)?;
-                    // A use of the role breakglass is never hidden behind another binding.
-                    if binding.is_none_or(|known| !self.index.rights.is_breakglass(known)) {
-                        binding = found;
-                    }
-                }
-            }
-            Ok::<_, Rejection>(binding.cloned())
-        };
+        let may = |verb| self.may_for_all(actor, verb, (&name, plans.as_slice()));
         match may(Verb::Order) {
             Err(denied) if approves => may(Verb::Approve).map_err(|_| denied),
             allowed => allowed,
         }
+    }
+
+    /// Returns the binding that allows a verb on every service of these plans. Errors: the denial.
+    fn may_for_all(
+        &self,
+        actor: &Actor,
+        verb: Verb,
+        (name, plans): (&ResourceName, &[RecoveryPlan]),
+    ) -> Result<Option<ResourceName>, Rejection> {
+        let (rights, mut binding) = (&self.index.rights, None::<&ResourceName>);
+        for plan in plans {
+            let services = self.services_of(plan).into_iter();
+            let mut asks: Vec<Ask> =
+                services.map(|it| Ask::new(verb, "service", &it.spec.id)).collect();
+            if asks.is_empty() {
+                asks.push(Ask::new(verb, "plan", name));
+            }
+            for ask in &asks {
+                let found = rights.check(actor, ask)?;
+                // A use of the role breakglass is never hidden behind another binding.
+                binding = binding.filter(|known| rights.is_breakglass(known)).or(found);
+            }
+        }
+        Ok(binding.cloned())
     }
 
     /// Checks that plans run each other one level deep at most. Errors: this one would go deeper.

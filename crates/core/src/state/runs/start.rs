@@ -22,7 +22,7 @@ const EVACUATE: &str = "evacuate";
 /// Name of the built-in plan that ends an evacuation.
 const RETURN: &str = "return";
 /// Most safety rules that a run overrides.
-const MOST_RULES: usize = 32;
+const MOST_RULES: usize = 16;
 
 pub(super) fn refused(problem: String, next_step: impl Into<String>) -> Rejection {
     Rejection::Run { problem, next_step: next_step.into() }

@@ -206,6 +206,7 @@ fn pause_command() -> impl Strategy<Value = Command> {
         }),
         (paused_part(), text()).prop_map(|(part, reason)| Command::EndPause { part, reason }),
         guidance::steer().boxed(),
+        run::run_command().boxed(),
     ]
 }
 
@@ -431,6 +432,7 @@ pub(in crate::tests) fn outcome() -> impl Strategy<Value = Outcome> {
         }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Signing { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Frozen { problem, next_step }),
+        (text(), text()).prop_map(|(problem, next_step)| Rejection::Run { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Unsafe { problem, next_step }),
         (text(), text()).prop_map(|(name, zones)| Rejection::OutsideZones { name, zones }),
         (text(), text(), text()).prop_map(|(name, user, next_step)| Rejection::InUse {

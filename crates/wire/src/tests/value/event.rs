@@ -90,6 +90,7 @@ pub(in crate::tests) fn event() -> impl Strategy<Value = Event> {
             .prop_map(|(order, by, reason)| Event::OverrideEnded { order, by, reason }),
         pause().prop_map(Event::AutomationPaused),
         guidance::guided().boxed(),
+        run::run_event().boxed(),
         (paused_part(), pause()).prop_map(|(part, pause)| Event::PartPaused { part, pause }),
         (paused_part(), text(), text()).prop_map(|(part, by, reason)| Event::PartResumed {
             part,

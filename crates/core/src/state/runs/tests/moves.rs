@@ -1,0 +1,129 @@
+//! Switches, ramps, bake times, and what follows them.
+
+use super::*;
+use crate::spec::{Exclusive, Failback};
+
+#[test]
+fn a_ramp_grows_while_errors_are_low_and_returns_when_they_rise() {
+    let mut site = Site::new();
+    site.go(json!([
+        { "type": "check", "hook": "pg" },
+        { "type": "ramp", "shares": [10, 50, 100], "every": "1s", "hook": "pg", "max_errors": 1 },
+    ]));
+    site.answer("query", 2);
+    assert_eq!((site.share(), site.serves("db")), (Some(10), "eu us".into()));
+    site.pass(5 * SECOND);
+    assert_eq!(site.share(), Some(10), "silence opens no gate");
+    site.answer("query", 3);
+    assert_eq!(site.share(), Some(50));
+    site.pass(3 * SECOND);
+    site.answer("query", 4);
+    site.is(RunState::RolledBack, "errors are at 4, above 3");
+    assert_eq!((site.share(), site.serves("db")), (None, "eu".into()));
+}
+
+#[test]
+fn a_ramp_goes_only_as_far_as_the_reported_headroom() {
+    let mut site = Site::new();
+    let room =
+        |percent| Command::ReportHeadroom { service: named("db"), pool: named("us"), percent };
+    site.must(room(30));
+    site.go(json!([{ "type": "ramp", "shares": [25, 100], "every": "1s" }]));
+    site.pass(10 * MINUTE - 5 * SECOND);
+    site.is(RunState::Blocked, "room for 30 % of the load, not 75 %");
+    assert_eq!(site.share(), Some(25));
+    site.must(room(75));
+    site.pass(2 * SECOND);
+    site.is(RunState::Succeeded, "");
+}
+
+#[test]
+fn a_target_that_fails_while_it_bakes_is_left_again() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "switch" }, { "type": "bake", "duration": "10m" }]));
+    site.pass(MINUTE);
+    site.see("db", &["us"], ObserverState::Down);
+    site.is(RunState::RolledBack, "pool us is down");
+    assert_eq!((site.share(), site.serves("db")), (None, "eu".into()));
+}
+
+#[test]
+fn a_watch_that_nobody_answers_asks_a_person_and_moves_nothing() {
+    let mut site = Site::new();
+    let bake = json!({ "type": "bake", "duration": "1s", "hook": "pg", "max_errors": 1 });
+    site.go(json!([{ "type": "switch" }, bake]));
+    site.pass(11 * MINUTE);
+    site.is(RunState::Blocked, "not done after 10m1s");
+    assert_eq!(site.serves("db"), "us");
+}
+
+#[test]
+fn a_switch_waits_for_its_pool_and_nobody_overrides_it() {
+    let mut site = Site::new();
+    site.see("db", &["us"], ObserverState::Down);
+    site.go(json!([{ "type": "switch" }]));
+    site.is(RunState::Blocked, "pool us is not up");
+    site.change_as("ann", 1, RunChange::Override).expect_err("later steps rely on it");
+    site.see("db", &["us"], ObserverState::Up);
+    site.is(RunState::Succeeded, "");
+}
+
+#[test]
+fn clients_have_seen_a_move_after_its_ttl_and_a_look_at_the_present_answer() {
+    let mut site = Site::new();
+    let old = site.service("db").epoch;
+    site.go(json!([{ "type": "switch" }, { "type": "wait_ttl" }, { "type": "verify" }]));
+    site.pass(30 * SECOND);
+    assert_eq!(site.run(1).unverified().count(), 0);
+    site.pass(4 * SECOND);
+    for (epoch, state) in
+        [(old, RunState::Running), (site.service("db").epoch, RunState::Succeeded)]
+    {
+        assert_eq!(site.run(1).unverified().count(), 1);
+        site.must(Command::RecordSeen { run: RunId(1), seen: [(named("db"), epoch)].into() });
+        site.is(state, "");
+    }
+    assert_eq!(site.run(1).phases.seen_at, Some(site.now));
+}
+
+#[test]
+fn a_plan_back_leaves_no_placement() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "drain" }]));
+    assert_eq!(site.serves("db"), "us");
+    let steps = json!([{ "type": "switch" }, { "type": "release" }]);
+    site.plan(
+        "back",
+        json!({ "services": ["db"], "direction": "back", "to": "eu", "steps": steps }),
+    );
+    site.start(RunOf::Plan(named("back"))).expect("possible");
+    assert_eq!((site.run(2).state, site.share()), (RunState::Succeeded, None));
+    assert_eq!(site.serves("db"), "eu");
+    site.change_as("ann", 1, RunChange::Rollback).expect_err("a later run took the service");
+    site.change_as("ann", 2, RunChange::Rollback).expect("possible");
+    assert_eq!(site.serves("db"), "us", "the drain is back");
+}
+
+#[test]
+fn the_step_behind_a_switch_waits_until_the_old_writer_has_stopped() {
+    let mut service = declared("db");
+    service.failover.exclusive = Some(Exclusive::default());
+    service.failover.failback = Failback::Manual;
+    let mut site = Site::with([service].into());
+    let expire = |site: &mut Site| {
+        let service: ServiceId = named("db");
+        let epoch = site.state.data.authorizations.get(&service).expect("granted").epoch;
+        site.must(Command::ExpireLeases { grants: [(service, epoch)].into() });
+        site.settle();
+    };
+    let promote = json!({ "type": "hook", "name": "promote", "hook": "pg" });
+    site.go(json!([{ "type": "switch" }, promote]));
+    assert!(site.calls().is_empty());
+    expire(&mut site);
+    site.answer("promote", 0);
+    site.change(RunChange::Rollback);
+    site.is(RunState::RollingBack, "");
+    expire(&mut site);
+    site.is(RunState::RolledBack, "");
+    assert_eq!((site.serves("db"), site.share()), ("eu".into(), None));
+}

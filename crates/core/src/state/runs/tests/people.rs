@@ -1,0 +1,137 @@
+//! Triggers, approvals, pauses, aborts, rights and dry runs.
+
+use super::*;
+
+fn triggered(trigger: &str) -> Site {
+    let mut site = Site::new();
+    let plan = json!({ "services": ["db"], "from": "eu", "trigger": trigger, "steps": database() });
+    site.plan("away", plan);
+    site
+}
+
+#[test]
+fn a_verdict_starts_the_ungraceful_variant_and_dns_waits_for_it() {
+    let mut site = triggered("auto");
+    let failed_at = site.now;
+    site.see("db", &["eu"], ObserverState::Down);
+    assert_eq!(site.serves("db"), "eu");
+    site.answer("lag", 1);
+    site.answer("promote", 0);
+    site.is(RunState::Succeeded, "");
+    assert_eq!((site.serves("db"), site.run(1).steps[1].state), ("us".into(), StepState::Skipped));
+    assert_eq!(site.run(1).phases.detected_at, Some(failed_at));
+    assert!(site.run(1).phases.durations()[..4].iter().all(|(_, took)| took.is_some()));
+}
+
+#[test]
+fn a_failure_starts_one_run_and_the_next_failure_another() {
+    let mut site = triggered("auto");
+    site.see("db", &["eu"], ObserverState::Down);
+    site.change(RunChange::Abort);
+    site.is(RunState::Aborted, "nothing was undone");
+    assert!(site.calls().is_empty());
+    site.must(Command::BeginTerm { term: 2, leader: AgentId(1) });
+    site.pass(10 * MINUTE);
+    assert_eq!(site.state.data.runs.len(), 1);
+    site.see("db", &["eu"], ObserverState::Up);
+    site.see("db", &["eu"], ObserverState::Down);
+    assert!(site.run(2).is_open());
+}
+
+#[test]
+fn a_pause_of_automation_holds_a_trigger_back() {
+    let mut site = triggered("auto");
+    site.must(Command::Pause { reason: "x".into(), lasting: MINUTE });
+    site.see("db", &["eu"], ObserverState::Down);
+    assert!(site.state.data.runs.is_empty());
+    site.pass(MINUTE);
+    site.answer("lag", 0);
+}
+
+#[test]
+fn a_trigger_that_asks_does_nothing_without_a_person() {
+    let mut site = triggered("ask");
+    site.see("db", &["eu"], ObserverState::Down);
+    site.is(RunState::Waiting, "step start waits for an approval");
+    site.see("db", &["eu"], ObserverState::Up);
+    site.is(RunState::Aborted, "works again");
+    site.see("db", &["eu"], ObserverState::Down);
+    site.pass(MINUTE);
+    let decided_at = site.now;
+    site.change_as("ann", 2, RunChange::Approve).expect("possible");
+    site.answer("lag", 0);
+    assert_eq!(site.run(2).phases.decided_at, Some(decided_at));
+}
+
+#[test]
+fn the_starter_cannot_give_the_approval_of_another_person() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "approval", "by_other": true }, { "type": "switch" }]));
+    let denied = site.change_as("ann", 1, RunChange::Approve);
+    assert!(matches!(denied, Err(Rejection::Denied { .. })), "{denied:?}");
+    site.change_as("ann", 1, RunChange::Override).expect_err("it is not blocked");
+    let busy = site.start(RunOf::Plan(named("away"))).expect_err("one run at a time");
+    assert_eq!(busy.to_string(), "run 1 of plan away has service db");
+    site.change_as("bob", 1, RunChange::Approve).expect("possible");
+    assert_eq!(site.serves("db"), "us");
+}
+
+#[test]
+fn a_paused_run_ends_its_step_and_begins_no_other() {
+    let mut site = Site::new();
+    site.go(database());
+    site.change(RunChange::Pause);
+    site.answer("demote", 0);
+    site.is(RunState::Paused, "");
+    assert!(site.calls().is_empty());
+    site.change(RunChange::Resume);
+    site.answer("lag", 0);
+    site.change(RunChange::Abort);
+    assert_eq!(site.serves("db"), "us", "an abort undoes nothing");
+}
+
+#[test]
+fn a_run_needs_the_right_to_order_each_of_its_services() {
+    let mut site = Site::with([declared("db"), declared("shop")].into());
+    let steps = json!([{ "type": "approval" }]);
+    site.plan("one", json!({ "services": ["db"], "steps": steps }));
+    site.plan("both", json!({ "region": "eu", "steps": steps }));
+    for (name, binding) in [
+        ("root", json!({ "role": "admin", "subjects": ["user:root"] })),
+        ("people", json!({ "role": "operator", "subjects": ["user:ann"], "on": ["service/db"] })),
+        ("boss", json!({ "role": "approver", "subjects": ["user:bob"] })),
+    ] {
+        site.declare(ResourceKind::Binding, name, binding).expect("possible");
+    }
+    let denied = site.start(RunOf::Plan(named("both"))).expect_err("shop is not hers");
+    assert!(denied.to_string().ends_with("`order` on service/shop"), "{denied}");
+    site.start(RunOf::Plan(named("one"))).expect("possible");
+    site.change_as("bob", 1, RunChange::Abort).expect_err("he only approves");
+    site.change_as("bob", 1, RunChange::Approve).expect("possible");
+    for (trigger, is_allowed) in [("manual", true), ("auto", false)] {
+        let written = json!({ "region": "eu", "trigger": trigger, "steps": steps });
+        let spec = ResourceSpec::read(ResourceKind::Plan, written).expect("it can be read");
+        let resource = Resource { name: named("new"), spec };
+        let deployer = Actor::new(ActorKind::Workload, "ci");
+        let result = site.apply(deployer, Command::ApplyResource { resource, if_revision: None });
+        assert_eq!(result.is_ok(), is_allowed, "{result:?}");
+    }
+}
+
+#[test]
+fn a_dry_run_says_what_each_step_would_do_now() {
+    let mut site = Site::new();
+    site.plan("away", json!({ "services": ["db"], "from": "eu", "steps": database() }));
+    site.see("db", &["us"], ObserverState::Down);
+    let dry = site.state.dry_run(&request(RunOf::Plan(named("away")))).expect("possible");
+    let told: Vec<_> = dry.steps.iter().map(|it| (&*it.would, it.problem.as_deref())).collect();
+    let down = Some("db: pool us is not up");
+    let expected = [
+        ("db: wait until pool us is up", down),
+        ("db: call demote of hook pg for pool us", None),
+        ("db: wait for a lag of at most 1m, asking hook pg", None),
+        ("db: lead 100 % to pool us", down),
+        ("db: call promote of hook pg for pool us", None),
+    ];
+    assert_eq!(told, expected);
+}

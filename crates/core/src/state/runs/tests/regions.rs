@@ -1,0 +1,82 @@
+//! Runs of many services, in waves.
+
+use super::*;
+use crate::spec::Dependency;
+
+fn needing(name: &str, needed: &str) -> Service {
+    let mut service = declared(name);
+    service.context.depends_on.push(Dependency { service: named(needed), soft: false });
+    service
+}
+
+fn evacuation(back: bool, wave_size: Option<u16>) -> RunOf {
+    RunOf::Region { region: named("eu"), to: None, back, wave_size }
+}
+
+#[test]
+fn needed_services_go_first_and_a_failed_wave_stops_the_rest() {
+    let services = [needing("api", "db"), declared("db"), needing("web", "api")];
+    let mut site = Site::with(services.into());
+    let steps = json!([{ "type": "hook", "name": "scale", "hook": "pg" }, { "type": "switch" }]);
+    site.plan("leave", json!({ "region": "eu", "steps": steps }));
+    site.start(RunOf::Plan(named("leave"))).expect("possible");
+    assert_eq!(site.answer("scale", 0).service, Some(named("db")));
+    site.refuse("scale");
+    site.is(RunState::Failed, "step scale of wave 2 failed: api: ");
+    assert_eq!(["db", "api", "web"].map(|name| site.serves(name)), ["us", "eu", "eu"]);
+}
+
+#[test]
+fn services_in_a_circle_go_last_and_together() {
+    let services = [needing("a", "b"), needing("b", "a"), declared("c")];
+    let waves = crate::run::waves(&services.each_ref(), None);
+    let names = waves.iter().map(|wave| wave.iter().map(|id| id.name()).collect::<String>());
+    assert_eq!(names.collect::<Vec<_>>(), ["c", "ab"]);
+}
+
+#[test]
+fn a_step_for_all_is_taken_before_the_first_wave_or_behind_the_last() {
+    let mut site = Site::with([declared("canary"), needing("shop", "canary")].into());
+    let steps = json!([
+        { "type": "approval", "once": true },
+        { "type": "switch" },
+        { "type": "bake", "duration": "1m", "services": ["canary"] },
+        { "type": "hook", "name": "ticket", "hook": "pg", "once": true },
+    ]);
+    site.plan("leave", json!({ "region": "eu", "steps": steps }));
+    site.start(RunOf::Plan(named("leave"))).expect("possible");
+    site.change(RunChange::Approve);
+    assert_eq!(["canary", "shop"].map(|name| site.serves(name)), ["us", "eu"]);
+    site.pass(MINUTE);
+    assert_eq!(site.serves("shop"), "us");
+    assert_eq!(site.answer("ticket", 0).from.region, Some(named("eu")));
+    site.is(RunState::Succeeded, "");
+}
+
+#[test]
+fn a_region_that_is_down_starts_its_plan_once() {
+    let mut site = Site::with((0..9).map(|number| declared(&format!("s{number}"))).collect());
+    let steps = json!([{ "type": "drain" }]);
+    site.plan("leave", json!({ "region": "eu", "trigger": "auto", "steps": steps }));
+    site.see("s1", &["eu"], ObserverState::Down);
+    assert!(site.state.data.runs.is_empty(), "one service is no region");
+    site.see("s", &["eu"], ObserverState::Down);
+    site.pass(MINUTE);
+    site.is(RunState::Succeeded, "");
+    assert_eq!((site.state.data.runs.len(), site.run(1).targets.len()), (1, 9));
+}
+
+#[test]
+fn a_thousand_services_leave_a_region_with_one_entry_for_each_wave() {
+    let names: Vec<String> = (0..1000).map(|number| format!("s{number}")).collect();
+    let mut site = Site::with(names.iter().map(|name| declared(name)).collect());
+    for (back, served) in [(false, "us"), (true, "eu")] {
+        let before = site.state.index();
+        site.start(evacuation(back, Some(250))).expect("possible");
+        assert!(names.iter().all(|name| site.serves(name) == served), "{served}");
+        // The answers follow the end of a placement in an entry of their own.
+        let most = if back { 9 } else { 5 };
+        assert!(site.state.index() - before <= most, "{}", site.state.index() - before);
+    }
+    site.start(evacuation(true, None)).expect_err("nothing is evacuated");
+}

@@ -1,0 +1,138 @@
+//! Hooks, gates, failures and child plans.
+
+use super::*;
+
+#[test]
+fn each_effect_happens_once_although_the_leader_changes_at_each_step() {
+    let mut site = Site::new();
+    site.go(database());
+    site.plan("away", json!({ "services": ["db"], "steps": [{ "type": "release" }] }));
+    for (term, (action, served)) in (2..).zip([("demote", "eu"), ("lag", "eu"), ("promote", "us")])
+    {
+        let open = site.calls();
+        site.must(Command::BeginTerm { term, leader: AgentId(1) });
+        assert_eq!(site.serves("db"), served);
+        let call = site.answer(action, 3);
+        assert_eq!(call.id, open[0].id, "the same call goes on");
+        assert_eq!((&call.from.pool, &call.to.pool), (&Some(named("eu")), &Some(named("us"))));
+    }
+    site.is(RunState::Succeeded, "");
+    assert!(site.calls().is_empty() && site.alerts().is_empty());
+    assert_eq!(site.run(1).rpo(), Some(3 * SECOND));
+    assert!(site.events.contains(&Event::RunEnded(site.run(1).summary())));
+}
+
+#[test]
+fn a_lag_above_the_rpo_blocks_until_somebody_overrides_it() {
+    let mut site = Site::new();
+    site.go(database());
+    site.answer("demote", 0);
+    site.answer("lag", 90);
+    site.is(RunState::Blocked, "db: the lag is 1m30s, and the RPO 1m");
+    assert_eq!((site.serves("db"), site.alerts()), ("eu".into(), ["RunWaits/1".into()].into()));
+    site.pass(3 * SECOND);
+    site.answer("lag", 80);
+    site.change_as("bob", 1, RunChange::Approve).expect_err("an approval overrides nothing");
+    site.change(RunChange::Override);
+    site.answer("promote", 0);
+    site.is(RunState::Succeeded, "");
+    assert_eq!(site.run(1).rpo(), Some(80 * SECOND));
+    assert_eq!(site.run(1).steps[2].state, StepState::Overridden);
+}
+
+#[test]
+fn headroom_that_does_not_come_in_time_moves_nothing() {
+    let steps = json!([{ "type": "capacity", "timeout": "1m" }, { "type": "switch" }]);
+    for (percent, state, served) in [(99, RunState::Failed, "eu"), (100, RunState::Succeeded, "us")]
+    {
+        let mut site = Site::new();
+        site.go(steps.clone());
+        site.is(RunState::Blocked, "nobody has reported the headroom of pool us");
+        site.must(Command::ReportHeadroom { service: named("db"), pool: named("us"), percent });
+        site.pass(MINUTE);
+        site.is(state, "");
+        assert_eq!(site.serves("db"), served);
+    }
+}
+
+#[test]
+fn a_rollback_undoes_in_reverse_with_the_places_swapped() {
+    let (mut site, mut steps) = (Site::new(), database());
+    steps[4]["on_failure"] = json!("rollback");
+    site.go(steps);
+    site.answer("demote", 0);
+    site.answer("lag", 0);
+    site.refuse("promote");
+    site.is(RunState::RollingBack, "step promote failed: db: hook pg refused: no standby");
+    site.refuse("demote");
+    site.is(RunState::Blocked, "");
+    assert_eq!(site.serves("db"), "us", "clients stay until the new side has stopped");
+    site.change(RunChange::Resume);
+    assert_eq!(site.answer("demote", 0).from.pool, Some(named("us")));
+    assert_eq!((site.serves("db"), site.share()), ("eu".into(), None));
+    assert_eq!(site.answer("promote", 0).to.pool, Some(named("eu")));
+    site.is(RunState::RolledBack, "step promote failed");
+    assert_eq!(site.alerts(), ["RunFailed/1"]);
+    site.pass(61 * MINUTE);
+    assert!(site.alerts().is_empty());
+}
+
+#[test]
+fn a_failed_step_waits_for_the_hook_beside_it() {
+    let mut site = Site::new();
+    site.go(json!([
+        { "type": "capacity", "timeout": "1s" },
+        { "type": "hook", "name": "scale", "hook": "pg", "with_previous": true },
+        { "type": "switch" },
+    ]));
+    site.pass(2 * SECOND);
+    assert!(site.run(1).is_open());
+    site.answer("scale", 0);
+    site.is(RunState::Failed, "step capacity failed: not done after 1s");
+    assert_eq!(site.serves("db"), "eu");
+}
+
+#[test]
+fn a_failure_does_what_its_step_declares() {
+    for (policy, state, served) in [
+        ("stop", RunState::Failed, "eu"),
+        ("continue", RunState::Succeeded, "us"),
+        ("rollback", RunState::RolledBack, "eu"),
+        ("ask", RunState::Blocked, "eu"),
+    ] {
+        let mut site = Site::new();
+        let hook = json!({ "type": "hook", "hook": "pg", "timeout": "1s", "on_failure": policy });
+        site.go(json!([hook, { "type": "switch" }]));
+        site.pass(2 * SECOND);
+        site.is(state, "");
+        assert!(site.serves("db") == served && site.calls().is_empty(), "{policy}");
+    }
+}
+
+#[test]
+fn a_child_plan_runs_inside_its_step_and_is_undone_with_it() {
+    let mut site = Site::new();
+    site.plan("db", json!({ "services": ["db"], "steps": [{ "type": "switch" }] }));
+    let child = json!({ "type": "plan", "plan": "db" });
+    site.plan("all", json!({ "steps": [child, { "type": "notify", "message": "done" }] }));
+    let deeper = json!({ "steps": [{ "type": "plan", "plan": "all" }] });
+    site.declare(ResourceKind::Plan, "top", deeper).expect_err("one level only");
+    site.start(RunOf::Plan(named("all"))).expect("possible");
+    site.is(RunState::Succeeded, "");
+    assert_eq!((site.serves("db"), site.run(2).parent), ("us".into(), Some(RunId(1))));
+    assert_eq!(site.alerts(), ["RunNotice/1:notify"]);
+    site.change(RunChange::Rollback);
+    site.is(RunState::RolledBack, "");
+    assert_eq!((site.serves("db"), site.run(2).state), ("eu".into(), RunState::RolledBack));
+}
+
+#[test]
+fn the_state_keeps_the_last_runs_and_never_uses_an_id_again() {
+    let mut site = Site { checker: None, ..Site::new() };
+    site.plan("look", json!({ "services": ["db"], "steps": [{ "type": "check" }] }));
+    for _ in 0..PlanRun::MOST_ENDED + 5 {
+        site.start(RunOf::Plan(named("look"))).expect("possible");
+    }
+    let ids: Vec<u64> = site.state.data.runs.keys().map(|id| id.0).collect();
+    assert_eq!(ids, (6..=205).collect::<Vec<_>>());
+}
