@@ -18,6 +18,8 @@ const CALLS_PORT: &str = "api/src/calls/entrance.rs";
 const OUTSIDE: &str = "core/src/alert/outside.rs";
 const DNS: &str = "dns/src/serve/config.rs";
 const SERVICE: &str = "core/src/spec/service.rs";
+const DRILL: &str = "core/src/resource/drill.rs";
+const DRILL_RUN: &str = "core/src/log/drill.rs";
 const ZONE: &str = "core/src/spec/zone.rs";
 const REVISION: &str = "core/src/log/revision.rs";
 const APPLY: &str = "core/src/state/apply";
@@ -47,6 +49,17 @@ const ROWS: &[(&str, &[Value])] = &[
     (
         "changes of answers that `coverage` reads for drills",
         &[("cli/src/command/coverage/inventory.rs", "MOST_CHANGES", "")],
+    ),
+    ("services and endpoints that a drill lists, each", &[(DRILL, "MOST_LISTED", "")]),
+    ("signals in `blocked_by` and in `abort_on`, each", &[(DRILL, "MOST_SIGNALS", "")]),
+    ("duration of a drill", &[(DRILL, "LONGEST", "")]),
+    ("lease of an agent that a drill cuts off", &[(DRILL_RUN, "LEASE", "")]),
+    ("services of a drill that agents look up", &[(DRILL_RUN, "MOST_SERVICES", "")]),
+    ("runs of drills that the state keeps", &[(DRILL_RUN, "MOST_RUNS", "")]),
+    ("sign-offs of a drill's run", &[(DRILL_RUN, "MOST_SIGN_OFFS", "")]),
+    (
+        "records in the timeline of `drill verify`",
+        &[("cli/src/command/drill/evidence.rs", "MOST_SHOWN", "")],
     ),
     ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
     (

@@ -41,6 +41,8 @@ fn the_demo_tells_its_story_and_leaves_no_file() -> Result<()> {
         ensure!(once.said().contains(heard), "nobody {heard}: {}", once.said());
     }
 
+    ensure!(once.said().contains("recovery_ms"), "no drill: {}", once.said());
+
     let mut stays = demo(&[])?;
     poll::until("the end of the story", STORY, || {
         let said = stays.said();

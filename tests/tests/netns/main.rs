@@ -15,6 +15,7 @@ mod copies;
 mod dashboards;
 mod disks;
 mod endpoints;
+mod first_drill;
 mod first_steps;
 mod guide;
 mod hanging;

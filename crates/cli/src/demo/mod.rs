@@ -13,6 +13,7 @@ macro_rules! say {
 }
 
 mod cluster;
+mod drill;
 mod duty;
 mod inbox;
 mod report;

@@ -24,6 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::cluster::Cluster;
+use super::drill::rehearse;
 use super::duty::{self, Duty};
 use super::report::{Phases, Report};
 use super::site::Site;
@@ -93,6 +94,9 @@ impl Story {
         );
         let text = "the receiver hears that the failure is over";
         report.step("resolve", text, self.duty.hear_of_end().await?);
+        let text = "a drill counts eu as down, measures the recovery, and reverts";
+        report.step("drill", text, rehearse(&self.api, &self.service).await?);
+        self.await_everywhere(EU).await?;
         let (killed, phases) = self.fail_with_leader().await?;
         let text =
             format!("the leader {killed} and eu's service are killed at once; DNS answers us");

@@ -213,6 +213,28 @@ metadata: { name: careful }
 spec: { matchers: ['tier="0"'], min_regions: 2, switch: failovers, wait: 5m }
 ---
 apiVersion: holdfast/v1
+kind: Drill
+metadata: { name: lose-eu }
+spec:
+  plan: db-away
+  back: db-back
+  services: [shop]
+  fault: { region: eu, pool: eu, endpoints: [eu-1], agent: a2 }
+  duration: 30m
+  hold: 5m
+  rto: 1m
+  start: 2027-01-05T10:00 Europe/Paris
+  repeat: FREQ=WEEKLY
+  except: [2027-12-28]
+  blocked_by: ['severity="critical"']
+  abort_on: ['alertname="BudgetBurnsFast",service="shop"', 'alertname="CheckoutErrors"']
+---
+apiVersion: holdfast/v1
+kind: Drill
+metadata: { name: lose-leader }
+spec: { fault: { leader: true } }
+---
+apiVersion: holdfast/v1
 kind: Exclusion
 metadata: { name: flood }
 spec:

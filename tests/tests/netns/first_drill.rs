@@ -1,0 +1,57 @@
+//! The guide to a first drill, done word for word on the demo's cluster.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use holdfast_tests::guide::{Guide, LIMIT};
+use holdfast_tests::lab::Lab;
+use holdfast_tests::machine::with_machines;
+use holdfast_tests::process::{Process, run};
+use holdfast_tests::{holdfast, poll};
+
+const GUIDE: Guide = Guide(include_str!("../../../docs/guides/your-first-drill.md"));
+/// The demo's whole story, on a busy machine as well.
+const STORY: Duration = Duration::from_secs(120);
+const ANSWER: &str = "dig @127.0.0.1 -p 5300 shop.demo.test +short";
+
+#[test]
+fn a_newcomer_measures_a_recovery_and_a_signal_aborts_a_drill() -> Result<()> {
+    let (dir, mut lab) = (tempfile::tempdir()?, Lab::new()?);
+    let (dir, host) = (dir.path(), lab.host("newcomer", Ipv4Addr::new(10, 77, 0, 60))?);
+    let mut command = host.command(holdfast()?);
+    let demo = Process::start("demo", command.arg("demo").env("TMPDIR", dir), &dir.join("log"))?;
+    let said = poll::until("the end of the story", STORY, || {
+        let said = demo.said();
+        said.contains("The cluster stays up").then(|| said.clone()).context(said)
+    })?;
+    let context = said.split("HOLDFAST_CONTEXT=").nth(1).and_then(|rest| rest.lines().next());
+    let context = context.context("the demo's context")?;
+    let says = |block: &str, parts: &[&str]| -> Result<()> {
+        let mut command = host.command("bash");
+        command.args(["-euo", "pipefail", "-c", block]).current_dir(dir);
+        with_machines(command.env("HOLDFAST_CONTEXT", context), dir)?;
+        let said = run(&mut command)?.ok().with_context(|| block.to_owned())?;
+        ensure!(parts.iter().all(|part| said.contains(part)), "{block} lacks {parts:?}:\n{said}");
+        Ok(())
+    };
+    let awaits = |block: &str, part: &str| poll::until(part, LIMIT, || says(block, &[part]));
+
+    awaits(ANSWER, "127.0.1.1")?;
+    let [first] = GUIDE.steps(1)?;
+    says(&first, &["of drill first: SUCCEEDED", "moved shop", "3 from name servers"])?;
+
+    let [start, list, signal] = GUIDE.steps(2)?;
+    says(&start, &["has started"])?;
+    awaits(&list, "holding")?;
+    says(ANSWER, &["127.0.2.1"])?;
+    says(&signal, &["of drill weekly: FAILED", "ServiceDown", "exit code 1", "127.0.1.1"])?;
+
+    let [leader] = GUIDE.steps(3)?;
+    says(&leader, &["of drill leader: SUCCEEDED"])?;
+
+    let [evidence] = GUIDE.steps(4)?;
+    says(&evidence, &["by you: reviewed", "participants: you", "every hash fits"])?;
+    let forged = "sed s/Succeeded/Failed/ first.jsonl >forged; ! holdfast drill verify forged 2>&1";
+    says(forged, &["is no intact evidence"])
+}
