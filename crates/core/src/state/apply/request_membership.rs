@@ -69,7 +69,7 @@ impl State {
     }
 
     /// Returns `true` if the agent is an observer and is not heard.
-    fn is_silent(&self, id: AgentId) -> bool {
+    pub(in crate::state) fn is_silent(&self, id: AgentId) -> bool {
         let known = self.data.agents.get(&id);
         known.is_some_and(|known| known.agent.observer && known.agent.heard.is_none())
     }

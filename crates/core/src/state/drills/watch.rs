@@ -154,10 +154,6 @@ impl State {
         }
     }
 
-    pub(super) fn is_silent(&self, agent: AgentId) -> bool {
-        self.data.agents.get(&agent).is_some_and(|state| state.fell_silent())
-    }
-
     /// Returns `true` if a service had endpoints to leave, and answers with others.
     pub(super) fn has_left(&self, id: &ServiceId, drilled: &DrilledService) -> bool {
         let served = self.data.services.get(id).map(|service| service.selection.served.as_slice());
