@@ -293,6 +293,8 @@ impl PlanRun {
     pub const MOST_WAVES: usize = 200;
     /// Reason of a run that a trigger started.
     pub const TRIGGERED: &'static str = "the place that the plan leaves is down";
+    /// Likewise, for a plan back.
+    pub const RECOVERED: &'static str = "the place that the plan returns to is up again";
 
     /// Returns `true` if the run has not ended.
     pub fn is_open(&self) -> bool {
@@ -301,7 +303,8 @@ impl PlanRun {
 
     /// Returns `true` if a verdict or an injected fault started the run.
     pub fn is_triggered(&self) -> bool {
-        self.by == Actor::system() && self.parent.is_none() && self.reason == Self::TRIGGERED
+        let is_said = [Self::TRIGGERED, Self::RECOVERED].contains(&self.reason.as_str());
+        is_said && self.by == Actor::system() && self.parent.is_none()
     }
 
     /// Returns the service of a run that has exactly one.

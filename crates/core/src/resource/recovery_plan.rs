@@ -49,7 +49,7 @@ impl Direction {
     }
 }
 
-/// What a verdict does that the place to leave is down.
+/// What a verdict does that the place to leave is down, or that to return to is up again.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Trigger {
@@ -97,7 +97,7 @@ pub struct RecoveryPlan {
     /// Most services in one wave.
     #[serde(default)]
     pub wave_size: Option<u16>,
-    /// What a verdict does that the place to leave is down.
+    /// What a verdict does that the place to leave is down, or that to return to is up again.
     #[serde(default)]
     pub trigger: Trigger,
     /// Time that a run should take at most.
@@ -212,10 +212,14 @@ impl RecoveryPlan {
         if self.wave_size == Some(0) {
             return Err(spec_error("wave_size", "must be at least 1"));
         }
-        let can_fail = self.direction == Direction::Away && self.source().is_some();
-        if self.trigger != Trigger::Manual && !(can_fail && self.has_services()) {
-            let problem = "needs a place that can fail: direction away, and region or services \
-                           with from";
+        let can_fire = match self.direction {
+            Direction::Away => self.source().is_some() && self.has_services(),
+            Direction::Back => self.to.is_some() && !self.services.is_empty(),
+            Direction::Rebuild => false,
+        };
+        if self.trigger != Trigger::Manual && !can_fire {
+            let problem = "a plan away needs region, or services and from; a plan back needs \
+                           services and to";
             return Err(spec_error("trigger", problem));
         }
         Ok(())

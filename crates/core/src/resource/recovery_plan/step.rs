@@ -23,6 +23,8 @@ const LONG_PATIENCE: Duration = Duration::from_secs(2 * 86_400);
 const USUAL_EVERY: Duration = Duration::from_secs(60);
 /// Longest message in bytes.
 const LONGEST_MESSAGE: usize = 500;
+/// Actions of hooks that have no effect.
+const READS: [&str; 3] = ["ping", "lag", "query"];
 
 /// What a step does.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -315,6 +317,14 @@ impl PlanStep {
         }
         for (field, action) in [("action", &self.action), ("undo", &self.undo)] {
             action.as_ref().map_or(Ok(()), |action| Hook::check_action(field, action))?;
+        }
+        let action = self.action.as_deref().unwrap_or(self.name());
+        for (field, action) in [("action", Some(action)), ("undo", self.undo.as_deref())] {
+            // Such calls are not audited, and may overlap.
+            if self.r#type == StepType::Hook && action.is_some_and(|it| READS.contains(&it)) {
+                let problem = "ping, lag and query only read; name an action with an effect";
+                return Err(spec_error(field, problem));
+            }
         }
         Hook::check_parameters("parameters", &self.parameters)
     }

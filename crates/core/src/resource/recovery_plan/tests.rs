@@ -18,6 +18,7 @@ fn a_wrong_step_is_refused_with_its_place_and_key() {
         (json!([{ "type": "check" }, { "type": "switch", "share": 10 }]), ""),
         (json!([]), "steps"),
         (json!([{ "type": "lag" }]), "steps[0].hook"),
+        (json!([{ "type": "hook", "hook": "pg", "name": "lag" }]), "steps[0].action"),
         (json!([{ "type": "switch", "hook": "pg" }]), "steps[0].hook"),
         (json!([{ "type": "switch" }, { "type": "switch" }]), "steps[1].name"),
         (json!([{ "type": "switch", "on_failure": "continue" }]), "steps[0].on_failure"),

@@ -9,8 +9,9 @@ use alloc::string::ToString;
 use super::NEXT_ENTRY;
 use super::gates::enough;
 use super::tasks::{AGAIN_AFTER, Progress, Turn, done_if};
-use crate::guidance::{PlaceRequest, PoolLayout, Unplaceable};
-use crate::id::{ResourceName, ServiceId};
+use crate::decision::Served;
+use crate::guidance::{PlaceRequest, PoolLayout, Unplaceable, pools_in};
+use crate::id::{PoolName, ResourceName, ServiceId};
 use crate::resource::{PlanStep, StepType};
 use crate::run::{FormerPlace, PlanRun, RunTarget};
 use crate::state::{State, Work};
@@ -68,7 +69,15 @@ impl State {
         };
         let present = self.placement_of(&id).filter(|it| it.run == run && it.layout == layout);
         if let Some(placed) = present {
-            return done_if(placed.reached && self.is_authorized(&id));
+            // The old pool is authorized again if the new one fails during the withdrawal.
+            let holder = self.data.authorizations.get(&id).and_then(|grant| grant.active());
+            let is_there = |holder: &Served| {
+                layout.pool.iter().all(|pool| *pool == holder.pool)
+                    && !layout.drained.contains(&holder.pool)
+            };
+            return done_if(
+                placed.reached && self.is_authorized(&id) && holder.is_none_or(is_there),
+            );
         }
         if let Some(Err(problem)) = layout.pool.as_ref().map(|pool| self.check_up(&id, pool)) {
             return Progress::Held(problem);
@@ -149,6 +158,9 @@ impl State {
         turn: &mut Turn<'_>,
     ) -> Progress {
         let Some((id, to)) = turn.destination() else { return Progress::Done };
+        if let Some((plan, layout)) = self.other_drains(turn) {
+            return self.lead(work, turn, (&plan, layout));
+        }
         if let Some(placed) = self.placement_of(&id) {
             let (back, before) = (placed.layout.pool != Some(to), self.former_place(&id));
             turn.remember(before);
@@ -156,6 +168,25 @@ impl State {
             turn.task.until = Some(self.data.at + NEXT_ENTRY);
         }
         done_if(turn.task.until.is_none_or(|until| until <= self.data.at))
+    }
+
+    /// Returns the drains that stay when a region's plan releases a service: those of other regions.
+    fn other_drains(&self, turn: &Turn<'_>) -> Option<(ResourceName, PoolLayout)> {
+        let (service, region) = (self.service_of(turn)?, turn.run.spec.region.as_ref()?);
+        let placed = service.guidance.placement.as_ref()?;
+        let there = pools_in(&service.spec, region);
+        let left = &turn.target()?.from;
+        // What the run itself has drained ends with it.
+        let is_own = |pool: &PoolName| {
+            let before = turn.target().and_then(|target| target.before.as_ref());
+            let was_drained =
+                |(_, layout): &(ResourceName, PoolLayout)| layout.drained.contains(pool);
+            left.contains(pool) && before.is_some_and(|it| !it.placed.iter().any(was_drained))
+        };
+        let mut drained = placed.layout.drained.clone();
+        drained.retain(|pool| !there.contains(pool) && !is_own(pool));
+        let layout = PoolLayout { drained, ..PoolLayout::default() };
+        (!layout.drained.is_empty()).then(|| (placed.plan.clone(), layout))
     }
 
     /// Brings a service back to where it was before the run.

@@ -11,7 +11,7 @@ use crate::event::Event;
 use crate::id::{PoolName, ResourceName, RunId, ServiceId};
 use crate::overrides::LONGEST_REASON;
 use crate::quorum::Verdict;
-use crate::resource::{Direction, Plain, PlanStep, RecoveryPlan, StepType, Trigger};
+use crate::resource::{Direction, Period, Plain, PlanStep, RecoveryPlan, StepType, Trigger};
 use crate::run::{PlanRun, RunOf, RunPhases, RunRequest, RunState, RunTarget, waves};
 use crate::spec::{Mode, Service};
 use crate::state::apply::not_found;
@@ -109,13 +109,30 @@ impl State {
         }
         let mut run = self.lay_out((name, Arc::new(spec)), request, by)?;
         run.children = children;
-        if run.spec.trigger == Trigger::Ask && run.is_triggered() {
-            let name = ResourceName::new("start").ok();
-            let ask = PlanStep { name, once: true, ..PlanStep::of(StepType::Approval) };
-            Arc::make_mut(&mut run.spec).steps.insert(0, ask);
-            run.phases.decided_at = None;
+        if run.is_triggered() {
+            self.add_waits(&mut run);
         }
         Ok(run)
+    }
+
+    /// Puts the waits of a triggered run before its steps: a hold-down, and then an approval.
+    fn add_waits(&self, run: &mut PlanRun) {
+        let services = run.targets.keys().filter_map(|id| self.data.services.get(id));
+        let rules: Vec<_> = services.map(|service| &service.spec.failover).collect();
+        let is_back = run.spec.direction == Direction::Back;
+        let plan = Arc::make_mut(&mut run.spec);
+        let step =
+            |kind, name| PlanStep { name: ResourceName::new(name).ok(), ..PlanStep::of(kind) };
+        // A writer never returns without a person.
+        if plan.trigger == Trigger::Ask || is_back && rules.iter().any(|it| it.exclusive.is_some())
+        {
+            plan.steps.insert(0, PlanStep { once: true, ..step(StepType::Approval, "start") });
+            run.phases.decided_at.take_if(|_| !is_back);
+        }
+        if is_back {
+            let duration = rules.iter().map(|rules| Period(rules.hold_down)).max();
+            plan.steps.insert(0, PlanStep { duration, ..step(StepType::Bake, "hold-down") });
+        }
     }
 
     /// Returns the name and the content of a declared or built-in plan.
@@ -127,13 +144,13 @@ impl State {
             }
             RunOf::Region { region, to, back, wave_size } => (region, to, *back, *wave_size),
         };
-        let (name, direction, moves) = match to {
-            _ if back => (RETURN, Direction::Back, StepType::Release),
-            Some(_) => (EVACUATE, Direction::Away, StepType::Switch),
-            None => (EVACUATE, Direction::Away, StepType::Drain),
+        let (name, direction, moves): (_, _, &[StepType]) = match to {
+            _ if back => (RETURN, Direction::Back, &[StepType::Release]),
+            Some(_) => (EVACUATE, Direction::Away, &[StepType::Switch, StepType::Drain]),
+            None => (EVACUATE, Direction::Away, &[StepType::Drain]),
         };
         let plan = RecoveryPlan {
-            steps: [StepType::Check, moves].map(PlanStep::of).into(),
+            steps: [StepType::Check].iter().chain(moves).copied().map(PlanStep::of).collect(),
             direction,
             region: Some(region.clone()),
             to: to.clone().filter(|_| !back),
@@ -237,7 +254,7 @@ impl State {
     }
 
     /// Returns `true` if neither a pause nor observe mode keeps verdicts from moving a service.
-    fn follows_triggers(&self, service: &ServiceState) -> bool {
+    pub(super) fn follows_triggers(&self, service: &ServiceState) -> bool {
         service.spec.failover.mode != Mode::Observe && self.paused_until(&service.spec.id).is_none()
     }
 
@@ -245,10 +262,9 @@ impl State {
     fn is_evacuated(&self, service: &ServiceState, plan: &RecoveryPlan) -> bool {
         let placed = self.placement_of(&service.spec.id).filter(|it| it.plan.as_str() == EVACUATE);
         placed.is_some_and(|placed| {
-            plan.destinations(&service.spec).iter().any(|pool| {
-                placed.layout.drained.contains(&pool.name)
-                    || placed.layout.pool.as_ref().is_some_and(|there| *there != pool.name)
-            })
+            plan.destinations(&service.spec)
+                .iter()
+                .any(|pool| placed.layout.drained.contains(&pool.name))
         })
     }
 

@@ -6,7 +6,9 @@ use core::time::Duration;
 
 use crate::call::{CallOwner, CallResult, CallSide, NewCall};
 use crate::id::{RegionName, ResourceName, ServiceId};
-use crate::resource::{Hook, HookNumber, PlanStep, StepType, Trigger, Ungraceful};
+use crate::resource::{
+    Direction, Hook, HookNumber, HookType, PlanStep, StepType, Trigger, Ungraceful,
+};
 use crate::run::{PlanRun, RunState, RunTarget, StepTask};
 use crate::state::{ServiceState, State, Work};
 use crate::time::{Timestamp, for_certain};
@@ -113,10 +115,11 @@ impl State {
 
     fn progress(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
         // A run that turns back only waits for the calls that are under way.
-        if turn.run.heading.is_some() && !turn.undo && turn.result.is_none() {
+        let has_answered = turn.step.r#type == StepType::Hook && turn.result.is_some();
+        if turn.run.heading.is_some() && !turn.undo && !has_answered {
             return Progress::Same;
         }
-        let at = self.data.at;
+        let (at, is_back) = (self.data.at, turn.run.spec.direction == Direction::Back);
         match turn.step.r#type {
             kind if turn.undo && kind.places() => self.restore_place(work, turn),
             StepType::Check => self.check_target(work, turn),
@@ -129,6 +132,9 @@ impl State {
                 self.switch_share(work, turn, share)
             }
             StepType::Ramp => self.ramp(work, turn),
+            StepType::Bake if turn.place == 0 && turn.run.is_triggered() && is_back => {
+                self.hold_down(work, turn)
+            }
             StepType::Bake => self.watch_target(work, turn),
             StepType::Release => self.release_placement(work, turn),
             StepType::Wait => done_if(*turn.task.until.get_or_insert(at + turn.step.hold()) <= at),
@@ -156,6 +162,18 @@ impl State {
             run.note = "the place that failed works again, and nothing was changed".into();
         }
         Progress::Open
+    }
+
+    /// Watches a place that has recovered. If it fails again, the run ends without an alert.
+    fn hold_down(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
+        match self.watch_target(work, turn) {
+            Progress::Failed(problem) => {
+                turn.run.heading = Some(RunState::Aborted);
+                turn.run.note = format!("{problem} again, and nothing was changed");
+                Progress::Open
+            }
+            other => other,
+        }
     }
 
     fn call_hook(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
@@ -199,8 +217,11 @@ impl State {
         if turn.task.call.is_some() || turn.task.retry_at.is_some() {
             return Progress::Same;
         }
-        if Hook::named(&self.data.resources, &hook).is_none() {
+        let Some(declared) = Hook::named(&self.data.resources, &hook) else {
             return Progress::Failed(format!("hook {hook} was deleted"));
+        };
+        if turn.step.r#type == StepType::Hook && declared.r#type == HookType::Prometheus {
+            return Progress::Failed(format!("hook {hook} is a query, and has no effect"));
         }
         let (mut from, mut to) = self.sides(turn);
         if turn.undo {

@@ -1,5 +1,7 @@
 //! Triggers: a verdict that a plan's old place is down starts a run, once for each failure.
 //!
+//! A plan back starts when its place has come up again since its services left it.
+//!
 //! A plan that has fired is kept in `Snapshot::fired` until that place works again. So a run that
 //! failed or was aborted does not start again by itself, also under a new leader.
 
@@ -12,8 +14,10 @@ use crate::event::Event;
 use crate::guidance::PoolLayout;
 use crate::id::{PoolName, ResourceName, ServiceId};
 use crate::pauses::PausedPart;
-use crate::resource::{RecoveryPlan, ResourceKey, ResourceKind, Trigger};
+use crate::quorum::Verdict;
+use crate::resource::{Direction, RecoveryPlan, ResourceKey, ResourceKind, Trigger};
 use crate::run::{PlanRun, RunOf, RunRequest};
+use crate::spec::Pool;
 use crate::state::{ServiceState, State, Touch, Work};
 use crate::time::Timestamp;
 
@@ -23,12 +27,16 @@ fn sources(plan: &RecoveryPlan, service: &ServiceState) -> Vec<PoolName> {
 
 impl State {
     /// Returns `true` if a plan that names a service starts when its pool in charge fails.
+    ///
+    /// It also does while the service is placed, so only a plan or a person leads it back.
     pub(in crate::state) fn has_trigger(&self, id: &ServiceId) -> bool {
         self.index.triggers.of_service(id).any(|name| {
             let plan = RecoveryPlan::named(&self.data.resources, name);
+            let plan = plan.filter(|plan| plan.direction == Direction::Away);
             plan.zip(self.data.services.get(id)).is_some_and(|(plan, service)| {
                 let active = service.automatic.active.as_ref();
-                active.is_none_or(|active| sources(plan, service).contains(active))
+                service.guidance.placement.is_some()
+                    || active.is_none_or(|active| sources(plan, service).contains(active))
             })
         })
     }
@@ -46,10 +54,12 @@ impl State {
     /// Starts the plans whose services have failed. Returns `true` if a run has started.
     pub(super) fn fire_triggers(&mut self, work: &mut Work<'_>) -> bool {
         let triggers = &self.index.triggers;
-        let has_ended =
-            work.happenings.iter().any(|(_, it)| matches!(it.event, Event::RunEnded(_)));
+        let has_ended = work.happenings.iter().any(|(_, it)| {
+            use Event::{AutomationResumed, PartResumed, RunEnded};
+            matches!(it.event, RunEnded(_) | AutomationResumed { .. } | PartResumed { .. })
+        });
         let concerned: BTreeSet<ResourceName> = match has_ended {
-            // A plan may have waited for the services of that run.
+            // A plan may have waited for that run or pause.
             true => triggers.of_services().cloned().collect(),
             false => {
                 let changed = self.unchecked.services.iter();
@@ -66,6 +76,16 @@ impl State {
     fn fire_for_services(&mut self, work: &mut Work<'_>, name: &ResourceName) -> bool {
         let Some(plan) = RecoveryPlan::named(&self.data.resources, name) else { return false };
         let services = self.services_of(plan);
+        if plan.direction == Direction::Back {
+            let has_recovered = services.iter().all(|it| self.has_recovered(plan, it));
+            if !has_recovered {
+                self.data.unindexed().fired.remove(name);
+                return false;
+            }
+            let is_due = !self.data.fired.contains(name)
+                && services.iter().all(|it| self.follows_triggers(it));
+            return is_due && self.fire_plan(work, name, None).is_ok();
+        }
         if self.data.fired.contains(name) {
             if !services.iter().any(|it| self.are_out(&it.spec.id, &sources(plan, it))) {
                 self.data.unindexed().fired.remove(name);
@@ -94,6 +114,20 @@ impl State {
             return false;
         }
         self.fire_plan(work, name, drill).is_ok()
+    }
+
+    /// Returns `true` if a placement keeps a service from a pool that has come up since.
+    fn has_recovered(&self, plan: &RecoveryPlan, service: &ServiceState) -> bool {
+        let Some(placed) = &service.guidance.placement else { return false };
+        let has_come_up = |pool: &Pool| {
+            let mut judged = pool.endpoints.iter().filter_map(|it| service.endpoints.get(&it.name));
+            judged.any(|it| it.verdict == Verdict::Up && it.since > placed.set_at)
+        };
+        plan.destinations(&service.spec).into_iter().any(|pool| {
+            placed.layout.pool.as_ref() != Some(&pool.name)
+                && has_come_up(pool)
+                && !self.are_out(&service.spec.id, core::slice::from_ref(&pool.name))
+        })
     }
 
     /// Starts the plans whose region is down; their runs take their first steps in the next entry.
@@ -133,9 +167,11 @@ impl State {
         name: &ResourceName,
         drill: Option<ResourceName>,
     ) -> Result<(), Rejection> {
+        let plan = RecoveryPlan::named(&self.data.resources, name);
+        let is_back = plan.is_some_and(|plan| plan.direction == Direction::Back);
         let request = RunRequest {
             of: RunOf::Plan(name.clone()),
-            reason: PlanRun::TRIGGERED.into(),
+            reason: if is_back { PlanRun::RECOVERED } else { PlanRun::TRIGGERED }.into(),
             ungraceful: false,
             override_rules: Vec::new(),
         };

@@ -104,20 +104,26 @@ fn a_plan_back_leaves_no_placement() {
     assert_eq!(site.serves("db"), "us", "the drain is back");
 }
 
-#[test]
-fn the_step_behind_a_switch_waits_until_the_old_writer_has_stopped() {
+/// Starts a run that switches an exclusive service, and then promotes its target.
+fn moving_a_writer() -> Site {
     let mut service = declared("db");
     service.failover.exclusive = Some(Exclusive::default());
     service.failover.failback = Failback::Manual;
     let mut site = Site::with([service].into());
-    let expire = |site: &mut Site| {
-        let service: ServiceId = named("db");
-        let epoch = site.state.data.authorizations.get(&service).expect("granted").epoch;
-        site.must(Command::ExpireLeases { grants: [(service, epoch)].into() });
-        site.settle();
-    };
-    let promote = json!({ "type": "hook", "name": "promote", "hook": "pg" });
-    site.go(json!([{ "type": "switch" }, promote]));
+    site.go(json!([{ "type": "switch" }, { "type": "hook", "name": "promote", "hook": "pg" }]));
+    site
+}
+
+fn expire(site: &mut Site) {
+    let service: ServiceId = named("db");
+    let epoch = site.state.data.authorizations.get(&service).expect("granted").epoch;
+    site.must(Command::ExpireLeases { grants: [(service, epoch)].into() });
+    site.settle();
+}
+
+#[test]
+fn the_step_behind_a_switch_waits_until_the_old_writer_has_stopped() {
+    let mut site = moving_a_writer();
     assert!(site.calls().is_empty());
     expire(&mut site);
     site.answer("promote", 0);
@@ -126,4 +132,13 @@ fn the_step_behind_a_switch_waits_until_the_old_writer_has_stopped() {
     expire(&mut site);
     site.is(RunState::RolledBack, "");
     assert_eq!((site.serves("db"), site.share()), ("eu".into(), None));
+}
+
+#[test]
+fn a_target_that_dies_during_the_withdrawal_is_not_promoted() {
+    let mut site = moving_a_writer();
+    site.see("db", &["us"], ObserverState::Down);
+    expire(&mut site);
+    assert_eq!(site.serves("db"), "eu");
+    assert!(site.calls().is_empty());
 }

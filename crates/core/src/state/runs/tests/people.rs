@@ -64,6 +64,31 @@ fn a_trigger_that_asks_does_nothing_without_a_person() {
 }
 
 #[test]
+fn a_plan_back_starts_after_the_hold_down_of_a_place_that_has_recovered() {
+    let mut site = Site::new();
+    let lag = json!({ "type": "lag", "hook": "pg", "max_lag": "1s" });
+    let steps = json!([lag, { "type": "switch" }, { "type": "release" }]);
+    let back = json!({
+        "services": ["db"], "direction": "back", "to": "eu", "trigger": "auto", "steps": steps,
+    });
+    site.plan("back", back);
+    site.go(json!([{ "type": "switch" }]));
+    site.pass(10 * MINUTE);
+    assert_eq!(site.state.data.runs.len(), 1, "a planned move stays");
+    for up_for in [10 * SECOND, 299 * SECOND] {
+        site.see("db", &["eu"], ObserverState::Down);
+        site.see("db", &["eu"], ObserverState::Up);
+        site.pass(up_for);
+        assert!(site.calls().is_empty() && site.alerts().is_empty());
+    }
+    assert_eq!(site.run(2).state, RunState::Aborted);
+    site.pass(SECOND);
+    assert_eq!(site.serves("db"), "us", "the data is not there yet");
+    site.answer("lag", 0);
+    assert_eq!((site.run(3).state, site.serves("db")), (RunState::Succeeded, "eu".into()));
+}
+
+#[test]
 fn the_starter_cannot_give_the_approval_of_another_person() {
     let mut site = Site::new();
     site.go(json!([{ "type": "approval", "by_other": true }, { "type": "switch" }]));

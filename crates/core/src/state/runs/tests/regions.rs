@@ -80,3 +80,29 @@ fn a_thousand_services_leave_a_region_with_one_entry_for_each_wave() {
     }
     site.start(evacuation(true, None)).expect_err("nothing is evacuated");
 }
+
+#[test]
+fn a_return_ends_the_evacuation_of_its_own_region_only() {
+    let mut service = declared("db");
+    let mut third = service.pools[1].clone();
+    (third.name, third.region, third.priority) = (named("ap"), Some(named("ap")), 3);
+    third.endpoints[0].name = named("ap");
+    service.pools.push(third);
+    let mut site = Site::with([service].into());
+    site.see("db", &["ap"], ObserverState::Up);
+    let of = |region, to: Option<&str>, back| RunOf::Region {
+        region: named(region),
+        to: to.map(named),
+        back,
+        wave_size: None,
+    };
+    site.start(of("eu", Some("us"), false)).expect("possible");
+    site.start(of("ap", None, true)).expect_err("it was never evacuated");
+    site.start(of("us", None, false)).expect("possible");
+    assert_eq!(site.serves("db"), "ap");
+    site.start(of("eu", None, true)).expect("possible");
+    let guidance = &site.service("db").guidance;
+    assert!(guidance.drains(&named("us")) && !guidance.drains(&named("eu")));
+    site.start(of("us", None, true)).expect("possible");
+    assert_eq!(site.share(), None);
+}
