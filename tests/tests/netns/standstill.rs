@@ -4,11 +4,15 @@ use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
 use holdfast_tests::cluster::{Cluster, LIMIT};
+use holdfast_tests::guide::Guide;
 use holdfast_tests::scenario::NAME;
 use holdfast_tests::site::issue_expired;
 use holdfast_tests::{poll, scenario};
 use holdfast_wire::ca::{CertificateRole, Subject};
 
+use crate::bad_input::ca;
+
+const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/certificate-ends.md"));
 /// The agent that cannot run.
 const HURT: usize = 2;
 
@@ -61,6 +65,25 @@ fn expire_certificate(cluster: &Cluster) -> Result<()> {
     issue_expired(&cluster.pki, &cluster.pki, &subject)
 }
 
+/// Gives the hurt agent a new certificate, as the runbook says.
+fn renew_by_the_runbook(cluster: &Cluster) -> Result<()> {
+    let (node, new) = (&cluster.nodes()[HURT], tempfile::tempdir()?);
+    let [issue] = RUNBOOK.commands("Renew it")?;
+    let (address, dir) = (node.address().to_string(), new.path().display().to_string());
+    let words = issue.split(' ').skip(2).map(|word| match word {
+        "NAME" => node.name.as_str(),
+        "IP" => address.as_str(),
+        "DIR" => dir.as_str(),
+        word => word,
+    });
+    ca(&cluster.pki, &words.collect::<Vec<_>>())?;
+    for end in ["key", "pem"] {
+        let file = format!("{}.{end}", node.name);
+        std::fs::copy(new.path().join(&file), cluster.pki.join(&file))?;
+    }
+    Ok(())
+}
+
 #[test]
 fn an_agent_whose_certificate_has_expired_goes_on_with_a_new_one() -> Result<()> {
     scenario(|scene| {
@@ -72,7 +95,7 @@ fn an_agent_whose_certificate_has_expired_goes_on_with_a_new_one() -> Result<()>
         scene.cluster.await_answer(&[0, 1], NAME, &scene.answer_us())?;
         // No other agent talks to it, so it answers from its last view.
         scene.cluster.await_answer(&[HURT], NAME, &scene.answer_eu())?;
-        scene.cluster.renew_certificate(HURT)?;
+        renew_by_the_runbook(&scene.cluster)?;
         scene.cluster.await_ready()?;
         scene.await_everywhere(&scene.answer_us())
     })

@@ -2,9 +2,14 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use holdfast_tests::cluster::{Cluster, LIMIT};
-use holdfast_tests::scenario::NAME;
-use holdfast_tests::{poll, scenario};
+use holdfast_tests::guide::{Guide, Reader};
+use holdfast_tests::manifest::{BRISK, Service, WEB};
+use holdfast_tests::scenario::{NAME, SHOP};
+use holdfast_tests::site::HTTP;
+use holdfast_tests::{Scene, poll, scenario};
 use serde_json::Value;
+
+const GUIDE: Guide = Guide(include_str!("../../../docs/guides/undo-a-change.md"));
 
 fn cli(cluster: &Cluster, line: &str) -> Result<Value> {
     let words: Vec<&str> = line.split(' ').chain(["-o", "json", "--yes"]).collect();
@@ -30,6 +35,24 @@ fn ttl_of(cluster: &Cluster, name: &str) -> Result<u64> {
 }
 
 const HOUR: u64 = 3_600_000;
+
+/// Sends all clients to the wrong site by a declaration, and takes that back as the guide says.
+fn roll_back_by_the_guide(scene: &Scene) -> Result<()> {
+    let history = cli(&scene.cluster, "history service shop")?;
+    let good = history["revisions"][0]["revision"].as_u64().context("a revision")?;
+    let endpoints = [("eu", scene.us.address(), HTTP)];
+    let wrong = Service { name: SHOP, endpoints: &endpoints, check: WEB, failover: BRISK };
+    std::fs::write(scene.dir().join("shop.yaml"), wrong.to_yaml())?;
+    let reader = Reader { host: scene.cluster.client.clone(), dir: scene.dir() };
+    let ([change], [undo]) = (GUIDE.under("Say why")?, GUIDE.under("Find a change")?);
+    reader.does(&change)?;
+    scene.await_everywhere(&scene.answer_us())?;
+    // Without a terminal, nobody can be asked.
+    let undo = undo.replace("--to 812", "--to 812 --yes").replace("812", &good.to_string());
+    let said = reader.does(&undo)?;
+    ensure!(said.contains("OPS-1234"), "{said}");
+    scene.await_everywhere(&scene.answer_eu())
+}
 
 #[test]
 fn a_change_is_explained_found_compared_and_taken_back() -> Result<()> {
@@ -59,7 +82,8 @@ fn a_change_is_explained_found_compared_and_taken_back() -> Result<()> {
         let applied = cli(cluster, &format!("apply -f {folder} --owner web --prune --prune-any"))?;
         ensure!(applied["documents"][1]["name"] == "b.test", "{applied}");
         ensure!(cluster.cli(&["get", "zone", "b.test"])?.code != 0, "it is there");
-        cluster.await_answer(&[0, 1, 2], NAME, &scene.answer_eu())
+        cluster.await_answer(&[0, 1, 2], NAME, &scene.answer_eu())?;
+        roll_back_by_the_guide(scene)
     })
 }
 
