@@ -10,6 +10,8 @@ pub(super) enum Scope {
     Group,
     /// A journey.
     Journey,
+    /// A recovery plan.
+    Plan,
     /// A region.
     Region,
     /// A service.
@@ -69,6 +71,8 @@ pub enum AlertFamily {
     OverrideEnds,
     /// A pause that lasted for long ends soon.
     PauseEnds,
+    /// A recovery plan would not work now.
+    PlanNotReady,
     /// A pool that could take over is down.
     PoolDown,
     /// Without one more voter, the group cannot decide anything.
@@ -101,7 +105,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 37] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
@@ -124,6 +128,7 @@ impl AlertFamily {
         Self::ObserverSilent,
         Self::OverrideEnds,
         Self::PauseEnds,
+        Self::PlanNotReady,
         Self::PoolDown,
         Self::QuorumAtRisk,
         Self::ReceiverFails,
@@ -165,6 +170,7 @@ impl AlertFamily {
             Self::ObserverSilent => "ObserverSilent",
             Self::OverrideEnds => "OverrideEnds",
             Self::PauseEnds => "PauseEnds",
+            Self::PlanNotReady => "PlanNotReady",
             Self::PoolDown => "PoolDown",
             Self::QuorumAtRisk => "QuorumAtRisk",
             Self::ReceiverFails => "ReceiverFails",
@@ -206,6 +212,7 @@ impl AlertFamily {
             Self::ObserverSilent => "docs/runbooks/observer-silent.md",
             Self::OverrideEnds => "docs/runbooks/override-ends.md",
             Self::PauseEnds => "docs/runbooks/pause-ends.md",
+            Self::PlanNotReady => "docs/runbooks/plan-not-ready.md",
             Self::PoolDown => "docs/runbooks/pool-down.md",
             Self::QuorumAtRisk => "docs/runbooks/quorum-at-risk.md",
             Self::ReceiverFails => "docs/runbooks/receiver-fails.md",
@@ -248,6 +255,7 @@ impl AlertFamily {
             | Self::RedundancyLost
             | Self::ServiceDegraded
             | Self::ServiceDown => Scope::Service,
+            Self::PlanNotReady => Scope::Plan,
             Self::RegionDown => Scope::Region,
             Self::SilenceEnds => Scope::Alert,
             Self::JourneyFails => Scope::Journey,
@@ -294,6 +302,7 @@ impl AlertFamily {
             Self::DrillRunning => Severity::Info,
             Self::CheckUnjudged
             | Self::FailedOver
+            | Self::PlanNotReady
             | Self::RedundancyLost
             | Self::ServiceDegraded => outage.milder(),
             Self::EndpointDown | Self::OverrideEnds | Self::PoolDown => outage.milder().milder(),

@@ -185,6 +185,7 @@ impl AlertKey {
                 format!("service/{service}")
             }
             Some(Scope::Journey) => format!("journey/{subject}"),
+            Some(Scope::Plan) => format!("plan/{subject}"),
             Some(Scope::Region) => format!("region/{subject}"),
             Some(Scope::Zone) => format!("zone/{subject}"),
             Some(Scope::Alert) => format!("alert/{subject}"),

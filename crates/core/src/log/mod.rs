@@ -9,5 +9,6 @@ pub mod event;
 pub mod family;
 pub mod membership;
 pub mod plan;
+pub mod readiness;
 pub mod revision;
 pub mod run;

@@ -149,6 +149,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
             Some((kind, name)) => format!("the pause of {kind} {name} ends soon"),
             None => "the pause of automatic moves ends soon".into(),
         },
+        Some(F::PlanNotReady) => why_not_ready(view, subject),
         Some(F::PoolDown) => format!("pool {part} of {service} is down, and cannot take over"),
         Some(F::QuorumAtRisk) => "without one more voter, the group cannot decide".into(),
         Some(F::ReceiverFails) => format!("receiver {subject} accepts no notifications"),
@@ -186,6 +187,14 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
     let text = step.and_then(|step| step.message.as_deref()).unwrap_or(&run.note);
     let text = if text.is_empty() { run.state.label() } else { text };
     format!("run {id} of plan {}: {text}", run.plan)
+}
+
+/// Says that a plan is not ready, with its first finding.
+fn why_not_ready(view: &View, plan: &str) -> String {
+    let check = plan.parse().ok().and_then(|name| view.readiness.plans.get(&name));
+    let why =
+        check.and_then(|check| check.findings.first()).map(|one| format!(": {}", one.problem));
+    format!("plan {plan} is not ready{}", why.unwrap_or_default())
 }
 
 /// Returns who paused automatic moves, or those of a part such as `region:eu`, and until when.
@@ -257,6 +266,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),
             None => "holdfast pause --for 1h --reason …".into(),
         },
+        (Some(F::PlanNotReady), _) => format!("holdfast plan check {subject}"),
         (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
         (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
         (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),

@@ -35,6 +35,7 @@ use crate::pauses::{PausedPart, Pauses, pauses_of};
 use crate::plan::Plans;
 use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
+use crate::readiness::PlanChecks;
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
@@ -306,6 +307,8 @@ pub struct View {
     pub runs: Runs,
     /// Last reported headroom of pools.
     pub headroom: Headrooms,
+    /// Readiness of recovery plans.
+    pub readiness: PlanChecks,
 }
 
 impl View {

@@ -106,6 +106,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
     }
     all.extend(data.zones.values().flat_map(|zone| of_zone(data, zone)));
     all.extend(of_objectives(data, data.objectives.keys()));
+    all.extend(super::readiness::conditions(data));
     all.extend(from_outside(data));
     all.extend(data.alerts.keys().filter_map(|key| of_hidden(data, &rules.silences, key)));
     all

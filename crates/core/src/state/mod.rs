@@ -39,6 +39,7 @@ mod outages;
 mod preview;
 mod provisional;
 mod publish;
+mod readiness;
 mod receivers;
 mod regions;
 mod replies;
@@ -256,6 +257,8 @@ impl State {
         let burn = burn.map(|at| Deadline { at, reason: "an objective is judged again" });
         let run = self.next_run_due().into_iter().chain(self.next_trigger());
         let orders = orders.chain(run.map(|at| Deadline { at, reason: "a run goes on" }));
+        let check = self.data.readiness.due.map(|at| Deadline { at, reason: "plans are checked" });
+        let orders = orders.chain(check);
         let orders = orders.chain(used).chain(reminder).chain(burn);
         let orders = orders.chain(notice).chain(window).chain(outside).chain(failure).chain(late);
         service.into_iter().chain(orders).chain(key).chain(end).min_by_key(|deadline| deadline.at)
@@ -303,6 +306,7 @@ impl State {
         }
         self.advance_runs(&mut work);
         self.measure_objectives(&mut work);
+        self.check_plans(&mut work);
         self.compare_alerts(&mut work);
         self.fire_for_regions(&mut work);
         if self.advance_drill(&mut work) {

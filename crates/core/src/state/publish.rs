@@ -209,6 +209,7 @@ impl Published {
             objectives: data.objectives.clone(),
             runs: data.runs.clone(),
             headroom: data.headroom.clone(),
+            readiness: data.readiness.clone(),
             calls: data.calls.clone(),
         });
         self.view.clone()

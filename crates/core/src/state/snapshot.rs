@@ -36,6 +36,7 @@ use crate::pauses::Pauses;
 use crate::plan::Plans;
 use crate::propagation::Convergence;
 use crate::quorum::Verdict;
+use crate::readiness::PlanChecks;
 use crate::resource::Resources;
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
@@ -148,6 +149,8 @@ pub struct Snapshot {
     pub fired: BTreeSet<ResourceName>,
     /// Runs and schedules of drills.
     pub drills: Arc<Drills>,
+    /// Readiness of recovery plans.
+    pub readiness: PlanChecks,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -394,6 +397,7 @@ impl Snapshot {
             runs: Runs::new(),
             headroom: Headrooms::new(),
             fired: BTreeSet::new(),
+            readiness: PlanChecks::default(),
             calls: HookCalls::default(),
             authorizations: Authorizations::new(),
             drills: Arc::default(),

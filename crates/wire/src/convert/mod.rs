@@ -27,6 +27,7 @@ mod parent;
 mod plan;
 mod policy;
 mod primitive;
+mod readiness;
 mod reason;
 mod record;
 mod resilience;
@@ -49,6 +50,7 @@ pub use incident::{change_details, incident, outside_change};
 pub use orders::part_pause;
 pub use primitive::request_id;
 pub(crate) use primitive::{from_list, from_request_id_bytes, list, request_id_bytes, required};
+pub use readiness::plan_check;
 pub use resource::{from_fields, spec_to_json};
 pub use status::service_status;
 

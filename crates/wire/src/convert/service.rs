@@ -112,7 +112,7 @@ impl Convert for ServiceDns {
     }
 }
 
-fn tier(number: u32) -> Result<Tier, DecodeError> {
+pub(super) fn tier(number: u32) -> Result<Tier, DecodeError> {
     let tier = u8::try_from(number).ok().and_then(Tier::new);
     tier.ok_or_else(|| DecodeError::invalid("tier", format!("{number} is not 0 to 4")))
 }

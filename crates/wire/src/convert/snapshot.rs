@@ -10,6 +10,7 @@ use holdfast_core::copied::Copied;
 use holdfast_core::drill::Drills;
 use holdfast_core::guidance::Guidance;
 use holdfast_core::observation::Target;
+use holdfast_core::readiness::PlanChecks;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
 use holdfast_core::revision::Revisions;
 use holdfast_core::selection::{Admission, Automatic, Departures};
@@ -94,6 +95,7 @@ impl Convert for Snapshot {
             watched: self.watched,
             runs: self.runs.values().map(|run| run.to_proto()).collect(),
             headroom: super::run::headroom(&self.headroom),
+            readiness: super::readiness::state(&self.readiness),
             fired: self.fired.iter().map(ToString::to_string).collect(),
             calls: call::state(&self.calls),
             journeys: self.journeys.iter().map(outages::outages).collect(),
@@ -155,6 +157,7 @@ impl Convert for Snapshot {
             watched: proto.watched,
             runs: each("runs", proto.runs, super::run::from_run)?,
             headroom: super::run::from_headroom(proto.headroom)?,
+            readiness: optional::<PlanChecks>("readiness", proto.readiness)?.unwrap_or_default(),
             fired: each("fired", proto.fired, |name| parse("plan", &name))?,
             calls: optional::<HookCalls>("calls", proto.calls)?.unwrap_or_default(),
             journeys: each("journeys", proto.journeys, outages::from_outages)?,

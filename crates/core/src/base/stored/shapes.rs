@@ -305,6 +305,7 @@ const SHAPES: &[Shape] = shapes! {
     Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
         parameters answers_ping }
     HookCalls { last open tests }
+    HookInquiry { hook action service mark open call asked_at agent result }
     HookSide [ from to ]
     HookTest { hook action service from to }
     HookType [ webhook grpc command prometheus ]
@@ -368,6 +369,10 @@ const SHAPES: &[Shape] = shapes! {
     Phase [ Resolve Connect Tls Send FirstByte Body Assert Heartbeat ]
     Pick [ All Rotate Weighted Sticky Steered ]
     Plan { declared rules until spans }
+    PlanCheck { index at due services tier owner urgent unknown findings omitted predicted rto lag inquiries }
+    PlanChecks { plans changed due rests_until }
+    PlanConcern [ Target Hook Lag Capacity Rule Ttl RecoveryTime Certificate Plan ]
+    PlanFinding { concern problem next_step }
     PlanRun { id plan spec children by reason parent drill ungraceful override_rules state heading note paused
         started_at ended_at targets left_out waves steps phases due }
     PlanStep { type name with_previous once services timeout on_failure ungraceful hook ungraceful_hook action
@@ -460,7 +465,7 @@ const SHAPES: &[Shape] = shapes! {
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
         warned_at @10 journeys @10 objectives @11 watched @12 calls @13
         authorizations @13
-        runs @13 headroom @13 fired @13 drills @13 }
+        runs @13 headroom @13 fired @13 drills @13 readiness @13 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

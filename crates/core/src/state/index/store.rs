@@ -31,6 +31,7 @@ use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
 use crate::pauses::Pauses;
 use crate::plan::Plan;
+use crate::readiness::PlanChecks;
 use crate::resource::{ResourceKey, ResourceKind, ResourceState};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
@@ -117,6 +118,7 @@ split_snapshot! {
     runs: Runs,
     headroom: Headrooms,
     fired: BTreeSet<ResourceName>,
+    readiness: PlanChecks,
     journeys: SharedMap<ResourceName, Arc<Outages>>,
 }
 

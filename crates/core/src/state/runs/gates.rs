@@ -72,7 +72,7 @@ impl State {
     }
 
     /// Checks that clients can go to a pool. Errors: it is not known to be up.
-    pub(super) fn check_up(&self, id: &ServiceId, pool: &PoolName) -> Result<(), String> {
+    pub(in crate::state) fn check_up(&self, id: &ServiceId, pool: &PoolName) -> Result<(), String> {
         let is_up = self.suffices((id, pool), |service, pool, one| {
             self.sure_verdict(service, pool, &one.name) == Verdict::Up
         });
@@ -80,7 +80,7 @@ impl State {
     }
 
     /// Returns `true` if there are pools, and fresh verdicts say that all are down.
-    pub(super) fn are_down(&self, id: &ServiceId, pools: &[PoolName]) -> bool {
+    pub(in crate::state) fn are_down(&self, id: &ServiceId, pools: &[PoolName]) -> bool {
         let lives = |pool| {
             self.suffices((id, pool), |service, _, one| {
                 self.fresh_verdict(service, &one.name) != Verdict::Down

@@ -18,7 +18,7 @@ use crate::state::{State, Work};
 
 impl State {
     /// Returns the layout that a step lays on a service, which keeps the earlier drains.
-    pub(super) fn layout_for(
+    pub(in crate::state) fn layout_for(
         &self,
         (id, target): (&ServiceId, &RunTarget),
         step: &PlanStep,

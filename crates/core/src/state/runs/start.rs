@@ -162,7 +162,7 @@ impl State {
     }
 
     /// Returns the services that a plan names, or that have a pool in its region.
-    pub(super) fn services_of(&self, plan: &RecoveryPlan) -> Vec<&ServiceState> {
+    pub(in crate::state) fn services_of(&self, plan: &RecoveryPlan) -> Vec<&ServiceState> {
         let services = &self.data.services;
         match plan.region {
             Some(_) => {
@@ -269,7 +269,11 @@ impl State {
     }
 
     /// Returns the pools that a service leaves and goes to; `None` if it lacks a declared one.
-    fn target_of(&self, service: &ServiceState, plan: &RecoveryPlan) -> Option<RunTarget> {
+    pub(in crate::state) fn target_of(
+        &self,
+        service: &ServiceState,
+        plan: &RecoveryPlan,
+    ) -> Option<RunTarget> {
         let (spec, active) = (&service.spec, service.selection.active.as_ref());
         let mut from: Vec<PoolName> = plan.sources(spec).iter().map(|it| it.name.clone()).collect();
         if from.is_empty() && plan.source().is_some() {
