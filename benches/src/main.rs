@@ -4,6 +4,9 @@
 //! holdfast-bench failover --peer gdnsd      fault ─▶ new answer, one fault seen by both
 //! holdfast-bench leader-failover            the same with the leader killed at that moment
 //! holdfast-bench mass                       thousands of services whose region dies
+//! holdfast-bench exclusive                  verdict ─▶ the next writer may write
+//! holdfast-bench steps                      what a step of a plan costs beyond its hook
+//! holdfast-bench evacuate                   an order ─▶ a thousand services have left their region
 //! holdfast-bench dns --peer nsd,gdnsd       answers per second, their cost and their time, one core each
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
 //! holdfast-bench registrations --peer etcd  durable writes, three nodes each
@@ -83,6 +86,12 @@ enum Bench {
     LeaderFailover(bench::leader::Args),
     /// Many services whose first pools die together.
     Mass(bench::mass::Args),
+    /// From the verdict on the writer of an exclusive service to the activation of the next one.
+    Exclusive(bench::exclusive::Args),
+    /// What a step of a plan costs beyond its hook.
+    Steps(bench::plans::StepsArgs),
+    /// From an order to evacuate a region to the new answers of all its services.
+    Evacuate(bench::plans::EvacuateArgs),
     /// DNS answers per second, their cost, and how long they take.
     Dns(bench::dns::Args),
     /// Durable registrations per second.
@@ -121,6 +130,9 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Failover(args) => bench::failover::run(args, setup).await.map(Some),
         Bench::LeaderFailover(args) => bench::leader::run(args, setup).await.map(Some),
         Bench::Mass(args) => bench::mass::run(args, setup).await.map(Some),
+        Bench::Exclusive(args) => bench::exclusive::run(args, setup).await.map(Some),
+        Bench::Steps(args) => bench::plans::steps(args, setup).await.map(Some),
+        Bench::Evacuate(args) => bench::plans::evacuate(args, setup).await.map(Some),
         Bench::Dns(args) => bench::dns::run(args, setup).await.map(Some),
         Bench::Registrations(args) => bench::registrations::run(args, setup).await.map(Some),
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),

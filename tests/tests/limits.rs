@@ -61,6 +61,17 @@ const ROWS: &[(&str, &[Value])] = &[
         "records in the timeline of `drill verify`",
         &[("cli/src/command/drill/evidence.rs", "MOST_SHOWN", "")],
     ),
+    ("findings of one concern in a plan", &[("core/src/log/readiness.rs", "MOST_ALIKE", "")]),
+    ("questions to the hooks of a plan", &[("core/src/log/readiness.rs", "MOST_INQUIRIES", "")]),
+    ("questions to hooks that are under way", &[("core/src/log/readiness.rs", "MOST_ASKED", "")]),
+    (
+        "time for one attempt of such a question",
+        &[("core/src/state/readiness/questions.rs", "PATIENCE", "")],
+    ),
+    (
+        "services that one log entry checks",
+        &[("core/src/state/readiness.rs", "MOST_PER_ENTRY", "")],
+    ),
     ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
     (
         "alerts about uses of the role `breakglass`",

@@ -2,7 +2,7 @@
 //!
 //! A program outside reports the alerts. So no probe takes processor time, and each alert begins alone.
 
-mod outside;
+pub(super) mod outside;
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ const MOST: u64 = 10_000;
 /// How long agents have to come to rest.
 const CALMS_WITHIN: Duration = Duration::from_secs(5);
 /// A secret that signs notifications.
-const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+pub(super) const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 
 /// Arguments of `alerts`.
 #[derive(Debug, clap::Args)]

@@ -15,7 +15,7 @@ use crate::ask::Asker;
 use crate::cluster::{Cluster, Shape};
 use crate::process::resident_mib;
 use crate::report::{Bound, Report};
-use crate::spec::{self, Probing, pool, v4};
+use crate::spec::{self, Probing, v4};
 use crate::stat::{Series, ms};
 use crate::wall::Anchor;
 use crate::{Setup, port, site};
@@ -25,7 +25,7 @@ const LISTENERS: u8 = 32;
 /// Declarations under way at once.
 const DECLARERS: usize = 16;
 /// Everything must have been declared, judged and moved by then.
-const LIMIT: Duration = Duration::from_secs(300);
+pub(super) const LIMIT: Duration = Duration::from_secs(300);
 
 /// Arguments of `mass`.
 #[derive(Debug, clap::Args)]
@@ -48,7 +48,9 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let region_a = site::start("region-a", &a, cluster.dir()).await?;
     let _region_b = site::start("region-b", &b, cluster.dir()).await?;
     let began = Instant::now();
-    declare(args, &cluster, (&a, &b)).await?;
+    let timeout = (args.interval / 2).min(Duration::from_secs(1));
+    let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: 3 };
+    declare(&cluster, (args.services, probing), (&a, &b), false).await?;
     eprintln!("declared after {:.1} s", began.elapsed().as_secs_f64());
     let names = names(args.services)?;
     cluster.api.await_up(2, LIMIT).await?;
@@ -95,7 +97,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
 }
 
 /// The listeners of the two regions, all on one port.
-fn regions() -> Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
+pub(super) fn regions() -> Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     let hosts = |region: u8| {
         (1..=LISTENERS).map(|host| Ipv4Addr::new(127, region, 0, host)).collect::<Vec<_>>()
     };
@@ -111,31 +113,29 @@ fn id(number: usize) -> String {
     format!("s{number:05}")
 }
 
-fn names(services: usize) -> Result<Vec<Name>> {
+pub(super) fn names(services: usize) -> Result<Vec<Name>> {
     (0..services)
         .map(|number| Ok(Name::from_ascii(format!("{}.", spec::name_of(&id(number))))?))
         .collect()
 }
 
-async fn declare(
-    args: &Args,
+/// Declares the services; with `regional`, each pool is in the region of its name.
+pub(super) async fn declare(
     cluster: &Cluster,
+    (count, probing): (usize, Probing),
     (a, b): (&[SocketAddr], &[SocketAddr]),
+    regional: bool,
 ) -> Result<()> {
     cluster.api.apply_zone(spec::zone()).await?;
-    let timeout = (args.interval / 2).min(Duration::from_secs(1));
-    let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: 3 };
-    let services = |first: usize| (first..args.services).step_by(DECLARERS);
+    let services = |first: usize| (first..count).step_by(DECLARERS);
     let mut declarers = JoinSet::new();
     for first in 0..DECLARERS {
         let api = cluster.api.clone();
         let declared: Vec<pb::Service> = services(first)
             .map(|number| {
                 let at = |region: &[SocketAddr]| region[number % region.len()];
-                let pools = vec![
-                    pool("a", 10, vec![spec::endpoint("a-1", at(a))]),
-                    pool("b", 20, vec![spec::endpoint("b-1", at(b))]),
-                ];
+                let mut pools = spec::two_pools(at(a), at(b));
+                pools.iter_mut().for_each(|pool| pool.region = regional.then(|| pool.name.clone()));
                 spec::service(&id(number), pools, spec::tcp(probing))
             })
             .collect();
@@ -153,7 +153,7 @@ async fn declare(
 }
 
 /// Waits until every agent answers every name from this region; returns when each answer was first seen.
-async fn moved(
+pub(super) async fn moved(
     cluster: &Cluster,
     names: &[Name],
     region: &[SocketAddr],

@@ -2,9 +2,11 @@
 
 pub(crate) mod alerts;
 pub(crate) mod dns;
+pub(crate) mod exclusive;
 pub(crate) mod failover;
 pub(crate) mod leader;
 pub(crate) mod mass;
+pub(crate) mod plans;
 pub(crate) mod registrations;
 pub(crate) mod size;
 mod stage;

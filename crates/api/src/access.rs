@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 91] = {
+const NEEDS: [(&str, Need); 92] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -90,6 +90,7 @@ const NEEDS: [(&str, Need); 91] = {
         ("PlanService/PreviewRun", May(Read)),
         ("PlanService/GetRun", May(Read)),
         ("PlanService/ListRuns", May(Read)),
+        ("PlanService/CheckPlans", May(Read)),
         // Approvers give approvals without the right to order.
         ("PlanService/ChangeRun", Change(Read, "run", &[2])),
         ("PlanService/ReportHeadroom", Change(Report, "service", &[2])),

@@ -289,6 +289,7 @@ mod tests {
         "override clear 77 --reason done",
         "plan run db-away --dry-run",
         "plan run db-away --reason fire --ticket OPS-7 --ungraceful --override-rule two --wait",
+        "plan check db-away --exit-code",
         "plan status",
         "plan status db-away --wait",
         "plan approve 7 --override --reason accepted --wait",

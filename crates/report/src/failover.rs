@@ -86,7 +86,8 @@ pub(crate) fn way(from: &Selection, to: &Selection, cause: Cause) -> Option<(Str
     Some((from, pools(&Vec::from_iter(&to.served))))
 }
 
-fn named(names: impl Iterator<Item = String>) -> String {
+/// Returns the first names, and the number of the others.
+pub(crate) fn named(names: impl Iterator<Item = String>) -> String {
     let names = BTreeSet::from_iter(names);
     let first = Vec::from_iter(names.iter().take(MOST_NAMED).map(String::as_str)).join(", ");
     match names.len().saturating_sub(MOST_NAMED) {

@@ -27,6 +27,7 @@ mod interchange;
 mod method;
 mod objectives;
 mod recipe;
+mod recoveries;
 mod reliability;
 mod reporting;
 mod request;

@@ -18,6 +18,7 @@ use crate::incidents::Incidents;
 use crate::method::{Declarations, Method};
 use crate::objectives::Objectives;
 use crate::recipe::ReportRecipe;
+use crate::recoveries::Recoveries;
 use crate::reliability::Reliability;
 use crate::request::{Periods, ReportRequest};
 use crate::sheet::local;
@@ -42,6 +43,7 @@ pub struct Reporting {
     objectives: Objectives,
     incidents: Incidents,
     changes: Changes,
+    recoveries: Recoveries,
     declarations: Declarations,
 }
 
@@ -59,6 +61,7 @@ impl Reporting {
             objectives: Objectives::default(),
             incidents: Incidents::default(),
             changes: Changes::default(),
+            recoveries: Recoveries::default(),
             declarations: Declarations::default(),
         })
     }
@@ -82,6 +85,7 @@ impl Reporting {
         let mut counts = content.at < periods.present.until;
         if counts {
             self.declarations.record(record, scope);
+            self.recoveries.record(content, periods.present, scope);
         }
         counts |= self.objectives.record(content, periods, scope)?;
         if scope.lists(content.service.as_ref(), periods.formulas) {
@@ -92,7 +96,8 @@ impl Reporting {
         if counts {
             self.rests_on = self.read;
         }
-        if self.kept + self.incidents.kept() + self.changes.kept() > MOST_KEPT {
+        let others = self.incidents.kept() + self.changes.kept() + self.recoveries.kept();
+        if self.kept + others > MOST_KEPT {
             let what = "failures, failovers, incidents and changes";
             return Err(ReportError::TooMany { what, most: MOST_KEPT });
         }
@@ -131,22 +136,26 @@ impl Reporting {
         }
         let (declarations, chain) = (self.declarations.digest(), self.rests_on);
         let method = Method { request, periods, declarations, chain, began_at: self.began_at };
+        let mut sheets = vec![
+            self.objectives.sheet(periods),
+            by_service,
+            reliability.times(),
+            reliability.failures(),
+            reliability.failovers(),
+        ];
+        sheets.extend(self.recoveries.sheets());
+        sheets.extend([
+            incidents.sheet(periods.present),
+            self.changes.sheet(),
+            self.objectives.exclusions(periods),
+            method.sheet(),
+        ]);
         Ok(AvailabilityReport {
             request: request.clone(),
             title: format!("Availability of {} in {}", request.scope.title, periods.name),
             covers: self.covers(),
             zone: periods.zone.clone(),
-            sheets: vec![
-                self.objectives.sheet(periods),
-                by_service,
-                reliability.times(),
-                reliability.failures(),
-                reliability.failovers(),
-                incidents.sheet(periods.present),
-                self.changes.sheet(),
-                self.objectives.exclusions(periods),
-                method.sheet(),
-            ],
+            sheets,
             through: self.rests_on.length,
             formulas: periods.formulas,
         })

@@ -66,7 +66,8 @@ impl Webhook {
     }
 }
 
-async fn take(mut stream: TcpStream) -> Result<Arrival> {
+/// Reads a request and answers it; returns its body, and when it was complete.
+pub(crate) async fn accept(mut stream: TcpStream) -> Result<(Vec<u8>, Duration)> {
     let mut request = Vec::new();
     while body(&request).is_none() {
         if stream.read_buf(&mut request).await? == 0 {
@@ -76,7 +77,12 @@ async fn take(mut stream: TcpStream) -> Result<Arrival> {
     let arrived = wall::now();
     stream.write_all(ANSWER).await?;
     stream.shutdown().await?;
-    let mut event: Value = serde_json::from_slice(body(&request).unwrap_or_default())?;
+    Ok((body(&request).unwrap_or_default().to_vec(), arrived))
+}
+
+async fn take(stream: TcpStream) -> Result<Arrival> {
+    let (body, arrived) = accept(stream).await?;
+    let mut event: Value = serde_json::from_slice(&body)?;
     let decided = event["time"].as_str().context("it has no time")?.parse::<Timestamp>();
     let decided = decided.map_err(anyhow::Error::msg)?;
     let delay_ms = arrived.as_secs_f64() * 1000.0 - decided.0 as f64;

@@ -65,6 +65,7 @@ to_group! {
     ListRunsRequest
     ChangeRunRequest
     ReportHeadroomRequest
+    CheckPlansRequest
     PreviewStatusPageRequest
     SetPauseRequest
     EndPauseRequest

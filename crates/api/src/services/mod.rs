@@ -18,6 +18,7 @@ mod overrides;
 mod own_calls;
 mod pages;
 mod propagation;
+mod readiness;
 mod receiver_tests;
 mod recovery;
 mod recovery_time;

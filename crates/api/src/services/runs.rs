@@ -111,6 +111,16 @@ impl PlanService for Runs {
         Ok(at(view.answers.index, shown::whole(&view, run, now)))
     }
 
+    async fn check_plans(
+        &self,
+        request: Request<pb::CheckPlansRequest>,
+    ) -> Result<Response<pb::CheckPlansResponse>, Status> {
+        let call = self.0.call(request)?;
+        let plan = name_if_any("plan", &call.body.plan)?;
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        Ok(at(view.answers.index, super::readiness::checks(&view, plan.as_ref())?))
+    }
+
     async fn list_runs(
         &self,
         request: Request<pb::ListRunsRequest>,

@@ -164,6 +164,7 @@ PlanService/StartRun                .      .         .        x        x        
 PlanService/PreviewRun              x      x         x        x        x          x       x       x     x        x
 PlanService/GetRun                  x      x         x        x        x          x       x       x     x        x
 PlanService/ListRuns                x      x         x        x        x          x       x       x     x        x
+PlanService/CheckPlans              x      x         x        x        x          x       x       x     x        x
 PlanService/ChangeRun               x      x         x        x        x          x       x       x     x        x
 PlanService/ReportHeadroom          .      x         x        .        x          .       x       x     .        .
 RegistryService/ApplyService        .      .         x        .        x          .       x       x     .        .

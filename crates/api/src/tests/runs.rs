@@ -145,3 +145,15 @@ async fn a_wrong_request_is_refused_with_its_field() {
     let status = client.get_run(pb::GetRunRequest::default()).await.expect_err("no run");
     check(&status, Code::NotFound, "NOT_FOUND", "holdfast plan history");
 }
+
+#[tokio::test]
+async fn a_declared_plan_has_a_check_at_once_and_another_name_has_none() {
+    let (_node, mut client) = started().await;
+    let ask = |plan: &str| pb::CheckPlansRequest { plan: plan.into(), ..Default::default() };
+    let answer = client.check_plans(ask("")).await.expect("it may be read").into_inner();
+    let [first] = answer.checks.as_slice() else { panic!("{answer:?}") };
+    assert_eq!((first.plan.as_str(), first.state.as_str()), ("away", "unknown"));
+    assert!(first.index < answer.changed_index, "clients can tell that a check is to come");
+    let missing = client.check_plans(ask("other")).await.expect_err("there is none");
+    assert_eq!(missing.code(), Code::NotFound);
+}

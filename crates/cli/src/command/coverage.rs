@@ -1,13 +1,14 @@
 //! `holdfast coverage`: what services lack for the day of a failure, with a score for each tier.
 //!
 //! ```text
-//! services, objectives, failovers ─▶ inventory ─▶ gaps ─▶ scores, and one line of `doctor`
+//! services, objectives, failovers, plans ─▶ inventory ─▶ gaps ─▶ scores, and one line of `doctor`
 //! ```
 //!
 //! A score is the share of the criteria that apply and are met. What nobody could look at counts neither way.
 
 pub(crate) mod gaps;
 pub(crate) mod inventory;
+mod plans;
 #[cfg(test)]
 pub(crate) mod tests;
 

@@ -2,6 +2,7 @@
 //!
 //! The cluster carries a run out, so a command that ends or loses its agent changes nothing about it.
 
+pub(crate) mod check;
 mod pages;
 mod start;
 #[cfg(test)]
@@ -31,6 +32,8 @@ const MOST_NAMED: usize = 5;
 /// Commands of `plan`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Args {
+    /// Show whether each plan would work now, and what would stop it.
+    Check(check::Args),
     /// Start a run of a declared plan.
     Run(RunArgs),
     /// Show the open runs, or the steps of one run.
@@ -187,6 +190,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             let of = pb::run_terms::Of::Plan(plan.to_string());
             return start(session, (of, &format!("run plan {plan}")), args).await;
         }
+        Args::Check(args) => return check::run(args, session).await,
         Args::Status(args) => return status(args, session).await,
         Args::History(args) => return history(args, session).await,
         Args::Headroom(args) => return headroom(args, session).await,

@@ -64,6 +64,7 @@ named!(
     DumpAnswersResponse,
     ExplainServiceResponse,
     GetAlertResponse,
+    CheckPlansResponse,
     GetRunResponse,
     ListRunsResponse,
     PreviewRunResponse,

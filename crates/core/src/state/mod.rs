@@ -310,6 +310,7 @@ impl State {
         self.compare_alerts(&mut work);
         self.fire_for_regions(&mut work);
         if self.advance_drill(&mut work) {
+            self.check_plans(&mut work);
             self.compare_alerts(&mut work);
         }
         self.gather_incidents(&mut work);

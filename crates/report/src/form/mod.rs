@@ -66,7 +66,8 @@ impl AvailabilityReport {
         let is_same = |(one, other): (&Sheet, &Sheet)| {
             one.layout.key == method::KEY || one.rows == other.rows
         };
-        self.sheets.iter().zip(&other.sheets).all(is_same)
+        self.sheets.len() == other.sheets.len()
+            && self.sheets.iter().zip(&other.sheets).all(is_same)
     }
 }
 

@@ -11,6 +11,7 @@ use holdfast_core::incident::{
 };
 use holdfast_core::propagation::{Convergence, Ending, Figures};
 use holdfast_core::resource::{ResourceKey, ResourceKind};
+use holdfast_core::run::{RunOf, RunRequest};
 use holdfast_core::spec::{CheckKind, TcpCheck};
 use holdfast_core::{Actor, ActorKind, Command, ServiceId};
 use serde_json::{Value, json};
@@ -397,4 +398,28 @@ fn a_period_that_lasts_is_judged_by_the_budget_of_all_of_it() {
         let report = data(ReportRequest { until: Some(time(until)), ..march() }, &records);
         assert_eq!(report["objectives"][0]["result"], result, "{until}");
     }
+}
+
+#[test]
+fn a_run_of_a_plan_is_listed_in_its_period_with_the_services_of_the_scope() {
+    let mut group = Group::new();
+    let steps = json!([{ "type": "wait", "duration": "7s" }, { "type": "switch" }]);
+    let plan = json!({ "services": ["shop", "web"], "to": "us", "steps": steps });
+    group.declare(ResourceKind::Plan, "away", plan);
+    let (of, reason) = (RunOf::Plan(read("away")), "a test".into());
+    let request = RunRequest { of, reason, ungraceful: false, override_rules: Vec::new() };
+    group.at("03-05 12:00:00").apply(Command::StartRun(request));
+    group
+        .at("04-02 00:00:00")
+        .apply(Command::Pause { reason: "x".into(), lasting: Duration::from_secs(60) });
+    let all = data(march(), &group.records);
+    let expected = json!({ "plan": "away", "services": "shop, web", "state": "succeeded" });
+    has(&all["runs"][0], expected);
+    has(&all["runs"][0], json!({ "act_ms": 7000, "lag_ms": null }));
+    assert_eq!(all.get("drills"), None);
+    let scope = ReportScope::of("web".into(), [read("web")]);
+    let narrow = data(ReportRequest { scope, ..march() }, &group.records);
+    has(&narrow["runs"][0], json!({ "services": "web" }));
+    let april = data(ReportRequest { period: "2027-04".into(), ..march() }, &group.records);
+    assert_eq!(april.get("runs"), None);
 }

@@ -25,6 +25,8 @@ pub(crate) enum Criterion {
     Objective,
     Drill,
     Dependencies,
+    Plan,
+    RecoveryPoint,
 }
 
 impl Criterion {
@@ -40,6 +42,8 @@ impl Criterion {
             Self::Objective => "objective",
             Self::Drill => "drill",
             Self::Dependencies => "dependencies",
+            Self::Plan => "plan",
+            Self::RecoveryPoint => "recovery_point",
         }
     }
 
@@ -67,7 +71,7 @@ pub(crate) struct Assessed<'a> {
 }
 
 /// How a service does by one criterion.
-enum Judged {
+pub(super) enum Judged {
     /// The criterion does not apply, or nobody could look.
     Aside,
     Met,
@@ -91,6 +95,8 @@ pub(crate) fn assess(inventory: &Inventory) -> Vec<Assessed<'_>> {
             (Criterion::Objective, objective(service, inventory)),
             (Criterion::Drill, drill(service, inventory)),
             (Criterion::Dependencies, dependencies(service, inventory, &declared)),
+            (Criterion::Plan, inventory.preparation.plan(service)),
+            (Criterion::RecoveryPoint, inventory.preparation.recovery_point(service)),
         ] {
             one.criteria += usize::from(!matches!(judged, Judged::Aside));
             if let Judged::Lacks(text, next) = judged {
@@ -205,12 +211,22 @@ fn objective(service: &Service, inventory: &Inventory) -> Judged {
 }
 
 /// A failover counts as a drill, whether an order or a failure caused it. A service in one pool can have none.
+///
+/// A service that a declared drill names has to pass one.
 fn drill(service: &Service, inventory: &Inventory) -> Judged {
     let pools = || service.pools.iter().filter(|pool| !pool.endpoints.is_empty());
     let first = pools().min_by_key(|pool| pool.priority).filter(|_| pools().count() > 1);
     let (Some(cadence), Some(first)) = (drill_cadence(service.dns.tier), first) else {
         return Judged::Aside;
     };
+    let days = cadence.as_secs() / 86_400;
+    if let Some(drill) = inventory.preparation.drills.get(&service.id) {
+        if !inventory.preparation.overdue.contains(&service.id.to_string()) {
+            return Judged::Met;
+        }
+        let text = format!("it passed no drill in {days} days");
+        return Judged::Lacks(text, format!("holdfast drill run {drill}"));
+    }
     let (due, last) = (inventory.now.before(cadence), inventory.failovers.get(&service.id));
     if last.is_some_and(|last| *last >= due) {
         return Judged::Met;
@@ -220,7 +236,6 @@ fn drill(service: &Service, inventory: &Inventory) -> Judged {
     }
     let last =
         last.map(|last| format!("; the last was {} ago", spelled(inventory.now.since(*last))));
-    let days = cadence.as_secs() / 86_400;
     let text = format!("it had no failover in {days} days{}", last.unwrap_or_default());
     let next = format!(
         "holdfast override set {} --drain pool/{} --for 10m --reason drill --dry-run",

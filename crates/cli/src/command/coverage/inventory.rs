@@ -1,4 +1,4 @@
-//! Asks the cluster for all that coverage judges: services, their objectives, and their last failovers.
+//! Asks the cluster for all that coverage judges: services, their objectives, plans and last failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use holdfast_core::spec::{Service, drill_cadence};
 use holdfast_core::{ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
+use super::plans::Preparation;
 use crate::client::Client;
 use crate::clock;
 use crate::command::{audit, export, resources, service};
@@ -32,6 +33,8 @@ pub(crate) struct Inventory {
     pub failovers: BTreeMap<ServiceId, Timestamp>,
     /// Time from which on all failovers are known; `None` if nobody told.
     pub known_since: Option<Timestamp>,
+    /// Plans and drills.
+    pub preparation: Preparation,
     /// What could not be looked at, and why.
     pub unchecked: Vec<String>,
 }
@@ -60,6 +63,12 @@ pub(crate) async fn take(
     }
     if let Err(failure) = inventory.read_failovers(client).await {
         inventory.unchecked.push(format!("drills are not checked: {}", failure.message()));
+    }
+    match Preparation::read(client, stale).await {
+        Ok(preparation) => inventory.preparation = preparation,
+        Err(failure) => {
+            inventory.unchecked.push(format!("plans are not checked: {}", failure.message()));
+        }
     }
     Ok(inventory)
 }

@@ -4,12 +4,15 @@ use std::time::Duration;
 
 use holdfast_core::decision::{Basis, Cause, Selection, Served};
 use holdfast_core::event::Event;
+use holdfast_core::resource::RecoveryPlan;
 use holdfast_core::spec::Address;
 use holdfast_core::{Epoch, Timestamp};
+use holdfast_wire::pb::v1 as pb;
 
 use super::gaps::assess;
 use super::inventory::{Inventory, is_failover};
 use super::*;
+use crate::command::plan::check::tests::not_ready;
 use crate::manifest::sample::service;
 use crate::output::Format;
 
@@ -44,6 +47,7 @@ pub(crate) fn inventory(replacements: &[(&str, &str)]) -> Inventory {
         failovers: [(shop.id.clone(), now.before(30 * DAY))].into(),
         known_since: Some(Timestamp(0)),
         unchecked: Vec::new(),
+        preparation: plans::Preparation::default(),
         services: vec![(shop, String::new())],
     }
 }
@@ -106,6 +110,41 @@ fn the_tier_says_how_recent_a_drill_has_to_be() {
     let mut best_effort = inventory(&[("tier: 0", "tier: 4"), ("region: us", "region: eu")]);
     (best_effort.failovers, best_effort.measured) = ([].into(), Some([].into()));
     assert_eq!(found(&best_effort), [""; 0]);
+}
+
+#[test]
+fn plans_count_only_in_a_cluster_that_has_one() {
+    let with = |service: &str, step: Value, check: pb::PlanCheck| {
+        let mut cluster = inventory(&[("rto: 60s", "rto: 60s, rpo: 5s")]);
+        assert_eq!((found(&cluster).len(), assess(&cluster)[0].criteria), (0, 8));
+        let plan = json!({ "services": [service], "steps": [step] });
+        let plan: RecoveryPlan = serde_json::from_value(plan).expect("a plan");
+        cluster.preparation.add(plan, check);
+        found(&cluster)
+    };
+    let lagging = |seconds: i64| {
+        let result = pb::CallResult { millionths: Some(seconds * 1_000_000), ..Default::default() };
+        let (action, service, result) = ("lag".into(), Some("shop".into()), Some(result));
+        let inquiries = vec![pb::HookInquiry { action, service, result, ..Default::default() }];
+        pb::PlanCheck { inquiries, ..Default::default() }
+    };
+    let lag = || json!({ "type": "lag", "hook": "pg" });
+    assert_eq!(with("shop", lag(), lagging(5)), [""; 0]);
+    assert!(with("shop", lag(), lagging(6))[0].starts_with("recovery_point: its lag is 6"));
+    assert_eq!(with("other", lag(), lagging(5)), ["plan: no plan moves its data"]);
+    let expected =
+        ["plan: plan away is not ready", "recovery_point: no step of type lag measures its rpo"];
+    assert_eq!(with("shop", json!({ "type": "switch" }), not_ready("away")), expected);
+}
+
+#[test]
+fn a_service_with_a_declared_drill_has_to_pass_it_whatever_failed_over() {
+    let mut cluster = inventory(&[]);
+    let (shop, drill) = (cluster.services[0].0.id.clone(), "weekly".parse().expect("a name"));
+    cluster.preparation.drills.insert(shop, drill);
+    assert_eq!(found(&cluster), [""; 0]);
+    cluster.preparation.overdue.insert("shop".into());
+    assert_eq!(found(&cluster), ["drill: it passed no drill in 30 days"]);
 }
 
 #[test]

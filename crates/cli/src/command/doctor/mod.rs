@@ -13,6 +13,7 @@ mod hearing;
 mod indicators;
 mod newcomers;
 mod placement;
+mod plans;
 mod records;
 mod secrets;
 mod services;
@@ -125,6 +126,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         }
         Err(finding) => findings.push(finding),
     }
+    findings.extend(plans::judge(&source.apart()).await);
     let listed = zone::list(&client, true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));

@@ -106,6 +106,7 @@ answer_some! {
     PlanService for Scripted;
     start_run: StartRunRequest => StartRunResponse,
     preview_run: PreviewRunRequest => PreviewRunResponse,
+    check_plans: CheckPlansRequest => CheckPlansResponse,
     list_runs: ListRunsRequest => ListRunsResponse,
     report_headroom: ReportHeadroomRequest => ReportHeadroomResponse,
     {
