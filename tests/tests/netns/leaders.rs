@@ -65,14 +65,14 @@ fn a_leader_killed_while_an_endpoint_fails() -> Result<()> {
 }
 
 /// What must survive the death of all: service epochs, the state's hash, and the audit chain's head.
-fn memory(cluster: &Cluster, place: usize) -> Result<(u64, String, pb::AuditHead)> {
+fn memory(cluster: &Cluster, place: usize) -> Result<(u64, (u64, String), pb::AuditHead)> {
     let seen = cluster.cluster_as_seen_by(place)?;
     let status = cluster.service_as_seen_by(place, SHOP)?.status.unwrap_or_default();
     let head = seen.audit_stored.unwrap_or_default();
     if Some(&head) != seen.audit_head.as_ref() {
         bail!("the audit store is behind");
     }
-    Ok((status.epoch, seen.state_hash, head))
+    Ok((status.epoch, (seen.state_hash_index, seen.state_hash), head))
 }
 
 #[test]
@@ -97,7 +97,9 @@ fn every_agent_killed_and_started_again() -> Result<()> {
         })?;
         check_refused(&scene.cluster, 1)?;
         let alone = poll::until("the memory of the first", LIMIT, || memory(&scene.cluster, 1))?;
-        ensure!(alone == first, "it was {first:?}, it is {alone:?}");
+        // The group may have applied another entry between the look and the kill.
+        let later = alone.0 == first.0 && alone.1.0 > first.1.0;
+        ensure!(alone == first || later, "it was {first:?}, it is {alone:?}");
 
         scene.cluster.revive()?;
         for place in 0..3 {
