@@ -161,8 +161,7 @@ impl RunningAgent {
         let (tasks, (seams, cut)) = (Tasks::new(CancellationToken::new()), cuttable(seams));
         let audit = open_audit(config, &seams.audit)?;
         let bridge = AuditBridge::new(audit.clone());
-        let carrier = bridge.clone();
-        let carrying = tasks.cancel_token();
+        let (carrier, carrying) = (bridge.clone(), tasks.cancel_token());
         tasks.supervise("audit-bridge", move || carrier.clone().run(carrying.clone()));
 
         let group = start_group(config, &seams, &bridge, failed);

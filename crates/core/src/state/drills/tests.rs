@@ -264,7 +264,8 @@ fn a_real_failure_an_order_an_abort_and_a_deletion_each_interrupt_a_drill() {
     let delete = |world: &mut World| {
         world.must(Command::DeleteResource { key: parsed("drill/lose-eu"), if_revision: None });
     };
-    let cases: [(fn(&mut World), &str); 4] = [
+    type Happening = fn(&mut World);
+    let cases: [(Happening, &str); 4] = [
         (|world| world.beat("e2", false), "e2 of shop has really failed"),
         (pause, "paused"),
         (abort, "ann aborted it: lunch"),
