@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+#[expect(dead_code, reason = "no endpoint here is the agent itself")]
 mod sandbox;
 
 use sandbox::{Agent, Sandbox};

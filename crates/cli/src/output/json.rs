@@ -91,6 +91,7 @@ named!(
     PendingChange,
     PreviewAnswerResponse,
     RegisterEndpointResponse,
+    ReleaseAuthorizationResponse,
     RetryNotificationsResponse,
     ResumeAutomationResponse,
     Service,
