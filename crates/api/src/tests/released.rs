@@ -31,7 +31,7 @@ fn sources(folder: &Path) -> Vec<String> {
 }
 
 /// A refusal by the group's rules of every kind.
-fn rejections() -> [Rejection; 16] {
+fn rejections() -> [Rejection; 17] {
     let text = || "x".to_owned();
     let stale = |expected| Rejection::StaleRevision { name: text(), expected, stored: 7 };
     [

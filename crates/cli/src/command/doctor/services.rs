@@ -154,11 +154,12 @@ fn finding(
 /// Whether a move does not come by itself, or not soon. A pause is told of all services at once.
 fn waits_for_people(blocked: pb::BlockReason) -> bool {
     use pb::BlockReason::{
-        Cooldown, GroupBudget, HoldDown, Maintenance, ManualFailback, ObserveMode, Paused,
-        ServiceBudget, Unspecified, WarmUp,
+        Approval, AwaitsPlan, Cooldown, GroupBudget, HoldDown, Maintenance, ManualFailback,
+        ManualMode, ObserveMode, Paused, SafetyRule, ServiceBudget, Unspecified, WarmUp,
     };
     match blocked {
         Cooldown | GroupBudget | ManualFailback | ObserveMode | ServiceBudget => true,
+        Approval | AwaitsPlan | ManualMode | SafetyRule => true,
         HoldDown | Maintenance | Paused | Unspecified | WarmUp => false,
     }
 }
