@@ -239,6 +239,11 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         selected_at: Timestamp(status.selected_at_ms),
         steps: Vec::new(),
         decided_at: Timestamp(status.decided_at_ms),
+        authorization: status
+            .authorization
+            .map(holdfast_core::authorization::Authorization::from_proto)
+            .transpose()?
+            .map(Arc::new),
         blocked: None,
         moves: Vec::new(),
         endpoints: Vec::new(),

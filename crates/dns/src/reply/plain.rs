@@ -7,6 +7,8 @@
 //!
 //! Invariant: each reply equals the handler's at the same turn, byte for byte.
 
+use std::time::Duration;
+
 use hickory_proto::op::ResponseCode;
 
 use crate::class::Class;
@@ -14,10 +16,9 @@ use crate::client::{Asker, Need};
 use crate::compiled::Plan;
 use crate::limits::{AA, HEADER, MAX_NAME, TC};
 use crate::names::STATUS;
-use crate::publish::Published;
 use crate::query::Query;
 use crate::reply_opt::{ExtendedError, Remarks};
-use crate::table::{NameMatch, hash_of, lowered};
+use crate::table::{NameMatch, Table, hash_of, lowered};
 
 pub(crate) const CLASS_IN: u16 = 1;
 const TYPE_IXFR: u16 = 251;
@@ -50,15 +51,15 @@ pub(crate) struct Plain {
 
 /// Writes the answer to a plain question into `out`. `None` for a question that is not plain.
 ///
-/// The answer has at most `limit` bytes and no OPT. It takes exactly one turn.
+/// The answer has at most `limit` bytes and no OPT. It takes exactly one turn. `holds` tells whether
+/// the agent has the lease of a name.
 pub(crate) fn answer(
-    published: &Published,
+    (table, holds): (&Table, impl Fn(Option<Duration>) -> bool),
     (wire, query): (&[u8], &Query),
     limit: u16,
     (asker, turn): (&Asker<'_>, impl FnOnce() -> u32),
     out: &mut Vec<u8>,
 ) -> Option<Plain> {
-    let table = published.table()?;
     let field = |at: usize| u16::from_be_bytes([wire[at], wire[at + 1]]);
     let kind = field(query.name_end);
     if field(query.name_end + 2) != CLASS_IN || matches!(kind, TYPE_AXFR | TYPE_IXFR) {
@@ -86,7 +87,7 @@ pub(crate) fn answer(
             table.zone(zone).push_tail(name, out)?;
             AnswerLabels::bare(Some(zone), ResponseCode::NXDomain)
         }
-        NameMatch::Node(node) if !published.holds(node.lease()) => return None,
+        NameMatch::Node(node) if !holds(node.lease()) => return None,
         NameMatch::Node(node) => {
             let code = match node.plan(kind) {
                 Plan::Handler => return None,

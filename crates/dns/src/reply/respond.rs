@@ -377,10 +377,11 @@ impl Responder {
         if sign::is_of_signing(published.signers(), asked) {
             return None;
         }
+        let view = (published.table()?, |lease| published.holds(lease));
         let asker = self.handler.asker(asked.peer.address.ip(), asked.context.subnet);
         let turn = || self.handler.next_turn();
         let question = (asked.wire, asked.query);
-        plain::answer(published, question, asked.context.limit, (&asker, turn), out)
+        plain::answer(view, question, asked.context.limit, (&asker, turn), out)
     }
 
     /// Writes the handler's answer to a query.

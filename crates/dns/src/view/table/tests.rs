@@ -104,7 +104,7 @@ fn answered(table: &Table, owner: &str, kind: u16) -> Option<(ResponseCode, usiz
     let mut out = Vec::new();
     let geo = crate::geo::Geo::default();
     let asker = crate::client::Asker { source: peer.address.ip(), subnet: None, geo: &geo };
-    let plain = plain::answer(table, (&wire, &query), 512, (&asker, || 0), &mut out)?;
+    let plain = plain::answer((table, |_| true), (&wire, &query), 512, (&asker, || 0), &mut out)?;
     Some((plain.labels.code, usize::from(out[7])))
 }
 

@@ -101,7 +101,7 @@ prop_compose! {
         hold_down in ms(), cooldown in ms(), max_moves: u16, window in ms(), all_down in all_down().boxed(),
         exclusive in of((ms(), any::<bool>(), of(resource_name())).boxed()),
     ) -> FailoverRules {
-        let exclusive = exclusive.map(|(lease, guarded, fence)| holdfast_core::spec::Exclusive { lease, guarded, fence });
+        let exclusive = exclusive.map(|(lease, guarded, fence)| Exclusive { lease, guarded, fence });
         FailoverRules { mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive }
     }
 }
