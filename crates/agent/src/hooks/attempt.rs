@@ -48,7 +48,7 @@ impl Caller {
     pub(super) async fn attempt(&self, view: Arc<View>, call: &Call) {
         let (claim, asked) = (call.claims.saturating_add(1), Instant::now());
         let claimed = self.propose(call.id, CallChange::Claim { claim }).await;
-        if !claimed.as_ref().is_some_and(|outcome| outcome.result.is_ok()) {
+        if claimed.as_ref().is_none_or(|outcome| outcome.result.is_err()) {
             return self.settle(claimed).await;
         }
         let deadline = Instant::now().min(asked + CLAIM_WITHIN) + call.timeout;

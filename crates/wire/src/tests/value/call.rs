@@ -23,7 +23,7 @@ pub(super) fn call_command() -> impl Strategy<Value = Command> {
     ];
     let pool = || {
         let name = resource_name().prop_map(|name| name.as_str().parse().expect("a label"));
-        proptest::option::of(name)
+        of(name)
     };
     prop_oneof![
         (any::<(u64, u64)>(), change).prop_map(|((agent, id), change)| Command::ChangeCall {
@@ -31,7 +31,7 @@ pub(super) fn call_command() -> impl Strategy<Value = Command> {
             id: CallId(id),
             change
         }),
-        (resource_name(), text(), proptest::option::of(service_id()), pool(), pool()).prop_map(
+        (resource_name(), text(), of(service_id()), pool(), pool()).prop_map(
             |(hook, action, service, from, to)| {
                 Command::TestHook(HookTest { hook, action, service, from, to })
             }
@@ -41,14 +41,10 @@ pub(super) fn call_command() -> impl Strategy<Value = Command> {
 
 pub(super) fn call_event() -> impl Strategy<Value = Event> {
     let parts = (resource_name(), (text(), text(), text()), any::<u32>());
-    (parts, proptest::option::of(result())).prop_map(
-        |((hook, (key, action, who), number), result)| match result {
-            Some(result) => {
-                Event::CallEnded { key, hook, action, agent: who, attempts: number, result }
-            }
-            None => {
-                Event::CallOpened { key, hook, action, owner: who, epoch: Epoch(number.into()) }
-            }
-        },
-    )
+    (parts, of(result())).prop_map(|((hook, (key, action, who), number), result)| match result {
+        Some(result) => {
+            Event::CallEnded { key, hook, action, agent: who, attempts: number, result }
+        }
+        None => Event::CallOpened { key, hook, action, owner: who, epoch: Epoch(number.into()) },
+    })
 }
