@@ -23,7 +23,7 @@ use crate::agreement::Consensus as _;
 /// Alert of an agent whose disk is nearly full.
 const DISK: &str = "DiskFull/eu-1";
 
-fn apply(node: &Node, command: Command) {
+pub(super) fn apply(node: &Node, command: Command) {
     let proposal = Proposal { request_id: None, actor: Actor::system(), command };
     node.replica.apply(proposal).result.expect("it is possible");
 }
@@ -36,7 +36,7 @@ fn report(node: &Node, sequence: u64, is_full: bool) {
     apply(node, Command::ReportConditions { agent: AgentId(1), reported });
 }
 
-async fn started() -> (Node, AlertServiceClient<Channel>) {
+pub(super) async fn started() -> (Node, AlertServiceClient<Channel>) {
     let node = Node::start().await;
     begin(&node);
     let (name, region) = ("eu-1".parse().expect("valid"), "eu".parse().expect("valid"));
@@ -45,7 +45,7 @@ async fn started() -> (Node, AlertServiceClient<Channel>) {
     (node, client)
 }
 
-async fn declare(node: &Node, kind: &str, name: &str, spec: &[(&str, &str)]) {
+pub(super) async fn declare(node: &Node, kind: &str, name: &str, spec: &[(&str, &str)]) {
     use prost_types::value::Kind;
     let text = |text: &str| prost_types::Value { kind: Some(Kind::StringValue(text.to_owned())) };
     let fields = spec.iter().map(|(key, value)| ((*key).to_owned(), text(value)));

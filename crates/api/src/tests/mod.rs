@@ -13,6 +13,7 @@ mod dry_runs;
 mod fixture;
 mod health;
 mod hidden_secrets;
+mod hooks;
 mod incidents;
 mod keys;
 mod leases;
