@@ -77,6 +77,10 @@ const ROWS: &[(&str, &[Value])] = &[
         "alerts about uses of the role `breakglass`",
         &[("core/src/state/breakglass.rs", "MOST_ALERTS", "")],
     ),
+    (
+        "time that `--wait` goes on without a quorum",
+        &[("cli/src/command/plan/wait.rs", "LONGEST_SILENCE", "")],
+    ),
     ("requests in one burst", &[(SERVER, "RATE", "1")]),
     ("requests that are not answered yet", &[(PLACES, "REQUESTS", "1"), (PLACES, "REQUESTS", "0")]),
     (
