@@ -77,7 +77,7 @@ impl State {
         let Some(plan) = RecoveryPlan::named(&self.data.resources, name) else { return false };
         let services = self.services_of(plan);
         if plan.direction == Direction::Back {
-            let has_recovered = services.iter().all(|it| self.has_recovered(plan, it));
+            let has_recovered = services.iter().all(|it| self.can_return(plan, it));
             if !has_recovered {
                 self.data.unindexed().fired.remove(name);
                 return false;
@@ -117,7 +117,7 @@ impl State {
     }
 
     /// Returns `true` if a placement keeps a service from a pool that has come up since.
-    fn has_recovered(&self, plan: &RecoveryPlan, service: &ServiceState) -> bool {
+    fn can_return(&self, plan: &RecoveryPlan, service: &ServiceState) -> bool {
         let Some(placed) = &service.guidance.placement else { return false };
         let has_come_up = |pool: &Pool| {
             let mut judged = pool.endpoints.iter().filter_map(|it| service.endpoints.get(&it.name));
