@@ -129,13 +129,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::DrillFailed) => format!("drill {subject} has failed"),
         Some(F::DrillRunning) => format!("drill {subject} is under way"),
         Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
-        Some(F::FailedOver) => {
-            let status = key.service().and_then(|id| view.services.get(&id));
-            let serving = status.and_then(|status| status.selection.active.as_ref());
-            let serving = serving.filter(|serving| serving.as_str() != part);
-            let other = serving.map(|pool| format!(", and clients go to pool {pool}"));
-            format!("pool {part} of {service} has failed{}", other.unwrap_or_default())
-        }
+        Some(F::FailedOver) => where_clients_go(view, key, (service, part)),
         Some(F::FailoverBlocked) => {
             let why = key.service().and_then(|id| who_blocks(view, &id));
             let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
@@ -187,6 +181,15 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
     let text = step.and_then(|step| step.message.as_deref()).unwrap_or(&run.note);
     let text = if text.is_empty() { run.state.label() } else { text };
     format!("run {id} of plan {}: {text}", run.plan)
+}
+
+/// Says that a pool has failed, and which one serves.
+fn where_clients_go(view: &View, key: &AlertKey, (service, pool): (&str, &str)) -> String {
+    let status = key.service().and_then(|id| view.services.get(&id));
+    let serving = status.and_then(|status| status.selection.active.as_ref());
+    let serving = serving.filter(|serving| serving.as_str() != pool);
+    let other = serving.map(|other| format!(", and clients go to pool {other}"));
+    format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
 }
 
 /// Says that a plan is not ready, with its first finding.
