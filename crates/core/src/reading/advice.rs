@@ -155,12 +155,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ServiceDegraded) => {
             format!("{service} is served, but most of the endpoints are down")
         }
-        Some(F::ServiceDown) => {
-            let why = key.service().filter(|id| is_held(view, id));
-            let why =
-                why.and_then(|id| who_blocks(view, &id)).map(|why| format!(", because {why}"));
-            format!("clients of {service} get no endpoint that is up{}", why.unwrap_or_default())
-        }
+        Some(F::ServiceDown) => what_is_down(view, key, service),
         Some(F::SilenceEnds) => {
             let name = view.alerts.get(key).map_or("", |alert| alert.labels.get("silence"));
             format!("silence {name} ends soon, and {subject} still fires")
@@ -215,6 +210,13 @@ fn who_paused(view: &View, subject: &str) -> String {
         || format!("{part} is paused"),
         |(_, pause)| format!("{} paused {part} until {}", pause.actor, pause.expires_at),
     )
+}
+
+/// Says that a service is down, and why it does not move if a declared hold is the reason.
+fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
+    let why = key.service().filter(|id| is_held(view, id)).and_then(|id| who_blocks(view, &id));
+    let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
+    format!("clients of {service} get no endpoint that is up{why}")
 }
 
 /// Returns `true` if a mode, a plan or a safety rule holds a move of the service.
