@@ -205,7 +205,8 @@ enum AllDownForm {
 
 impl Default for FailoverForm {
     fn default() -> Self {
-        Self { failback: None, ..Self::from(&FailoverRules::default()) }
+        let usual = Self::from(&FailoverRules::default());
+        Self { failback: None, ..usual }
     }
 }
 
