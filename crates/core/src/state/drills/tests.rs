@@ -337,6 +337,17 @@ fn a_drill_runs_a_plan_and_rolls_it_back() {
 }
 
 #[test]
+fn a_plan_that_waits_for_an_approval_is_no_signal_and_ends_with_the_duration() {
+    let spec = json!({ "plan": "away", "duration": "1m", "blocked_by": ["severity=critical"] });
+    let mut world = World::with_drill(spec);
+    let steps = json!([{ "type": "approval" }, { "type": "switch" }]);
+    world.declare(ResourceKind::Plan, "away", json!({ "services": ["shop"], "steps": steps }));
+    world.start().expect("all is calm");
+    world.wait(60 * SECOND);
+    world.ends(DrillOutcome::Failed, "after 1m, run 1 of plan away was waiting", "e1");
+}
+
+#[test]
 fn a_plan_is_not_rolled_back_to_endpoints_that_are_down() {
     let mut world = World::with_drill(json!({ "plan": "away", "hold": "1m" }));
     world.recover();

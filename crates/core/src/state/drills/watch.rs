@@ -1,7 +1,7 @@
 //! Follows the running drill: what ends it early, how far the recovery is, and its result.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use crate::alert::{Alert, AlertFamily, AlertKey};
@@ -229,7 +229,12 @@ impl State {
             Event::AlertBegan { key, .. } => Some((key, &**self.data.alerts.get(key)?)),
             _ => None,
         });
-        let began: Vec<(&AlertKey, &Alert)> = began.collect();
+        // The drill's own plan may wait for an approval, or notify people.
+        let is_own = |alert: &Alert| {
+            let mut own = run.runs.iter().map(ToString::to_string);
+            alert.outside.is_none() && own.any(|id| id == alert.labels.get("run"))
+        };
+        let began: Vec<(&AlertKey, &Alert)> = began.filter(|(_, alert)| !is_own(alert)).collect();
         if began.is_empty() {
             return None;
         }
