@@ -23,6 +23,7 @@ use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 
 use crate::cluster::{Cluster, LIMIT};
+use crate::dns::Answer;
 use crate::poll;
 
 const PAGE: u32 = 1000;
@@ -34,6 +35,8 @@ struct Testimony {
     cluster: pb::GetClusterResponse,
     services: Vec<pb::ServiceEntry>,
     records: Vec<Record>,
+    /// What its DNS answered for each service, at that same index.
+    answers: Vec<(ServiceId, Answer)>,
 }
 
 /// Holds the agents that run to every property. Errors: the first that does not hold.
@@ -58,7 +61,7 @@ pub fn hold(cluster: &Cluster) -> Result<()> {
         let view = view(one)?;
         check_records(one, &view, &mut one_selection)?;
         served.commit(one.node, &view);
-        check_answers(cluster, one, &view, &mut served)?;
+        check_answers(one, &mut served)?;
     }
     Ok(())
 }
@@ -81,6 +84,7 @@ fn at_rest(cluster: &Cluster) -> Result<Vec<Testimony>> {
     for place in cluster.running() {
         let before = cluster.cluster_as_seen_by(place)?;
         let (services, records) = (services(cluster, place)?, records(cluster, place)?);
+        let answers = answers(cluster, place, &services)?;
         let after = cluster.cluster_as_seen_by(place)?;
         let head = after.audit_head.clone().unwrap_or_default();
         ensure!(
@@ -89,7 +93,7 @@ fn at_rest(cluster: &Cluster) -> Result<Vec<Testimony>> {
             place + 1
         );
         ensure!(
-            after.dns_index == after.state_hash_index,
+            before.dns_index == before.state_hash_index,
             "the DNS of agent {} is behind",
             place + 1
         );
@@ -109,6 +113,7 @@ fn at_rest(cluster: &Cluster) -> Result<Vec<Testimony>> {
             cluster: after,
             services,
             records,
+            answers,
         });
     }
     let indexes: Vec<u64> = testimonies.iter().map(|one| one.cluster.state_hash_index).collect();
@@ -173,15 +178,22 @@ fn check_records(one: &Testimony, view: &View, one_selection: &mut OneSelection)
     Ok(())
 }
 
-/// S4: what an agent's DNS answers is what it has applied.
-fn check_answers(
+/// Asks an agent's DNS for the name of each service.
+fn answers(
     cluster: &Cluster,
-    one: &Testimony,
-    view: &View,
-    served: &mut Served,
-) -> Result<()> {
-    for (id, status) in view.services.iter() {
-        let answer = cluster.ask(place(one), status.spec.dns.name.as_str())?;
+    place: usize,
+    services: &[pb::ServiceEntry],
+) -> Result<Vec<(ServiceId, Answer)>> {
+    let ask = |entry| {
+        let spec = status(entry)?.spec;
+        Ok((spec.id.clone(), cluster.ask(place, spec.dns.name.as_str())?))
+    };
+    services.iter().map(ask).collect()
+}
+
+/// S4: what an agent's DNS answers is what it has applied.
+fn check_answers(one: &Testimony, served: &mut Served) -> Result<()> {
+    for (id, answer) in &one.answers {
         let refused = match answer.code {
             ResponseCode::NoError => false,
             ResponseCode::ServFail => true,
