@@ -131,7 +131,10 @@ fn a_zone_of_a_hundred_thousand_records_is_copied_without_an_election() -> Resul
         primary.change(large(2))?;
         await_answer(&primary.www(), www(2))?;
         // Hashing so large a state would keep the epilogue waiting.
-        scene.cluster.cli(&["zone", "delete", primary.zone(), "--yes"])?.ok()?;
+        scene
+            .cluster
+            .cli(&["zone", "delete", primary.zone(), "--yes", "--timeout", "50s"])?
+            .ok()?;
         let after = scene.cluster.cluster_as_seen_by(0)?.term;
         ensure!(after == before, "{} elections", after - before);
         Ok(())
