@@ -11,7 +11,7 @@ fn no_return_undoes_a_placement_but_a_dead_placed_pool_is_left() {
     assert!(shop.is_reached() && shop.service().moves.is_empty());
     shop.pass(24 * HOUR);
     assert_eq!((shop.serves(), shop.brake()), ("ap".into(), None));
-    shop.explains("plan away has placed it for 1d: pool ap gets 100 %");
+    shop.explains("plan away has placed it for 1d00h: pool ap gets 100 %");
     shop.down("ap");
     assert_eq!(shop.serves(), "eu");
     shop.up("ap");
@@ -83,7 +83,10 @@ fn a_ramp_shows_in_the_answers_of_every_plain_policy() {
             shop.place(to("us", share)).expect("possible");
             let counted = answers_with_us(&mut shop);
             assert!(shop.is_reached(), "{policy:?}");
-            assert!(counted.abs_diff(100 * u32::from(share)) < 50, "{policy:?} {share}: {counted}");
+            // Four standard deviations of 10,000 draws, which is two points at the most.
+            let percent = u32::from(share);
+            let most = 4 * (percent * (100 - percent)).isqrt();
+            assert!(counted.abs_diff(100 * percent) <= most, "{policy:?} {share}: {counted}");
         }
     }
 }
