@@ -105,7 +105,7 @@ impl State {
     ///
     /// It follows the command, so a result that comes with the deadline still counts.
     pub(super) fn settle_calls(&mut self, work: &mut Work<'_>) {
-        if self.data.calls.open.is_empty() {
+        if self.data.calls.open.is_empty() && work.calls.is_empty() {
             return;
         }
         self.release_lost_calls(work);
