@@ -31,7 +31,7 @@ pub fn recount(view: &View, records: &[Record]) -> Option<Reason> {
         let why: String = match cause {
             Cause::Declared => "the declaration changed".into(),
             Cause::Ordered => orders(records)
-                .unwrap_or_else(|| "an operator's order or a maintenance began or ended".into()),
+                .unwrap_or_else(|| "an order, a maintenance, a plan or a drill changed it".into()),
             Cause::Failed => "what was served is down".into(),
             Cause::Recovered => "something better is up again".into(),
             Cause::Judged => "a new endpoint was found up".into(),
