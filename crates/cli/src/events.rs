@@ -169,7 +169,7 @@ fn detail(event: &Event) -> String {
         Event::CheckJudged(e) => format!("observers can judge check {} again", e.check),
         Event::TtlChanged(e) => ttl_changed(e),
         Event::DrillStarted(e) => with_reason(format!("{} (run {})", e.drill, e.run), &e.reason),
-        Event::DrillSkipped(e) => e.why.clone(),
+        Event::DrillSkipped(e) => with_reason(e.drill.clone(), &e.why),
         Event::DrillEnded(e) => {
             let outcome = words::drill_outcome(e.outcome);
             with_reason(format!("{} (run {}) {outcome}", e.drill, e.id), &e.note)

@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use holdfast_tests::guide::{Guide, LIMIT};
 use holdfast_tests::lab::Lab;
-use holdfast_tests::machine::with_machines;
 use holdfast_tests::process::{Process, run};
 use holdfast_tests::{holdfast, poll};
 
@@ -27,10 +26,15 @@ fn a_newcomer_measures_a_recovery_and_a_signal_aborts_a_drill() -> Result<()> {
     })?;
     let context = said.split("HOLDFAST_CONTEXT=").nth(1).and_then(|rest| rest.lines().next());
     let context = context.context("the demo's context")?;
+    std::os::unix::fs::symlink(holdfast()?, dir.join("holdfast"))?;
+    let path = format!("{}:{}", dir.display(), std::env::var("PATH")?);
     let says = |block: &str, parts: &[&str]| -> Result<()> {
-        let mut command = host.command("bash");
-        command.args(["-euo", "pipefail", "-c", block]).current_dir(dir);
-        with_machines(command.env("HOLDFAST_CONTEXT", context), dir)?;
+        let mut command = host.command("timeout");
+        command
+            .arg(LIMIT.as_secs().to_string())
+            .args(["bash", "-euo", "pipefail", "-c", block])
+            .current_dir(dir);
+        command.env("HOLDFAST_CONTEXT", context).env("PATH", &path);
         let said = run(&mut command)?.ok().with_context(|| block.to_owned())?;
         ensure!(parts.iter().all(|part| said.contains(part)), "{block} lacks {parts:?}:\n{said}");
         Ok(())

@@ -161,7 +161,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             format!("keys of {zone}: {change} {tags:?}")
         }
         Event::DrillStarted { run, drill, .. } => format!("run {run} of drill {drill} starts"),
-        Event::DrillSkipped { why, .. } => why.clone(),
+        Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
         Event::DrillSigned { run, .. } => format!("run {run} of a drill is signed off"),
         Event::FailoverConverged(told) => converged(&service, told),

@@ -38,7 +38,8 @@ pub(super) fn drills(answer: &pb::ListDrillsResponse, now: u64) -> Page {
         table.row([Cell::new(&drill.name), next.into(), run, when, outcome, trend]);
     }
     let skipped = answer.drills.iter().filter(|drill| !drill.skipped.is_empty());
-    let skipped = skipped.map(|drill| format!("skipped: {}", shown(&drill.skipped)));
+    let skipped =
+        skipped.map(|drill| format!("{} was skipped: {}", drill.name, shown(&drill.skipped)));
     let page = Page::new(json::of(answer));
     match table.is_empty() {
         true => page.text("no drill is declared; `holdfast apply` takes `kind: Drill`").rows(table),

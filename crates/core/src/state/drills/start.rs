@@ -44,8 +44,7 @@ impl State {
         let spec = Drill::named(&self.data.resources, name);
         let mut run = self.new_drill_run(name, spec.ok_or_else(|| not_found("drill", name))?, by);
         let refused = |why: String| {
-            let problem = format!("drill {name} cannot start, because {why}");
-            refusal(problem, format!("when that has changed, run `holdfast drill run {name}`"))
+            refusal(why, format!("when that has changed, run `holdfast drill run {name}`"))
         };
         self.check_drill(&run).map_err(refused)?;
         run.agent = self.agent_to_cut(&run.spec).map_err(refused)?;

@@ -220,7 +220,7 @@ fn a_drill_moves_clients_holds_reverts_and_counts_until_its_cadence_is_over() {
     assert!(!world.is_overdue());
     world.change(DrillChange::Sign { run: 1, comment: "fine".into() }).expect("it has ended");
     assert_eq!(world.run().sign_offs[0].by, "ann");
-    world.wait(91 * 86_400 * SECOND);
+    world.at = world.at + 91 * 86_400 * SECOND;
     assert!(world.is_overdue());
 }
 
@@ -322,8 +322,7 @@ fn a_schedule_starts_a_drill_once_for_each_time_unless_a_freeze_forbids_it() {
         Event::DrillSkipped { why, .. } => Some(why.as_str()),
         _ => None,
     });
-    let why = "drill lose-eu cannot start, because freeze sales is in force";
-    assert_eq!(skipped.collect::<Vec<_>>(), [why]);
+    assert_eq!(skipped.collect::<Vec<_>>(), ["freeze sales is in force"]);
 }
 
 #[test]
