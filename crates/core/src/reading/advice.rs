@@ -130,11 +130,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::DrillRunning) => format!("drill {subject} is under way"),
         Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
         Some(F::FailedOver) => where_clients_go(view, key, (service, part)),
-        Some(F::FailoverBlocked) => {
-            let why = key.service().and_then(|id| who_blocks(view, &id));
-            let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
-            format!("clients of {service} stay on an endpoint that is down{why}")
-        }
+        Some(F::FailoverBlocked) => what_is_blocked(view, key, service),
         Some(F::JourneyFails) => format!("too few services of journey {subject} work"),
         Some(F::ObjectiveUnmeasured) => format!("objective {part} of {service} gets no data"),
         Some(F::ObserverSilent) => format!("the group does not hear agent {subject}"),
@@ -227,6 +223,23 @@ fn is_held(view: &View, id: &ServiceId) -> bool {
     blocked.is_some_and(|blocked| blocked.reason.is_declared_hold())
 }
 
+/// Says what clients of a service get while its move is blocked.
+fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
+    let id = key.service();
+    if let Some(former) = id.as_ref().and_then(|id| unfenced(view, id)) {
+        return format!("clients of {service} get SERVFAIL, because {former} is not fenced yet");
+    }
+    let why = id.and_then(|id| who_blocks(view, &id));
+    let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
+    format!("clients of {service} stay on an endpoint that is down{why}")
+}
+
+/// Returns the former writer of a service, if its fence is overdue.
+fn unfenced<'a>(view: &'a View, id: &ServiceId) -> Option<&'a str> {
+    let grant = view.authorizations.get(id)?;
+    grant.withdrawal.as_ref()?.overdue.then_some(grant.holder.endpoint.as_str())
+}
+
 /// Returns the reason for which a service does not move, with the person who can change it.
 fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
     let blocked = view.services.get(id)?.blocked.as_ref()?;
@@ -250,6 +263,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
     let service = key.service();
     let status = service.as_ref().and_then(|id| view.services.get(id));
     let blocked = status.and_then(|status| status.blocked.as_ref());
+    let blocked = blocked.filter(|_| service.as_ref().and_then(|id| unfenced(view, id)).is_none());
     if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
     {

@@ -72,8 +72,12 @@ impl State {
         let status = before.services.get(service);
         let change = status.and_then(|status| {
             let name = status.spec.dns.name.clone();
-            let now = before.answers.names.get(&name)?.clone();
-            let then = after.answers.names.get(&name)?.clone();
+            let mut now = before.answers.names.get(&name)?.clone();
+            let mut then = after.answers.names.get(&name)?.clone();
+            if self.data.services.get(service)?.spec.failover.exclusive.is_some() {
+                let sets = [&mut now, &mut then].map(|answers| &mut Arc::make_mut(answers).sets);
+                sets.into_iter().flatten().for_each(|set| set.ttl = Duration::ZERO);
+            }
             let same = now.sets == then.sets && now.refused == then.refused;
             (!same).then_some(AnswerChange { name, now, then })
         });

@@ -187,6 +187,14 @@ fn the_groups_time_ends_no_withdrawal_and_the_end_of_an_order_leads_not_back() {
 }
 
 #[test]
+fn a_preview_shows_the_next_writer_and_not_the_withdrawal() {
+    let (state, pin) = (Group::with(fenced()).state, Order::Pin("us".parse().expect("a name")));
+    let changes = state.preview_order(&service().id, &pin, SECOND).expect("possible");
+    assert_eq!(crate::state::AnswerChange::ways(&changes[0].then), ["A 10.0.0.2"]);
+    assert_eq!(changes[0].then.sets[0].ttl, Duration::ZERO);
+}
+
+#[test]
 fn the_writer_stays_alone_while_nothing_is_up() {
     let mut group = Group::with(Exclusive::default());
     for name in ["e2", "e1"] {
