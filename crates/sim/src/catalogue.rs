@@ -1,4 +1,4 @@
-//! What is declared in every run: one zone, four services with endpoints that fail, an exclusive one, and
+//! What is declared in a run: one zone, four services with endpoints that fail, an exclusive one, and
 //! services without endpoints that clients write to.
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -159,12 +159,13 @@ async fn script(
     liveness::formation(stage).await?;
     stage.note_members();
     declare_everything(stage).await?;
-    let _writers = writers::begin(stage);
+    let has_vault = writers::take_part(&stage.plan);
+    let _writers = has_vault.then(|| writers::begin(stage));
     liveness::recovery(stage).await?;
     measured.timed[0] = liveness::failover(stage).await?;
 
     let clients = clients::begin(stage, history);
-    let orders = writers::keep_moving(stage);
+    let orders = has_vault.then(|| writers::keep_moving(stage));
     nemesis.play().await?;
     drop((clients, orders));
     nemesis.mend().await?;
@@ -173,7 +174,9 @@ async fn script(
     liveness::recovery(stage).await?;
     let rest = nemesis.cut_region();
     measured.timed[1] = liveness::failover_alone(stage, &rest).await?;
-    writers::move_among(stage, &rest).await?;
+    if has_vault {
+        writers::move_among(stage, &rest).await?;
+    }
     nemesis.mend().await?;
     liveness::agreement(stage).await?;
     reckon(stage, history)
@@ -182,7 +185,8 @@ async fn script(
 async fn declare_everything(stage: &Stage) -> Result<(), String> {
     let zone = Command::ApplyZone { zone: catalogue::zone(), if_revision: None };
     clients::declare(stage, 1, zone).await?;
-    for (number, service) in (2..).zip(stage.services.iter().chain([&catalogue::vault()])) {
+    let vault = writers::take_part(&stage.plan).then(catalogue::vault);
+    for (number, service) in (2..).zip(stage.services.iter().chain(&vault)) {
         let command = Command::ApplyService { service: service.clone(), if_revision: None };
         clients::declare(stage, number, command).await?;
     }

@@ -17,6 +17,8 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::catalogue;
 use crate::clock::PACES;
 use crate::dice::Dice;
+use crate::plan::Plan;
+use crate::sabotage::Sabotage;
 use crate::stage::{Live, Stage};
 use crate::trace::note;
 
@@ -34,6 +36,11 @@ struct Writers {
     stage: Arc<Stage>,
     vault: Service,
     until: Mutex<[Instant; 2]>,
+}
+
+/// Tells whether a run has the exclusive service, as seeds 1, 5, 9 … have. It makes a run slower.
+pub(crate) fn take_part(plan: &Plan) -> bool {
+    plan.seed % 4 == 1 || plan.sabotage == Some(Sabotage::StoppedClocks)
 }
 
 /// Runs the guards and checks S6, until the returned set is dropped.
