@@ -125,6 +125,7 @@ fn value_schema(key: &str, value: &str) -> Value {
     match value {
         "`true` or `false`" => one_of(vec![json!({ "type": "boolean" }), variable()]),
         "table" => json!({ "type": ["object", "array"] }),
+        "decimal number" => json!({ "type": ["number", "string"] }),
         "another policy" => json!({ "$ref": POLICY }),
         "routes" => route(),
         "as for `geo`" => rows_of("Service")
