@@ -97,3 +97,31 @@ fn is_seen(expected: &Expected, sightings: &[Sighting]) -> bool {
     let mut responses = sightings.iter().filter_map(|one| one.seen.as_ref().ok()).peekable();
     !expected.refused && responses.peek().is_some() && responses.all(|seen| expected.agrees(seen))
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::Timestamp;
+    use holdfast_core::propagation::{Seen, Target};
+
+    use super::*;
+
+    #[test]
+    fn an_old_answer_holds_a_step_and_a_silent_server_does_not() {
+        let (new, old) = ("192.0.2.2", "192.0.2.1");
+        let (longest, over_at) = (Duration::from_secs(30), Timestamp(0));
+        let expected = Expected { allowed: vec![new.into()], refused: false, longest, over_at };
+        let sighting = |address: Option<&str>| Sighting {
+            asker: "ns1".into(),
+            target: Target { address: ([192, 0, 2, 53], 53).into(), server: None },
+            seen: address
+                .map(|address| Seen { data: vec![address.into()], ..Seen::default() })
+                .ok_or_else(|| "no response".into()),
+            round_trip: Duration::ZERO,
+        };
+        for (responses, wanted) in
+            [([Some(new), None], true), ([Some(new), Some(old)], false), ([None, None], false)]
+        {
+            assert_eq!(is_seen(&expected, &responses.map(sighting)), wanted, "{responses:?}");
+        }
+    }
+}
