@@ -12,6 +12,7 @@ const PLACES: &str = "api/src/places.rs";
 const SERVER: &str = "api/src/server.rs";
 const PEERS: &str = "wire/src/peer/server.rs";
 const FAILOVERS: &str = "agent/src/failovers";
+const HOOKS: &str = "agent/src/hooks/mod.rs";
 const HTTP: &str = "agent/src/http.rs";
 const CALLS: &str = "api/src/calls/mod.rs";
 const CALLS_PORT: &str = "api/src/calls/entrance.rs";
@@ -52,6 +53,18 @@ const ROWS: &[(&str, &[Value])] = &[
     ),
     ("services and endpoints that a drill lists, each", &[(DRILL, "MOST_LISTED", "")]),
     ("signals in `blocked_by` and in `abort_on`, each", &[(DRILL, "MOST_SIGNALS", "")]),
+    ("open calls", &[("core/src/health/call.rs", "MOST_OPEN", "")]),
+    ("open tests", &[("core/src/health/call.rs", "MOST_TESTS", "")]),
+    ("commands of one hook that an agent runs at once", &[(HOOKS, "MOST_COMMANDS", "")]),
+    ("calls of one hook over the network at once", &[(HOOKS, "MOST_REQUESTS", "")]),
+    ("attempts of one agent at once", &[(HOOKS, "MOST_TURNS", "")]),
+    (
+        "claims of one call, with those that agents lost",
+        &[("core/src/state/calls.rs", "MOST_CLAIMS", "")],
+    ),
+    ("bytes of a call's output", &[("core/src/health/call.rs", "LONGEST_OUTPUT", "")]),
+    ("parameters of a hook or step", &[("core/src/resource/hook.rs", "MOST_PARAMETERS", "")]),
+    ("bytes of a parameter", &[("core/src/resource/hook.rs", "LONGEST_PARAMETER", "1")]),
     ("steps of a plan", &[("core/src/resource/recovery_plan.rs", "MOST_STEPS", "")]),
     ("services that a plan names", &[("core/src/resource/recovery_plan.rs", "MOST_SERVICES", "")]),
     (

@@ -432,7 +432,7 @@ impl Client {
         settling.await
     }
 
-    async fn settle_in_silence<T>(
+    pub(crate) async fn settle_in_silence<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,

@@ -93,7 +93,9 @@ impl Scene {
                 .map(|test| test.result.clone())
         };
         let mut views = self.group.view();
-        let view = views.wait_for(|view| ended(view).is_some()).await.expect("it goes on").clone();
+        let waiting =
+            timeout(Duration::from_secs(60), views.wait_for(|view| ended(view).is_some()));
+        let view = waiting.await.expect("the call ends").expect("it goes on").clone();
         cancel.cancel();
         task.await.expect("it ends");
         ended(&view).expect("it has ended")

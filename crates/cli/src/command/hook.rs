@@ -60,9 +60,10 @@ pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
         to: args.to.as_ref().map(ToString::to_string),
         ..Default::default()
     };
+    let what = format!("test hook {}", args.hook);
     // A member answers before its share of the time is over; the same request goes on waiting.
     let (answer, result) = loop {
-        let answer = client.settle(format!("test hook {}", args.hook), async |channel| {
+        let answer = client.settle_in_silence(&what, async |channel| {
             hooks(channel).test_hook(client.request(message.clone())).await
         });
         let answer = answer.await?.value;
