@@ -179,7 +179,7 @@ fn leave_in_waves(scene: &Scene, ear: &Ear) -> Result<()> {
 }
 
 #[test]
-fn a_run_outlives_its_leaders_and_a_failed_wave_stops_the_rest() -> Result<()> {
+fn a_run_outlives_its_leaders_and_two_hundred_services_move_in_waves() -> Result<()> {
     bare_scenario(|scene| {
         scene.declare_shop()?;
         let ear = Ear::start(&mut scene.lab, EAR)?;

@@ -109,6 +109,18 @@ async fn a_second_approval_passes_no_gate_and_an_override_needs_a_reason() {
 }
 
 #[tokio::test]
+async fn a_late_rollback_does_not_make_a_run_miss_its_objective() {
+    let (node, mut client) = started().await;
+    client.start_run(start(Of::Plan("away".into()))).await.expect("it can run");
+    change(&mut client, pb::RunChange::Abort, "").await.expect("it is open");
+    let took = shown(&mut client, 1).await.0.elapsed_ms;
+    node.replica.pass(Duration::from_secs(3600));
+    change(&mut client, pb::RunChange::Rollback, "").await.expect("no later run has shop");
+    let (run, _) = shown(&mut client, 1).await;
+    assert_eq!((run.state(), run.elapsed_ms), (pb::RunState::RolledBack, took));
+}
+
+#[tokio::test]
 async fn a_run_names_the_child_that_needs_a_person() {
     let (node, mut client) = started().await;
     declare(&node, "all", json!({ "steps": [{ "type": "plan", "plan": "away" }] }));

@@ -9,8 +9,16 @@ use crate::time::Timestamp;
 use crate::view::View;
 
 /// Returns the time from the start of a run until its end, or until `now`.
+///
+/// A rollback does not count, because it may come days after the run met its objective.
 pub fn elapsed(run: &PlanRun, now: Timestamp) -> Duration {
-    run.ended_at.unwrap_or(now).since(run.started_at)
+    let end = if run.heading.unwrap_or(run.state) == RunState::RolledBack {
+        let taken = run.steps.iter().filter(|step| !step.undo);
+        taken.map(|step| step.ended_at.unwrap_or(now)).max().unwrap_or(run.started_at)
+    } else {
+        run.ended_at.unwrap_or(now)
+    };
+    end.since(run.started_at)
 }
 
 /// Returns the time that a run should take at most: the plan's, else the least of its services.

@@ -205,7 +205,7 @@ fn services(services: &[pb::RunService]) -> Table {
 
 fn left_out(services: &[String]) -> Option<String> {
     let names = words::first(services, MOST_NAMED);
-    let why = "they have no other pool, or are exclusive and need a plan of their own";
+    let why = "they have no pool to go to, or are exclusive and need a plan of their own";
     (!services.is_empty()).then(|| format!("these services stay in the region: {names}; {why}"))
 }
 
