@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use holdfast_core::alert::{AlertKey, Severity, Span};
 use holdfast_core::audit::Record;
+use holdfast_core::drill::DrillChange;
 use holdfast_core::id::IncidentId;
 use holdfast_core::incident::{
     ChangeDetails, ChangeReport, IncidentCause, IncidentChange, IncidentStatus, NewIncident,
@@ -422,4 +423,20 @@ fn a_run_of_a_plan_is_listed_in_its_period_with_the_services_of_the_scope() {
     has(&narrow["runs"][0], json!({ "services": "web" }));
     let april = data(ReportRequest { period: "2027-04".into(), ..march() }, &group.records);
     assert_eq!(april.get("runs"), None);
+}
+
+#[test]
+fn a_drill_is_listed_with_its_target_unless_it_is_about_other_services() {
+    let mut group = Group::new();
+    let drill = json!({ "services": ["shop"], "fault": { "pool": "eu" }, "rto": "40s" });
+    group.declare(ResourceKind::Drill, "weekly", drill);
+    let start = DrillChange::Start { drill: read("weekly"), reason: String::new() };
+    group.at("03-05 12:00:00").apply(Command::ChangeDrill(start));
+    let abort = DrillChange::Abort { run: 1, reason: "lunch".into() };
+    group.at("03-05 12:00:05").apply(Command::ChangeDrill(abort));
+    group.at("04-02 00:00:00");
+    let expected = json!({ "drill": "weekly", "outcome": "INTERRUPTED", "rto_ms": 40_000, "recovery_ms": null });
+    has(&data(march(), &group.records)["drills"][0], expected);
+    let scope = ReportScope::of("web".into(), [read("web")]);
+    assert_eq!(data(ReportRequest { scope, ..march() }, &group.records).get("drills"), None);
 }
