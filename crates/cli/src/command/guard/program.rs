@@ -17,6 +17,7 @@ use holdfast_core::time::millis;
 use rustix::process::Pid;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::keeper::{self, LAPSED, STOP};
 use super::lease::{Grant, Lease, Standing};
@@ -26,9 +27,11 @@ use crate::failure::Failure;
 use crate::session::Outcome;
 
 /// The pause before a program that ended by itself starts again.
-const RESTART_AFTER: Duration = Duration::from_secs(1);
+const RESTART_AFTER: Duration = Duration::from_millis(500);
 /// How often the guard looks whether a program has stopped: the next writer waits for that.
 const STOPPING_TICK: Duration = Duration::from_millis(1);
+/// The longest wait for news while no program runs.
+const IDLE: Duration = Duration::from_secs(60);
 /// The deadline of a standby.
 const NEVER: Duration = Duration::from_millis(u64::MAX);
 
@@ -80,25 +83,29 @@ pub(super) async fn supervise(args: &Args, lease: &Lease) -> Outcome {
     }
     loop {
         let held = lease.standing.borrow().at(uptime());
-        let end = if held.is_some() || args.standby {
-            if held.is_some() {
-                lease.begin_writing();
+        if held.is_none() && !args.standby {
+            if news.is_told_within(IDLE).await {
+                return Ok(Exit::Success);
             }
-            let end = Running::start(args, held).map_err(cannot)?.run(args, &mut news).await;
-            lease.end_writing();
-            end
-        } else {
-            End::Role
-        };
+            continue;
+        }
+        if held.is_some() {
+            lease.begin_writing();
+        }
+        let end = Running::start(args, held).map_err(cannot)?.run(args, &mut news).await;
+        lease.end_writing();
         let pause = match end {
             End::Itself(_) if args.standby => RESTART_AFTER,
             End::Told | End::Itself(true) => return Ok(Exit::Success),
             End::Itself(false) => return Err(Failure::error("the program failed; the guard ends")),
-            End::Role if held.is_none() && !args.standby => RESTART_AFTER,
             End::Role | End::Lapsed => Duration::ZERO,
         };
-        if news.is_told_within(pause).await {
-            return Ok(Exit::Success);
+        // Each renewal is news, and none shortens the pause.
+        let again = Instant::now() + pause;
+        while Instant::now() < again {
+            if news.is_told_within(TICK).await {
+                return Ok(Exit::Success);
+            }
         }
     }
 }
