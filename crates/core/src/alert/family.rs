@@ -145,6 +145,19 @@ impl AlertFamily {
         Self::ZoneStale,
     ];
 
+    /// Returns the families of logic version 11. A rule in `apply` that asks for all must not grow.
+    pub(super) fn of_version_11() -> impl Iterator<Item = Self> {
+        let later = [
+            Self::DrillFailed,
+            Self::DrillRunning,
+            Self::PlanNotReady,
+            Self::RunFailed,
+            Self::RunNotice,
+            Self::RunWaits,
+        ];
+        Self::ALL.into_iter().filter(move |family| !later.contains(family))
+    }
+
     /// Name of the family in keys and labels.
     pub fn label(self) -> &'static str {
         match self {

@@ -230,7 +230,7 @@ impl Matchers {
                 self.matches(&Labels::fitting(labels))
             })
         };
-        self.matches(&Labels::default()) || AlertFamily::ALL.into_iter().all(named)
+        self.matches(&Labels::default()) || AlertFamily::of_version_11().all(named)
     }
 }
 
@@ -369,5 +369,7 @@ mod tests {
             let matchers: Matchers = written.parse().expect(written);
             assert_eq!(matchers.hit_every_alert(), expected, "{written}");
         }
+        // Agents of all releases have to judge alike.
+        assert_eq!(AlertFamily::of_version_11().count(), 31);
     }
 }

@@ -15,6 +15,7 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub(super) use self::declared::fence_of;
 use super::{ServiceState, State, Touch, Work};
 use crate::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
 use crate::call::{CallOwner, CallSide, FENCE, NewCall};

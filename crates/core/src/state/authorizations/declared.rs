@@ -71,6 +71,7 @@ impl State {
     }
 }
 
-fn fence_of(service: &Service) -> Option<&ResourceName> {
+/// Returns the fence hook of a service.
+pub(in crate::state) fn fence_of(service: &Service) -> Option<&ResourceName> {
     service.failover.exclusive.as_ref()?.fence.as_ref()
 }

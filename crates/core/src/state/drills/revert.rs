@@ -49,15 +49,17 @@ impl State {
 
     /// Starts the plan back, or rolls the runs back. Errors: the first refusal.
     fn lead_back(&mut self, work: &mut Work<'_>, run: &mut DrillRun) -> Result<(), String> {
+        if let Some(id) = self.without_way_back(run) {
+            return Err(format!("the old endpoints of {id} are down"));
+        }
         let has_moved = !run.runs.is_empty() && self.plans_have_succeeded(run);
         if let Some(back) = run.spec.back.as_ref().filter(|_| has_moved) {
+            // Its hooks would run, and its switch would wait for the order to end.
+            run.services.keys().try_for_each(|id| self.check_not_ordered(id))?;
             let request = request_for(run, back);
             let started = self.start_run(work, &request, Actor::system(), Some(run.drill.clone()));
             run.runs.push(started.map_err(|why| why.to_string())?);
             return Ok(());
-        }
-        if let Some(id) = self.without_way_back(run) {
-            return Err(format!("the old endpoints of {id} are down"));
         }
         let is_due = |plan: &&PlanRun| {
             plan.parent.is_none()

@@ -168,6 +168,15 @@ impl State {
         if let Some((key, _)) = signal {
             return Err(format!("alert {key} fires"));
         }
+        let moves = run.spec.plan.is_some() || run.spec.fault.hits_endpoints();
+        let is_exclusive = |id: &&ServiceId| {
+            self.data.services.get(*id).is_some_and(|it| it.spec.failover.exclusive.is_some())
+        };
+        if let Some(id) = run.services.keys().filter(|_| moves).find(is_exclusive) {
+            return Err(format!(
+                "{id} is exclusive, and a revert could leave it without a writer; run its plans by hand"
+            ));
+        }
         run.services.keys().try_for_each(|id| self.check_drilled(id))
     }
 

@@ -18,7 +18,7 @@ use crate::plan::Plan;
 use crate::resource::{Resource, ResourceKind, ResourceSpec};
 use crate::run::RunState;
 use crate::spec::tests::{service, zone};
-use crate::spec::{CheckKind, HeartbeatCheck};
+use crate::spec::{CheckKind, Exclusive, Failback, HeartbeatCheck, Service};
 use crate::state::{State, conditions};
 use crate::time::Timestamp;
 
@@ -365,6 +365,49 @@ fn a_drill_leads_back_by_a_plan_of_its_own() {
     world.recover();
     world.ends(DrillOutcome::Succeeded, "", "e1");
     assert_eq!(world.run().runs.len(), 2);
+}
+
+#[test]
+fn a_drill_starts_no_plan_back_under_a_pause() {
+    let mut world = World::with_drill(json!({ "plan": "away" }));
+    let back = json!({ "direction": "back", "services": ["shop"], "to": "eu", "steps": [{ "type": "switch" }] });
+    world.declare(ResourceKind::Plan, "home", back);
+    world.declare(
+        ResourceKind::Drill,
+        "lose-eu",
+        json!({ "plan": "away", "back": "home", "hold": "5m" }),
+    );
+    world.recover();
+    world.must(Command::Pause { reason: "work".into(), lasting: 600 * SECOND });
+    world.ends(DrillOutcome::Failed, "the revert is incomplete", "e2");
+    assert_eq!(world.run().runs.len(), 1);
+}
+
+#[test]
+fn no_drill_moves_an_exclusive_service() {
+    for spec in [json!({}), json!({ "plan": "away" })] {
+        let mut world = World::with_drill(spec);
+        let stored = world.state.data.services.get(&parsed("shop")).expect("declared");
+        let mut service = Service::clone(&stored.spec);
+        service.failover.failback = Failback::Manual;
+        service.failover.exclusive = Some(Exclusive::default());
+        world.must(Command::ApplyService { service, if_revision: None });
+        let refused = world.start().expect_err("it has one writer");
+        assert!(refused.contains("shop is exclusive"), "{refused}");
+    }
+}
+
+#[test]
+fn a_real_failure_during_a_drill_starts_the_plan_when_the_drill_has_ended() {
+    let mut world = World::with_drill(json!({ "plan": "away", "duration": "1m" }));
+    let steps = json!([{ "type": "approval" }, { "type": "switch" }]);
+    let plan = json!({ "services": ["shop"], "from": "eu", "trigger": "auto", "steps": steps });
+    world.declare(ResourceKind::Plan, "away", plan);
+    world.start().expect("all is calm");
+    world.beat("e1", false);
+    world.wait(61 * SECOND);
+    let last = world.state.data.runs.values().last().expect("there are runs");
+    assert!(last.is_open() && last.drill.is_none(), "{last:?}");
 }
 
 #[test]

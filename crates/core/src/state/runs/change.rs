@@ -15,14 +15,15 @@ use crate::access::Ask;
 use crate::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::event::Event;
 use crate::id::{Epoch, PoolName, ResourceName, RunId, ServiceId};
-use crate::resource::{RecoveryPlan, Resource, StepType, Trigger, Verb};
+use crate::resource::{RecoveryPlan, Resource, ResourceKey, ResourceKind, StepType, Verb};
 use crate::run::{Headroom, PlanRun, RunChange, RunState, StepState, StepTask};
-use crate::spec::spec_error;
+use crate::spec::{Service, spec_error};
 use crate::state::apply::not_found;
+use crate::state::authorizations::fence_of;
 use crate::state::{State, Work};
 
 impl State {
-    /// Checks that an actor may start or change a run, or declare a trigger. Errors: the denial.
+    /// Checks that an actor may start or change a run, or what runs rely on. Errors: the denial.
     pub(in crate::state) fn may_run(
         &self,
         actor: &Actor,
@@ -36,27 +37,51 @@ impl State {
                 plans.push(plan);
                 (name, plans, false)
             }
-            Command::ChangeRun { id, change, .. } => {
+            Command::ChangeRun { id, change, override_rules, .. } => {
                 let Some(run) = self.data.runs.get(id) else { return Ok(None) };
                 let plans = run.children.values().chain([&run.spec]).map(|it| (**it).clone());
-                (run.plan.clone(), plans.collect(), *change == RunChange::Approve)
+                let approves = *change == RunChange::Approve && override_rules.is_empty();
+                (run.plan.clone(), plans.collect(), approves)
             }
-            Command::ApplyResource { resource, .. } => {
-                if RecoveryPlan::of(&resource.spec).is_some_and(|it| it.trigger != Trigger::Manual)
-                {
-                    self.index
-                        .rights
-                        .check(actor, &Ask::new(Verb::Order, "plan", &resource.name))?;
-                }
-                return Ok(None);
-            }
-            _ => return Ok(None),
+            other => return self.may_arm(actor, other).map(|()| None),
         };
         let may = |verb| self.may_for_all(actor, verb, (&name, plans.as_slice()));
         match may(Verb::Order) {
             Err(denied) if approves => may(Verb::Approve).map_err(|_| denied),
             allowed => allowed,
         }
+    }
+
+    /// Checks the right `order` for declarations that call hooks, move clients or lift a brake.
+    fn may_arm(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
+        let of_key = |key: &ResourceKey| {
+            let arms = matches!(
+                key.kind,
+                ResourceKind::Plan | ResourceKind::Hook | ResourceKind::SafetyRule
+            );
+            arms.then(|| Ask::new(Verb::Order, key.kind.noun(), &key.name))
+        };
+        // A fence hook stops whatever has the address of an endpoint.
+        let of_fence = || Ask::new(Verb::Order, "cluster", "hooks");
+        let stored = |id: &ServiceId| self.data.services.get(id).map(|state| &*state.spec);
+        let ask = match command {
+            Command::ApplyResource { resource, .. } => of_key(&resource.key()),
+            Command::DeleteResource { key, .. } => of_key(key),
+            Command::ApplyService { service, .. } => {
+                let is_kept = |old: &Service| {
+                    old.pools == service.pools && fence_of(old) == fence_of(service)
+                };
+                let aims = fence_of(service).is_some() && !stored(&service.id).is_some_and(is_kept);
+                aims.then(of_fence)
+            }
+            Command::RegisterEndpoint { service, endpoint, .. } => {
+                let is_new = |spec: &Service| spec.endpoints().all(|(_, one)| one != endpoint);
+                let aims = stored(service).is_some_and(|it| fence_of(it).is_some() && is_new(it));
+                aims.then(of_fence)
+            }
+            _ => None,
+        };
+        ask.map_or(Ok(()), |ask| self.index.rights.check(actor, &ask).map(drop))
     }
 
     /// Returns the binding that allows a verb on every service of these plans. Errors: the denial.

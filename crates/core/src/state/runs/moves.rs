@@ -204,6 +204,15 @@ impl State {
         // The end of a placement moves neither an exclusive service back nor a released one.
         let present = self.former_place(&id).active;
         let must_lead = (is_exclusive || was_released) && active != present;
+        // Later undo steps rely on the clients being back.
+        if let Some(pool) = active.as_ref().filter(|_| !was_placed && active != present) {
+            if self.paused_until(&id).is_some() {
+                return Progress::Held(format!("automatic moves of {id} are paused"));
+            }
+            if let Err(problem) = self.check_up(&id, pool) {
+                return Progress::Held(problem);
+            }
+        }
         let active = active.filter(|_| must_lead || turn.task.stage > 0);
         let active = active.map(|pool| (turn.run.plan.clone(), PoolLayout::to(pool, 100)));
         let is_led = active.is_some();

@@ -108,9 +108,12 @@ impl State {
             Some(fault.map(|fault| fault.drill.clone()))
         });
         let Some(drill) = failures.min() else { return false };
-        if self.data.runs.values().any(|run| run.is_open() && run.plan == *name) {
-            // That run is the answer to this failure, however it ends.
-            self.data.unindexed().fired.insert(name.clone());
+        let open = self.data.runs.values().find(|run| run.is_open() && run.plan == *name);
+        if let Some(is_real) = open.map(|run| run.drill.is_none()) {
+            // That run is the answer to this failure, however it ends. A drill's run answers no real one.
+            if is_real || drill.is_some() {
+                self.data.unindexed().fired.insert(name.clone());
+            }
             return false;
         }
         self.fire_plan(work, name, drill).is_ok()

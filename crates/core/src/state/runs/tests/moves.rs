@@ -142,3 +142,17 @@ fn a_target_that_dies_during_the_withdrawal_is_not_promoted() {
     assert_eq!(site.serves("db"), "eu");
     assert!(site.calls().is_empty());
 }
+
+#[test]
+fn a_rollback_waits_until_the_former_pool_is_up() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "switch" }]));
+    site.see("db", &["eu"], ObserverState::Down);
+    site.change(RunChange::Rollback);
+    site.is(RunState::Blocked, "a rollback was ordered");
+    assert!(site.run(1).open_steps().any(|step| step.note.contains("pool eu is not up")));
+    site.see("db", &["eu"], ObserverState::Up);
+    site.settle();
+    site.is(RunState::RolledBack, "");
+    assert_eq!(site.serves("db"), "eu");
+}

@@ -132,14 +132,29 @@ fn a_run_needs_the_right_to_order_each_of_its_services() {
     assert!(denied.to_string().ends_with("`order` on service/shop"), "{denied}");
     site.start(RunOf::Plan(named("one"))).expect("possible");
     site.change_as("bob", 1, RunChange::Abort).expect_err("he only approves");
+    let (change, override_rules) = (RunChange::Approve, [named("careful")].into());
+    let lifting =
+        Command::ChangeRun { id: site.run(1).id, change, reason: "go".into(), override_rules };
+    assert!(matches!(site.apply(person("bob"), lifting), Err(Rejection::Denied { .. })));
     site.change_as("bob", 1, RunChange::Approve).expect("possible");
-    for (trigger, is_allowed) in [("manual", true), ("auto", false)] {
+    let deployer = Actor::new(ActorKind::Workload, "ci");
+    for key in ["plan/both", "hook/db", "safetyrule/careful"] {
+        let deletion = Command::DeleteResource { key: named(key), if_revision: None };
+        let denied = site.apply(deployer.clone(), deletion).expect_err("it only declares");
+        assert!(denied.to_string().ends_with(&alloc::format!("`order` on {key}")), "{denied}");
+    }
+    let mut service = declared("db");
+    service.failover.exclusive =
+        Some(crate::spec::Exclusive { fence: Some(named("db")), ..Default::default() });
+    let denied = site.apply(deployer, Command::ApplyService { service, if_revision: None });
+    assert!(denied.is_err_and(|why| why.to_string().ends_with("`order` on cluster/hooks")));
+    for trigger in ["manual", "auto"] {
         let written = json!({ "region": "eu", "trigger": trigger, "steps": steps });
         let spec = ResourceSpec::read(ResourceKind::Plan, written).expect("it can be read");
         let resource = Resource { name: named("new"), spec };
         let deployer = Actor::new(ActorKind::Workload, "ci");
         let result = site.apply(deployer, Command::ApplyResource { resource, if_revision: None });
-        assert_eq!(result.is_ok(), is_allowed, "{result:?}");
+        assert!(matches!(result, Err(Rejection::Denied { .. })), "{result:?}");
     }
 }
 
