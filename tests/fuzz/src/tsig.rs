@@ -55,11 +55,41 @@ pub(crate) fn signed(message: &[u8], request: Option<&[u8]>) -> (Vec<u8>, Vec<u8
     (whole, mac)
 }
 
-/// Whether a message ends with an additional record of the key. A question that is repeated may end so too.
+/// Whether the last record of a message is a signature with the key.
+///
+/// A name that the reply repeats may hold the same bytes, so only a walk through the records can tell.
 pub(crate) fn is_signed(message: &[u8]) -> bool {
-    let record = message.len().checked_sub(RECORD).map(|at| &message[at..]);
-    message.get(10..12).is_some_and(|additional| additional != [0, 0])
-        && record.is_some_and(|record| record.starts_with(&[OWNER, &[0, 250]].concat()))
+    last_additional(message).is_some_and(|record| {
+        record.len() == RECORD
+            && record.starts_with(&[OWNER, &[0, 250]].concat())
+            && record[OWNER.len() + 10..].starts_with(ALGORITHM)
+    })
+}
+
+/// Returns the message from its last additional record on.
+fn last_additional(message: &[u8]) -> Option<&[u8]> {
+    let number = |at: usize| {
+        Some(usize::from(u16::from_be_bytes([*message.get(at)?, *message.get(at + 1)?])))
+    };
+    let mut at = 12;
+    for _ in 0..number(4)? {
+        at = end_of_name(message, at)? + 4;
+    }
+    for _ in 0..number(6)? + number(8)? + number(10)?.checked_sub(1)? {
+        at = end_of_name(message, at)? + 8;
+        at += 2 + number(at)?;
+    }
+    message.get(at..)
+}
+
+fn end_of_name(message: &[u8], mut at: usize) -> Option<usize> {
+    loop {
+        match *message.get(at)? {
+            0 => return Some(at + 1),
+            0xc0.. => return Some(at + 2),
+            label => at += 1 + usize::from(label),
+        }
+    }
 }
 
 /// Panics where a reply is signed and not as its request asks.
