@@ -29,8 +29,18 @@ pub struct Batch {
     pub seeds: u64,
     /// For how many virtual seconds there are faults.
     pub seconds: u64,
+    /// See [`Options::exclusive`](crate::Options::exclusive).
+    pub exclusive: bool,
     /// Processes at a time.
     pub jobs: usize,
+}
+
+impl Batch {
+    /// The flags that ask for the run of one seed.
+    fn flags(self, seed: u64) -> String {
+        let exclusive = if self.exclusive { " --exclusive" } else { "" };
+        format!("--seed {seed} --seconds {}{exclusive}", self.seconds)
+    }
 }
 
 /// How a run ended; also the exit code of the process that ran it.
@@ -72,7 +82,7 @@ struct Ended {
 pub async fn run(batch: Batch) -> anyhow::Result<bool> {
     let most_missed = batch.seeds / MOSTLY + 2;
     let mut runs = stream::iter(batch.first..)
-        .map(|seed| async move { (seed, child("one", seed, batch.seconds).await) })
+        .map(|seed| async move { (seed, child("one", seed, batch).await) })
         .buffered(batch.jobs);
     let [mut passed, mut failed, mut missed] = [0; 3];
     while passed + failed < batch.seeds && missed <= most_missed {
@@ -84,7 +94,7 @@ pub async fn run(batch: Batch) -> anyhow::Result<bool> {
             RunVerdict::Missed => missed += 1,
             RunVerdict::Failed => {
                 failed += 1;
-                println!("  again: {}", again(seed, batch.seconds));
+                println!("  again: {}", again(seed, batch));
             }
         }
     }
@@ -96,8 +106,8 @@ pub async fn run(batch: Batch) -> anyhow::Result<bool> {
 pub async fn meta(batch: Batch) -> anyhow::Result<bool> {
     let seeds = stream::iter(batch.first..batch.first + batch.seeds);
     let pairs = seeds.map(|seed| async move {
-        let first = child("replay", seed, batch.seconds).await;
-        (seed, first, child("replay", seed, batch.seconds).await)
+        let first = child("replay", seed, batch).await;
+        (seed, first, child("replay", seed, batch).await)
     });
     let mut pairs = pairs.buffered(batch.jobs);
     let mut failed = 0;
@@ -109,10 +119,7 @@ pub async fn meta(batch: Batch) -> anyhow::Result<bool> {
             }
             None => {
                 failed += 1;
-                println!(
-                    "seed {seed} fails, twice the same; again: {}",
-                    again(seed, batch.seconds)
-                );
+                println!("seed {seed} fails, twice the same; again: {}", again(seed, batch));
             }
             Some(why) => {
                 failed += 1;
@@ -125,18 +132,18 @@ pub async fn meta(batch: Batch) -> anyhow::Result<bool> {
 }
 
 /// The command that shows a seed's run again.
-fn again(seed: u64, seconds: u64) -> String {
-    format!("cargo run -p holdfast-sim -- replay --seed {seed} --seconds {seconds}")
+fn again(seed: u64, batch: Batch) -> String {
+    format!("cargo run -p holdfast-sim -- replay {}", batch.flags(seed))
 }
 
-async fn child(what: &str, seed: u64, seconds: u64) -> anyhow::Result<Ended> {
+async fn child(what: &str, seed: u64, batch: Batch) -> anyhow::Result<Ended> {
     let program: PathBuf =
         std::env::current_exe().context("the path of this program is not known")?;
     let mut command = Command::new(program);
-    command.arg(what).arg("--seed").arg(seed.to_string()).arg("--seconds").arg(seconds.to_string());
+    command.arg(what).args(batch.flags(seed).split(' '));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit()).kill_on_drop(true);
     let child = command.spawn().context("a process for one seed cannot be started")?;
-    let real = u32::try_from(seconds).unwrap_or(u32::MAX).saturating_mul(REAL_PER_VIRTUAL);
+    let real = u32::try_from(batch.seconds).unwrap_or(u32::MAX).saturating_mul(REAL_PER_VIRTUAL);
     let limit = REAL_AT_LEAST + Duration::from_secs(real.into());
     match tokio::time::timeout(limit, child.wait_with_output()).await {
         Ok(output) => {

@@ -40,6 +40,9 @@ struct Seeds {
     /// For how many virtual seconds there are faults.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    /// Has an exclusive service in every run, under the faults that put its leases to the test.
+    #[arg(long)]
+    exclusive: bool,
     /// Processes at a time; as many as there are processors by default.
     #[arg(long)]
     jobs: Option<usize>,
@@ -53,6 +56,9 @@ struct Seed {
     /// For how many virtual seconds there are faults; part of what the seed decides.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
+    /// Has an exclusive service in every run, under the faults that put its leases to the test.
+    #[arg(long)]
+    exclusive: bool,
     /// Puts a defect in on purpose, to see that it is found.
     #[arg(long, hide = true)]
     sabotage: Option<Sabotage>,
@@ -75,7 +81,8 @@ impl Seeds {
     fn batch(&self) -> Batch {
         let processors = || std::thread::available_parallelism().map_or(1, usize::from);
         let jobs = self.jobs.unwrap_or_else(processors).max(1);
-        Batch { first: self.first, seeds: self.seeds, seconds: self.seconds, jobs }
+        let Self { first, seeds, seconds, exclusive, .. } = *self;
+        Batch { first, seeds, seconds, exclusive, jobs }
     }
 }
 
@@ -84,8 +91,8 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 fn one(seed: &Seed, show: bool) -> ExitCode {
-    let Seed { seed, seconds, sabotage } = *seed;
-    let options = Options { seed, seconds, show, sabotage };
+    let Seed { seed, seconds, exclusive, sabotage } = *seed;
+    let options = Options { seed, seconds, exclusive, show, sabotage };
     let report = holdfast_sim::run(options);
     println!("{report}");
     ExitCode::from(RunVerdict::of(&report) as u8)

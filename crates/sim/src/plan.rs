@@ -83,6 +83,9 @@ impl SimFault {
         "lies",
         "replace",
     ];
+    /// The kinds that put a lease to the test.
+    const AGAINST_LEASES: [&'static str; 7] =
+        ["crash", "partition", "one_way", "storm", "clock_jump", "links", "pause"];
     /// Kinds after which an agent is not there, at least for a moment.
     const TAKE: [&'static str; 4] = ["crash", "disk_full", "io_error", "bit_rot"];
     /// Kinds that only an agent that is there can feel.
@@ -145,24 +148,35 @@ pub(crate) struct Plan {
     /// Entries between snapshots.
     pub(crate) snapshot_every: u64,
     pub(crate) rounds: Vec<Round>,
+    /// Whether there is an exclusive service, which makes a run slower.
+    pub(crate) has_vault: bool,
     /// A defect put in on purpose.
     pub(crate) sabotage: Option<Sabotage>,
 }
 
 impl Plan {
-    /// The plan of a seed, with faults for so many seconds.
+    /// The plan of a seed, with faults for so many seconds. Every fourth has the exclusive service.
     pub(crate) fn new(seed: u64, seconds: u64) -> Self {
+        Self::draw(seed, seconds, &SimFault::KINDS)
+    }
+
+    /// The plan of a seed with the exclusive service, and only the faults that put its leases to the test.
+    pub(crate) fn exclusive(seed: u64, seconds: u64) -> Self {
+        Self { has_vault: true, ..Self::draw(seed, seconds, &SimFault::AGAINST_LEASES) }
+    }
+
+    fn draw(seed: u64, seconds: u64, all: &[&'static str]) -> Self {
         let dice = Dice::new(seed, "plan");
         let placement = *dice.pick(&Placement::ALL);
         let mut rounds = Vec::new();
         let mut kinds: Vec<&'static str> = Vec::new();
         let mut left = Duration::from_secs(seconds);
         while left >= SHORTEST {
-            let mut faults = vec![next_fault(&dice, &mut kinds)];
+            let mut faults = vec![next_fault(&dice, &mut kinds, all)];
             if dice.permille(500)
                 && kinds.last().is_some_and(|next| faults[0].leaves_room_for(next))
             {
-                faults.push(next_fault(&dice, &mut kinds));
+                faults.push(next_fault(&dice, &mut kinds, all));
             }
             // Now and then long enough for a member to fall behind what the others' logs keep.
             let long = dice.permille(150) && left > LONG_AFTER;
@@ -188,6 +202,7 @@ impl Plan {
             }),
             snapshot_every: dice.between(10, 60),
             rounds,
+            has_vault: seed % 4 == 1,
             sabotage: None,
         }
     }
@@ -199,9 +214,9 @@ impl Plan {
 }
 
 /// A fault of the next kind; every kind comes before any comes again.
-fn next_fault(dice: &Dice, kinds: &mut Vec<&'static str>) -> SimFault {
+fn next_fault(dice: &Dice, kinds: &mut Vec<&'static str>, all: &[&'static str]) -> SimFault {
     if kinds.is_empty() {
-        *kinds = SimFault::KINDS.to_vec();
+        *kinds = all.to_vec();
         dice.shuffle(kinds);
     }
     fault(dice, kinds.pop().expect("filled when it was empty"))

@@ -40,6 +40,8 @@ pub struct Options {
     pub seed: u64,
     /// For how many virtual seconds there are faults.
     pub seconds: u64,
+    /// Whether there is an exclusive service for certain, under the faults that put its leases to the test.
+    pub exclusive: bool,
     /// Whether every line of the trace is printed.
     pub show: bool,
     /// A defect put in on purpose, to see that it is found.
@@ -117,7 +119,8 @@ pub fn run(options: Options) -> RunReport {
 
 async fn simulate(options: Options) -> RunReport {
     let trace = Trace::new(options.show);
-    let plan = Plan { sabotage: options.sabotage, ..Plan::new(options.seed, options.seconds) };
+    let draw = if options.exclusive { Plan::exclusive } else { Plan::new };
+    let plan = Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) };
     note!(trace, "{plan}");
     let stage = Arc::new(Stage::new(plan, trace.clone()));
     let history = History::default();

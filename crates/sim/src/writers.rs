@@ -38,9 +38,9 @@ struct Writers {
     until: Mutex<[Instant; 2]>,
 }
 
-/// Tells whether a run has the exclusive service, as seeds 1, 5, 9 … have. It makes a run slower.
+/// Tells whether a run has the exclusive service.
 pub(crate) fn take_part(plan: &Plan) -> bool {
-    plan.seed % 4 == 1 || plan.sabotage == Some(Sabotage::StoppedClocks)
+    plan.has_vault || plan.sabotage == Some(Sabotage::StoppedClocks)
 }
 
 /// Runs the guards and checks S6, until the returned set is dropped.
