@@ -53,6 +53,8 @@ pub enum AlertFamily {
     DiskHangs,
     /// The last run of a drill has failed.
     DrillFailed,
+    /// A service has passed no drill within the cadence of its tier.
+    DrillOverdue,
     /// A drill is under way.
     DrillRunning,
     /// An endpoint is down.
@@ -105,7 +107,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
@@ -119,6 +121,7 @@ impl AlertFamily {
         Self::DiskFull,
         Self::DiskHangs,
         Self::DrillFailed,
+        Self::DrillOverdue,
         Self::DrillRunning,
         Self::EndpointDown,
         Self::FailedOver,
@@ -149,6 +152,7 @@ impl AlertFamily {
     pub(super) fn of_version_11() -> impl Iterator<Item = Self> {
         let later = [
             Self::DrillFailed,
+            Self::DrillOverdue,
             Self::DrillRunning,
             Self::PlanNotReady,
             Self::RunFailed,
@@ -174,6 +178,7 @@ impl AlertFamily {
             Self::DiskFull => "DiskFull",
             Self::DiskHangs => "DiskHangs",
             Self::DrillFailed => "DrillFailed",
+            Self::DrillOverdue => "DrillOverdue",
             Self::DrillRunning => "DrillRunning",
             Self::EndpointDown => "EndpointDown",
             Self::FailedOver => "FailedOver",
@@ -216,6 +221,7 @@ impl AlertFamily {
             Self::DiskFull => "docs/runbooks/disk-full.md",
             Self::DiskHangs => "docs/runbooks/disk-hangs.md",
             Self::DrillFailed => "docs/runbooks/drill-failed.md",
+            Self::DrillOverdue => "docs/runbooks/drill-overdue.md",
             Self::DrillRunning => "docs/runbooks/drill-running.md",
             Self::EndpointDown => "docs/runbooks/endpoint-down.md",
             Self::FailedOver => "docs/runbooks/failed-over.md",
@@ -259,6 +265,7 @@ impl AlertFamily {
             | Self::BudgetBurnsFast
             | Self::BudgetBurnsSlowly
             | Self::CheckUnjudged
+            | Self::DrillOverdue
             | Self::EndpointDown
             | Self::FailedOver
             | Self::FailoverBlocked
@@ -318,7 +325,9 @@ impl AlertFamily {
             | Self::PlanNotReady
             | Self::RedundancyLost
             | Self::ServiceDegraded => outage.milder(),
-            Self::EndpointDown | Self::OverrideEnds | Self::PoolDown => outage.milder().milder(),
+            Self::DrillOverdue | Self::EndpointDown | Self::OverrideEnds | Self::PoolDown => {
+                outage.milder().milder()
+            }
             Self::AlertsDropped
             | Self::AuditStoreFails
             | Self::DiskHangs

@@ -65,6 +65,15 @@ pub enum DrillOutcome {
 }
 
 impl DrillOutcome {
+    /// All outcomes.
+    pub const ALL: [Self; 5] = [
+        Self::Pending,
+        Self::Succeeded,
+        Self::Failed,
+        Self::Interrupted,
+        Self::CapacityCheckFailed,
+    ];
+
     /// Name of the outcome.
     pub fn label(self) -> &'static str {
         match self {
@@ -178,7 +187,7 @@ pub struct DrillRun {
     pub note: String,
     /// Services of the run.
     pub services: BTreeMap<ServiceId, DrilledService>,
-    /// Agent that is cut off.
+    /// Agent that is cut off or killed.
     pub agent: Option<AgentId>,
     /// Runs of plans that belong to the drill, in the order of their starts.
     pub runs: Vec<RunId>,
@@ -203,7 +212,7 @@ pub struct DrillRun {
 impl DrillRun {
     /// Most sign-offs of a run.
     pub const MOST_SIGN_OFFS: usize = 10;
-    /// Time for which an agent stays cut off after another agent has confirmed that the drill runs.
+    /// Time for which an agent stays away after another agent has confirmed that the drill runs.
     pub const LEASE: Duration = Duration::from_secs(5);
 
     /// Returns the measured recovery time, which is the sum of the phases; `None` without a recovery.
@@ -270,9 +279,9 @@ pub struct Drills {
     pub runs: BTreeMap<u64, Arc<DrillRun>>,
     /// Last passed drill of each service.
     pub passed: BTreeMap<ServiceId, DrillPass>,
-    /// Standing of each declared drill that was due or ran.
+    /// Standing of each declared drill.
     pub standings: BTreeMap<ResourceName, DrillStanding>,
-    /// Time at which the schedules are looked at again.
+    /// Time at which the schedules and the passes are looked at again.
     pub due: Option<Timestamp>,
 }
 

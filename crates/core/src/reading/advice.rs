@@ -127,6 +127,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::DiskFull) => format!("the disk of agent {subject} is nearly full"),
         Some(F::DiskHangs) => format!("the disk of agent {subject} takes no data"),
         Some(F::DrillFailed) => format!("drill {subject} has failed"),
+        Some(F::DrillOverdue) => format!("the drill of {service} is overdue"),
         Some(F::DrillRunning) => format!("drill {subject} is under way"),
         Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
         Some(F::FailedOver) => where_clients_go(view, key, (service, part)),
@@ -280,6 +281,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
         }
         (Some(F::DrillFailed | F::DrillRunning), _) => format!("holdfast drill report {subject}"),
+        (Some(F::DrillOverdue), _) => "holdfast drill overdue".into(),
         (Some(F::OverrideEnds), _) => "holdfast override list".into(),
         (Some(F::PauseEnds), _) => match subject.split_once(':') {
             Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),

@@ -14,8 +14,8 @@ use serde::Deserialize;
 
 use super::brief::serialize_briefly;
 use super::{
-    DeclarationKey, Period, Plain, ResourceKey, ResourceKind, ResourceSpec, Resources, Timetable,
-    matchers,
+    DeclarationKey, Period, Plain, RecoveryPlan, ResourceKey, ResourceKind, ResourceSpec,
+    Resources, Timetable, matchers,
 };
 use crate::alert::{Labels, Matchers};
 use crate::id::{AgentName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
@@ -37,7 +37,7 @@ pub struct DrillFault {
     /// Agent that is cut off from the other agents.
     #[serde(default)]
     pub agent: Option<AgentName>,
-    /// `true` if the agent that leads at the start is cut off.
+    /// `true` if the agent that leads at the start stops abruptly, except for its DNS.
     #[serde(default)]
     pub leader: bool,
 }
@@ -57,7 +57,7 @@ impl DrillFault {
         self.region.is_some() || self.pool.is_some() || !self.endpoints.is_empty()
     }
 
-    /// Returns `true` if an agent is cut off.
+    /// Returns `true` if an agent is cut off or killed.
     pub fn hits_agent(&self) -> bool {
         self.agent.is_some() || self.leader
     }
@@ -181,6 +181,24 @@ impl Drill {
         ResourceKey { kind: ResourceKind::Drill, name: name.clone() }
     }
 
+    /// Returns `true` if the drill moves clients, and not only takes out an agent.
+    pub fn moves(&self) -> bool {
+        self.plan.is_some() || self.fault.hits_endpoints()
+    }
+
+    /// Returns `true` if this is the drill's `plan` or its `back`.
+    pub fn names(&self, plan: &ResourceName) -> bool {
+        self.plan.iter().chain(&self.back).any(|own| own == plan)
+    }
+
+    /// Returns `true` if a service takes part; `plans` are the drill's plan and its children.
+    pub fn covers(&self, plans: &[&RecoveryPlan], service: &Service) -> bool {
+        let by_region = self.services.is_empty() && plans.is_empty();
+        self.services.contains(&service.id)
+            || plans.iter().any(|plan| plan.covers(service))
+            || by_region && !self.fault.endpoints_of(service).is_empty()
+    }
+
     fn validate_subject(&self) -> Result<(), SpecError> {
         let fault = &self.fault;
         if self.plan.is_none() && *fault == DrillFault::default() {
@@ -188,7 +206,7 @@ impl Drill {
             return Err(spec_error("fault", problem));
         }
         if fault.agent.is_some() && fault.leader {
-            let problem = "a drill cuts off one agent at most; write either agent or leader";
+            let problem = "a drill takes out one agent at most; write either agent or leader";
             return Err(spec_error("fault.leader", problem));
         }
         let is_placed = self.plan.is_some() || fault.region.is_some() || !self.services.is_empty();
@@ -229,6 +247,18 @@ impl Drill {
                 Err(spec_error("start", problem))
             }
         }
+    }
+}
+
+impl RecoveryPlan {
+    /// Returns the declared plan of this name, and then the plans that its steps run.
+    pub fn with_children<'a>(
+        resources: &'a Resources,
+        name: Option<&ResourceName>,
+    ) -> Vec<&'a Self> {
+        let named = |name: &ResourceName| Self::named(resources, name);
+        let Some(plan) = name.and_then(named) else { return Vec::new() };
+        [plan].into_iter().chain(plan.children().into_iter().filter_map(named)).collect()
     }
 }
 

@@ -186,6 +186,9 @@ pub(super) fn of_service<'a>(
     if grant.and_then(|grant| grant.withdrawal.as_ref()).is_some_and(|open| open.overdue) {
         about.holds(AlertFamily::FailoverBlocked, "", &[]);
     }
+    if super::drills::lacks_drill(data, &service.spec) {
+        about.holds(AlertFamily::DrillOverdue, "", &[]);
+    }
     about.judge_endpoints();
     if data.logic_version >= WARNS_EARLY {
         about.judge_pools(&orders);
@@ -296,7 +299,10 @@ impl OfService<'_> {
             ("tier", tier.as_str()),
             ("owner", owner_of(spec, owner)),
         ];
-        let follows = !matches!(family, AlertFamily::CheckUnjudged | AlertFamily::OverrideEnds);
+        let follows = !matches!(
+            family,
+            AlertFamily::CheckUnjudged | AlertFamily::DrillOverdue | AlertFamily::OverrideEnds
+        );
         let mut severity = family.severity(spec.dns.tier);
         if follows && !self.above.is_empty() {
             severity = severity.min(Severity::Warning);

@@ -7,17 +7,20 @@
 //! One drill runs at a time, so two faults never add up. A signal ends the drill in the entry in
 //! which its alert begins. A group without drills does nothing here.
 
+mod overdue;
 mod revert;
 mod start;
 #[cfg(test)]
 mod tests;
 mod watch;
+mod writer;
 
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub(super) use self::overdue::lacks_drill;
 use super::apply::not_found;
 use super::conditions::Condition;
 use super::{Snapshot, State, Work};
@@ -87,7 +90,7 @@ impl State {
         }
         let colon = if reason.is_empty() { "" } else { ": " };
         let note = format!("{} aborted it{colon}{reason}", work.entry.actor.name);
-        self.revert_drill(work, &mut run, (DrillOutcome::Interrupted, note));
+        self.break_off_drill(work, &mut run, (DrillOutcome::Interrupted, note));
         self.put_drill_run(run);
         Ok(Reply::Done)
     }
@@ -132,16 +135,21 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Has the schedules looked at again, if a drill got new times; forgets a drill that is deleted.
+    /// Follows a drill or a plan that was declared, got new times, or was deleted.
     pub(super) fn drill_changed(&mut self, key: &ResourceKey) {
+        if key.kind == ResourceKind::Plan && self.is_drilled_plan(&key.name) {
+            self.uncheck_overdue();
+        }
         if key.kind != ResourceKind::Drill {
             return;
         }
-        if !self.data.resources.contains_key(key) {
+        if self.data.resources.contains_key(key) {
+            self.drills_mut().standings.entry(key.name.clone()).or_default();
+        } else {
             self.drills_mut().standings.remove(&key.name);
         }
-        let due = self.next_start();
-        self.drills_mut().due = due;
+        self.uncheck_overdue();
+        self.set_drills_due();
     }
 
     /// Starts the drills whose time has come, or records why they are skipped.
@@ -164,8 +172,8 @@ impl State {
             let standing = self.drills_mut().standings.entry(drill).or_default();
             (standing.turned_at, standing.skipped) = (at, skipped.unwrap_or_default());
         }
-        let due = self.next_start();
-        self.drills_mut().due = due;
+        self.uncheck_overdue();
+        self.set_drills_due();
     }
 
     /// Returns the next time at which a drill starts, or the running one goes on by itself.
@@ -183,12 +191,13 @@ impl State {
         plans.map(|(key, plan)| (&key.name, &**plan))
     }
 
-    fn next_start(&self) -> Option<Timestamp> {
+    fn set_drills_due(&mut self) {
         let next = self.schedules().filter_map(|(name, plan)| {
             let turned_at = self.drill_turned_at(name);
             plan.spans.iter().find(|span| span.from > turned_at && span.until > self.data.at)
         });
-        next.map(|span| span.from).min()
+        let due = next.map(|span| span.from).chain(self.next_lapse()).min();
+        self.drills_mut().due = due;
     }
 
     fn drill_turned_at(&self, name: &ResourceName) -> Timestamp {

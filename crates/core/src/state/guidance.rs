@@ -150,7 +150,12 @@ impl State {
     }
 
     /// Carries out a change, and returns its event.
-    fn guide(&mut self, work: &mut Work<'_>, id: &ServiceId, change: GuidanceChange) -> Event {
+    pub(super) fn guide(
+        &mut self,
+        work: &mut Work<'_>,
+        id: &ServiceId,
+        change: GuidanceChange,
+    ) -> Event {
         let at = self.data.at;
         self.change_service(id, |service, _| service.follow(&change, at));
         self.published.mark(id);
@@ -178,7 +183,7 @@ impl State {
     }
 
     /// Returns `true` if a real failure would move the answer by itself, so a fault does too.
-    fn faults_move(&self, id: &ServiceId) -> bool {
+    pub(super) fn faults_move(&self, id: &ServiceId) -> bool {
         self.data.services.get(id).is_some_and(|it| it.moves_by_itself(self.leader_of_moves(id)))
     }
 

@@ -214,6 +214,7 @@ impl State {
         self.touch_triggered(work, &key);
         self.begin_window(work, &key);
         self.touch_ruled(work, &key);
+        self.drill_changed(&key);
         if key.kind == ResourceKind::Binding && self.data.logic_version < RECORDS_ONLY_USES {
             let at = self.data.at;
             Arc::make_mut(self.data.unindexed().bindings_used).insert(key.name.clone(), at);

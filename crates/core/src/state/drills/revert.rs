@@ -1,9 +1,11 @@
 //! The end of a drill: faults are withdrawn, plans lead back, and the result is recorded.
 //!
-//! A revert has as long as the drill itself. One that fails leaves the run of its plan to people,
-//! because forcing clients back could lead them to a database that no longer takes writes.
+//! A drill that is complete leads back in the order of its plans. One that is broken off first
+//! returns its shared services, and `writer.rs` has the rules for exclusive ones. A revert has as
+//! long as the drill itself. One that fails leaves the run of its plan to people.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -13,6 +15,7 @@ use super::watch::Ending;
 use crate::command::Actor;
 use crate::drill::{DrillOutcome, DrillPass, DrillRun, DrillStage};
 use crate::event::Event;
+use crate::guidance::GuidanceChange;
 use crate::id::{RunId, ServiceId};
 use crate::outages::Outage;
 use crate::quorum::Verdict;
@@ -47,23 +50,81 @@ impl State {
         }
     }
 
+    /// Reverts a run before its end. Shared services return at once, whatever hooks are doing.
+    pub(super) fn break_off_drill(&mut self, work: &mut Work<'_>, run: &mut DrillRun, end: Ending) {
+        self.revert_drill(work, run, end);
+        let mut homes = BTreeMap::new();
+        for plan in self.plan_runs(run) {
+            for (id, target) in plan.targets.iter().filter(|(id, _)| !self.has_writer(id)) {
+                let Some(before) = &target.before else { continue };
+                // The fault may have moved the service before the plan did.
+                let hit = target.from.first().filter(|_| run.spec.fault.hits_endpoints());
+                let home = before.active.as_ref().map(|active| hit.unwrap_or(active));
+                homes.entry(id.clone()).or_insert((plan.plan.clone(), home.cloned()));
+            }
+        }
+        for (id, (plan, back)) in homes {
+            let may_return = self.check_not_ordered(&id).is_ok()
+                && back.iter().all(|pool| self.check_up(&id, pool).is_ok());
+            if may_return && self.data.services.contains_key(&id) && !self.is_home(run, &id) {
+                let reason = format!("run {} of drill {} was broken off", run.id, run.drill);
+                let ended = self.guide(work, &id, GuidanceChange::Unplaced { plan, back, reason });
+                work.say_of_itself(Some(&id), ended);
+            }
+        }
+    }
+
+    fn is_home(&self, run: &DrillRun, id: &ServiceId) -> bool {
+        self.placement_of(id).is_none()
+            && run.services.get(id).is_some_and(|drilled| !self.has_left(id, drilled))
+    }
+
+    /// Returns `true` if a drill reverts and a shared service is back, so its plan moves it no more.
+    pub(in crate::state) fn is_recalled(&self, plan: &PlanRun, id: Option<&ServiceId>) -> bool {
+        let run = self.data.drills.running().filter(|run| !run.is_in_force());
+        run.zip(id).is_some_and(|(run, id)| {
+            run.runs.contains(&plan.parent.unwrap_or(plan.id))
+                && !self.leads_back(run, plan)
+                && !self.has_writer(id)
+                && self.is_home(run, id)
+        })
+    }
+
+    /// Returns `true` if a run is that of the drill's plan back, or a child of it.
+    pub(super) fn leads_back(&self, run: &DrillRun, plan: &PlanRun) -> bool {
+        let parent = plan.parent.and_then(|id| self.data.runs.get(&id));
+        run.spec.back.as_ref() == Some(parent.map_or(&plan.plan, |parent| &parent.plan))
+    }
+
+    /// Starts the plan back. Errors: there is none, or it is refused.
+    pub(super) fn start_back(
+        &mut self,
+        work: &mut Work<'_>,
+        run: &mut DrillRun,
+    ) -> Result<(), String> {
+        let request = request_for(run, run.spec.back.as_ref().ok_or("the drill has no plan back")?);
+        // Its hooks would run, and its switch would wait for the order to end.
+        run.services.keys().try_for_each(|id| self.check_not_ordered(id))?;
+        let started = self.start_run(work, &request, Actor::system(), Some(run.drill.clone()));
+        run.runs.push(started.map_err(|why| why.to_string())?);
+        Ok(())
+    }
+
     /// Starts the plan back, or rolls the runs back. Errors: the first refusal.
     fn lead_back(&mut self, work: &mut Work<'_>, run: &mut DrillRun) -> Result<(), String> {
+        if self.has_touched_writer(run) {
+            return self.return_writer(work, run);
+        }
         if let Some(id) = self.without_way_back(run) {
             return Err(format!("the old endpoints of {id} are down"));
         }
-        let has_moved = !run.runs.is_empty() && self.plans_have_succeeded(run);
-        if let Some(back) = run.spec.back.as_ref().filter(|_| has_moved) {
-            // Its hooks would run, and its switch would wait for the order to end.
-            run.services.keys().try_for_each(|id| self.check_not_ordered(id))?;
-            let request = request_for(run, back);
-            let started = self.start_run(work, &request, Actor::system(), Some(run.drill.clone()));
-            run.runs.push(started.map_err(|why| why.to_string())?);
-            return Ok(());
+        if run.spec.back.is_some() && !run.runs.is_empty() && self.plans_have_succeeded(run) {
+            return self.start_back(work, run);
         }
+        // An open child could take its next step before its parent has turned it back.
         let is_due = |plan: &&PlanRun| {
-            plan.parent.is_none()
-                && !matches!(plan.state, RunState::RollingBack | RunState::RolledBack)
+            (plan.parent.is_none() || plan.is_open())
+                && plan.heading.unwrap_or(plan.state) != RunState::RolledBack
         };
         let due: Vec<RunId> = self.plan_runs(run).filter(is_due).map(|plan| plan.id).collect();
         let reason = format!("run {} of drill {} reverts", run.id, run.drill);
@@ -98,9 +159,15 @@ impl State {
         if run.times.reverted_at == Some(self.data.at) {
             return;
         }
-        let is_open = self.plan_runs(run).any(PlanRun::is_open);
+        if self.data.at < run.deadline()
+            && let Err(problem) = self.return_writer(work, run)
+        {
+            fail_revert(run, &problem);
+            return self.end_drill(work, run);
+        }
+        let (is_open, owes) = (self.plan_runs(run).any(PlanRun::is_open), self.owes_writer(run));
         let is_cut = run.agent.is_some_and(|agent| self.is_silent(agent));
-        if (is_open || is_cut) && self.data.at < run.deadline() {
+        if (is_open || is_cut || owes) && self.data.at < run.deadline() {
             return;
         }
         let is_back = |plan: &PlanRun| {
@@ -110,6 +177,7 @@ impl State {
         let left = self.plan_runs(run).find(|plan| !is_back(plan));
         let left = left
             .map(|plan| format!("run {} of plan {} is {}", plan.id, plan.plan, plan.state.label()));
+        let left = left.or_else(|| owes.then(|| "the former writer is not up".into()));
         if let Some(problem) = left.or_else(|| is_cut.then(|| "the agent stays silent".into())) {
             fail_revert(run, &problem);
         }
@@ -133,5 +201,7 @@ impl State {
             drills.passed.extend(moved.map(|(id, _)| (id.clone(), pass)));
         }
         drills.passed.retain(|id, _| services.contains_key(id));
+        self.unchecked.services.extend(run.services.keys().cloned());
+        self.set_drills_due();
     }
 }

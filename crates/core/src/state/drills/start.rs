@@ -16,7 +16,7 @@ use crate::id::{AgentId, EndpointName, ResourceName, ServiceId};
 use crate::outages::Outage;
 use crate::quorum::Verdict;
 use crate::recovery::{GroupTimes, predict};
-use crate::resource::{Drill, DrillSignals, RecoveryPlan};
+use crate::resource::{Drill, DrillSignals, RecoveryPlan, StepType};
 use crate::run::{RunOf, RunRequest};
 use crate::spec::Service;
 use crate::state::apply::not_found;
@@ -48,9 +48,7 @@ impl State {
         };
         self.check_drill(&run).map_err(refused)?;
         run.agent = self.agent_to_cut(&run.spec).map_err(refused)?;
-        if let Some(plan) = &run.spec.plan {
-            self.dry_run(&request_for(&run, plan)).map_err(|why| refused(why.to_string()))?;
-        }
+        self.check_drill_plans(&run).map_err(refused)?;
         let (id, drill) = (run.id, name.clone());
         let event = Event::DrillStarted { run: id, drill, reason: reason.into() };
         match by.kind {
@@ -58,7 +56,7 @@ impl State {
             _ => work.say(None, event),
         }
         if let Err(ending) = self.begin_drill(work, &mut run, by) {
-            self.revert_drill(work, &mut run, ending);
+            self.break_off_drill(work, &mut run, ending);
         }
         self.drills_mut().standings.entry(name.clone()).or_default().skipped.clear();
         self.put_drill_run(run);
@@ -92,8 +90,9 @@ impl State {
     }
 
     fn new_drill_run(&self, name: &ResourceName, spec: &Drill, by: &Actor) -> DrillRun {
-        let plans = self.plans_of_drill(spec);
-        let services = self.services_of_drill(spec, &plans);
+        let plans = RecoveryPlan::with_children(&self.data.resources, spec.plan.as_ref());
+        let all = self.data.services.values().map(|service| &**service);
+        let services: Vec<&ServiceState> = all.filter(|it| spec.covers(&plans, &it.spec)).collect();
         let specs: Vec<&Service> = services.iter().map(|service| &*service.spec).collect();
         let drilled = |service: &&Service| {
             let left = spec.fault.endpoints_of(service);
@@ -102,7 +101,8 @@ impl State {
         let detection = |service: &&Service| {
             predict(service, Duration::ZERO, GroupTimes::default()).total().worst
         };
-        let moves = spec.plan.is_some() || spec.fault.hits_endpoints();
+        // No cache keeps the answer of an exclusive service.
+        let cached = services.iter().filter(|it| spec.moves() && !self.has_writer(&it.spec.id));
         let objectives = || specs.iter().map(|service| service.context.objectives);
         let of_plan = plans.first().and_then(|plan| plan.rto);
         let back = spec.back.as_ref().and_then(|to| RecoveryPlan::named(&self.data.resources, to));
@@ -121,9 +121,13 @@ impl State {
             runs: Vec::new(),
             times: DrillTimes { started_at: self.data.at, ..DrillTimes::default() },
             sight: None,
-            detection: specs.iter().filter(|_| moves).map(detection).max().unwrap_or_default(),
-            ttl: (services.iter().filter(|_| moves).map(|service| service.ttl.served).max())
+            detection: specs
+                .iter()
+                .filter(|_| spec.moves())
+                .map(detection)
+                .max()
                 .unwrap_or_default(),
+            ttl: cached.map(|service| service.ttl.served).max().unwrap_or_default(),
             rto: (spec.rto.or(of_plan).map(|rto| rto.0))
                 .or_else(|| objectives().filter_map(|one| one.rto).min()),
             rpo: None,
@@ -132,22 +136,24 @@ impl State {
         }
     }
 
-    /// Returns the plan of a drill, and then the plans that its steps run.
-    fn plans_of_drill(&self, spec: &Drill) -> Vec<&RecoveryPlan> {
-        let named = |name: &ResourceName| RecoveryPlan::named(&self.data.resources, name);
-        let Some(plan) = spec.plan.as_ref().and_then(named) else { return Vec::new() };
-        [plan].into_iter().chain(plan.children().into_iter().filter_map(named)).collect()
-    }
-
-    fn services_of_drill(&self, spec: &Drill, plans: &[&RecoveryPlan]) -> Vec<&ServiceState> {
-        let by_region = spec.services.is_empty() && plans.is_empty();
-        let is_drilled = |service: &Service| {
-            spec.services.contains(&service.id)
-                || plans.iter().any(|plan| plan.covers(service))
-                || by_region && !spec.fault.endpoints_of(service).is_empty()
-        };
-        let all = self.data.services.values().map(|service| &**service);
-        all.filter(|service| is_drilled(&service.spec)).collect()
+    /// Checks the dry runs of the plans. Errors: the first step that would not pass now.
+    fn check_drill_plans(&self, run: &DrillRun) -> Result<(), String> {
+        let is_strict = self.moves_writer(run);
+        let back = run.spec.back.iter().filter(|_| is_strict);
+        for (place, plan) in run.spec.plan.iter().chain(back).enumerate() {
+            let dry = self.dry_run(&request_for(run, plan)).map_err(|why| why.to_string())?;
+            // A hook may bring up what later steps need, but no writer is stopped on that hope.
+            let known = dry.steps.iter().take_while(|it| is_strict || it.kind != StepType::Hook);
+            // A lack of capacity is an outcome, and the way back has room only after the move.
+            let mut known =
+                known.filter(|it| it.kind != StepType::Capacity || is_strict && place == 0);
+            if let Some((step, problem)) =
+                known.find_map(|it| Some((&it.step, it.problem.as_ref()?)))
+            {
+                return Err(format!("step {step} of plan {plan} would not pass: {problem}"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that all is calm. Errors: what is not.
@@ -168,16 +174,8 @@ impl State {
         if let Some((key, _)) = signal {
             return Err(format!("alert {key} fires"));
         }
-        let moves = run.spec.plan.is_some() || run.spec.fault.hits_endpoints();
-        let is_exclusive = |id: &&ServiceId| {
-            self.data.services.get(*id).is_some_and(|it| it.spec.failover.exclusive.is_some())
-        };
-        if let Some(id) = run.services.keys().filter(|_| moves).find(is_exclusive) {
-            return Err(format!(
-                "{id} is exclusive, and a revert could leave it without a writer; run its plans by hand"
-            ));
-        }
-        run.services.keys().try_for_each(|id| self.check_drilled(id))
+        run.services.keys().try_for_each(|id| self.check_drilled(id))?;
+        self.check_writers(run)
     }
 
     fn check_drilled(&self, id: &ServiceId) -> Result<(), String> {
@@ -211,7 +209,7 @@ impl State {
         stranded.map(|(id, _)| id)
     }
 
-    /// Returns the agent that a drill cuts off. Errors: the group could not do without it.
+    /// Returns the agent that a drill cuts off or kills. Errors: the group could not do without it.
     fn agent_to_cut(&self, spec: &Drill) -> Result<Option<AgentId>, String> {
         if !spec.fault.hits_agent() {
             return Ok(None);
@@ -235,7 +233,7 @@ impl State {
         let ends = self.data.drills.runs.values().filter(|run| run.agent.is_some());
         let last = ends.filter_map(|run| run.times.reverted_at).next_back();
         if last.is_some_and(|last| self.data.at.since(last) < 2 * DrillRun::LEASE) {
-            return Err(format!("an agent was cut off less than {:?} ago", 2 * DrillRun::LEASE));
+            return Err(format!("an agent was taken out less than {:?} ago", 2 * DrillRun::LEASE));
         }
         self.check_voters(None).map(|()| Some(id))
     }

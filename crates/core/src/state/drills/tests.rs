@@ -1,5 +1,7 @@
 //! Drills of one service with two pools, in virtual time.
 
+mod hooks;
+
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
 use alloc::vec;
@@ -384,17 +386,27 @@ fn a_drill_starts_no_plan_back_under_a_pause() {
 }
 
 #[test]
-fn no_drill_moves_an_exclusive_service() {
-    for spec in [json!({}), json!({ "plan": "away" })] {
-        let mut world = World::with_drill(spec);
-        let stored = world.state.data.services.get(&parsed("shop")).expect("declared");
-        let mut service = Service::clone(&stored.spec);
-        service.failover.failback = Failback::Manual;
-        service.failover.exclusive = Some(Exclusive::default());
-        world.must(Command::ApplyService { service, if_revision: None });
-        let refused = world.start().expect_err("it has one writer");
-        assert!(refused.contains("shop is exclusive"), "{refused}");
-    }
+fn a_service_of_a_declared_drill_has_an_alert_while_it_is_overdue() {
+    let fires = |world: &World| {
+        let alert = world.state.data.alerts.get(&AlertKey::new("DrillOverdue", "shop"));
+        alert.is_some_and(|alert| alert.is_firing())
+    };
+    let mut world = World::new();
+    assert!(world.is_overdue() && !fires(&world));
+    world.declare(ResourceKind::Drill, "leader", json!({ "fault": { "leader": true } }));
+    assert!(!fires(&world));
+    let drill =
+        json!({ "services": ["shop"], "fault": { "pool": "eu" }, "blocked_by": ["alertname=~.+"] });
+    world.declare(ResourceKind::Drill, "lose-eu", drill);
+    assert!(fires(&world));
+    world.recover();
+    world.ends(DrillOutcome::Succeeded, "", "e1");
+    world.wait(89 * 86_400 * SECOND);
+    assert!(!fires(&world));
+    world.wait(86_400 * SECOND);
+    assert!(fires(&world));
+    world.must(Command::DeleteResource { key: parsed("drill/lose-eu"), if_revision: None });
+    assert!(!fires(&world));
 }
 
 #[test]
@@ -430,7 +442,7 @@ fn the_loss_of_the_leader_is_measured_until_the_next_one_may_decide() {
     world.wait(warm_up);
     world.ends(DrillOutcome::Succeeded, "", "e1");
     assert_eq!(world.run().recovery(), Some(SECOND + warm_up));
-    assert!(world.start().expect_err("it may be cut off").contains("was cut off"));
+    assert!(world.start().expect_err("it may be cut off").contains("was taken out"));
 }
 
 #[test]

@@ -20,9 +20,10 @@ pub(super) type Ending = (DrillOutcome, String);
 
 /// Returns `true` if an alert fires and is one of the signals; those about drills never are.
 pub(super) fn is_signal(signals: &DrillSignals, key: &AlertKey, alert: &Alert) -> bool {
+    use AlertFamily::{DrillFailed, DrillOverdue, DrillRunning};
     alert.is_firing()
         && signals.include(&alert.labels)
-        && !matches!(key.family(), Some(AlertFamily::DrillRunning | AlertFamily::DrillFailed))
+        && !matches!(key.family(), Some(DrillFailed | DrillOverdue | DrillRunning))
 }
 
 /// Returns the end of a drill by a run of a plan that does not go on.
@@ -69,7 +70,12 @@ impl State {
         if run.is_in_force() {
             self.adopt_runs(&mut run);
             self.follow_recovery(&mut run);
-            if let Some(ending) = self.early_end(work, &run).or_else(|| self.regular_end(&run)) {
+            if let Some(ending) = self.early_end(work, &run).or_else(|| self.late_end(&run)) {
+                self.break_off_drill(work, &mut run, ending);
+            } else if self.is_complete(&run)
+                && self.data.at >= run.deadline().min(self.held_until(&run))
+            {
+                let ending = judged(&run);
                 self.revert_drill(work, &mut run, ending);
             }
         } else {
@@ -170,6 +176,10 @@ impl State {
         if run.agent.is_some() && (run.times.detected_at.is_none() || warms_up) {
             return false;
         }
+        // A new writer takes writes only after the hooks that follow its switch.
+        if self.moves_writer(run) && !self.plans_have_succeeded(run) {
+            return false;
+        }
         let stays = |(id, drilled): &(&ServiceId, &DrilledService)| !self.has_left(id, drilled);
         let mut staying = run.services.iter().filter(stays).peekable();
         if staying.peek().is_none() && !run.services.is_empty() {
@@ -191,23 +201,24 @@ impl State {
         since + run.spec.hold.map(|hold| hold.0).unwrap_or_default()
     }
 
-    /// Returns the end of a drill that has held for long enough, or has no time left.
-    fn regular_end(&self, run: &DrillRun) -> Option<Ending> {
-        let is_late = self.data.at >= run.deadline();
-        let open = self.plan_runs(run).find(|plan| plan.is_open());
-        if run.stage == DrillStage::Holding && open.is_none() {
-            return (is_late || self.data.at >= self.held_until(run)).then(|| judged(run));
-        }
-        if !is_late {
+    /// Returns `true` if clients have the new answers, and the plan has ended.
+    fn is_complete(&self, run: &DrillRun) -> bool {
+        run.stage == DrillStage::Holding && !self.plan_runs(run).any(PlanRun::is_open)
+    }
+
+    /// Returns the end of a drill that has no time left for its recovery.
+    fn late_end(&self, run: &DrillRun) -> Option<Ending> {
+        if self.data.at < run.deadline() || self.is_complete(run) {
             return None;
         }
+        let open = self.plan_runs(run).find(|plan| plan.is_open());
         let missing = match (open, run.stage) {
             (Some(plan), _) => {
                 format!("run {} of plan {} was {}", plan.id, plan.plan, plan.state.label())
             }
             (None, DrillStage::Propagating) => "DNS did not give the new answers".into(),
             (None, _) if run.agent.is_some() && run.times.detected_at.is_none() => {
-                "the group had not noticed that the agent is cut off".into()
+                "the group had not noticed that the agent is gone".into()
             }
             (None, _) => "clients had not moved".into(),
         };

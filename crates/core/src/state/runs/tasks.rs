@@ -121,6 +121,9 @@ impl State {
         }
         let (at, is_back) = (self.data.at, turn.run.spec.direction == Direction::Back);
         match turn.step.r#type {
+            kind if kind.places() && self.is_recalled(turn.run, turn.task.service.as_ref()) => {
+                Progress::Done
+            }
             kind if turn.undo && kind.places() => self.restore_place(work, turn),
             StepType::Check => self.check_target(work, turn),
             StepType::Lag => self.check_lag(work, turn),
