@@ -115,6 +115,8 @@ pub struct RunningAgent {
     pub(crate) notices: Arc<Notices>,
     /// Whom it asks whether it is cut off.
     pub(crate) outlook: Arc<Outlook>,
+    /// Its part in drills.
+    pub(crate) drilling: Arc<Drilling>,
 }
 
 async fn start_group(
@@ -192,12 +194,11 @@ impl RunningAgent {
         let heartbeats = Arc::new(Heartbeats::new(id, group.clone(), peers.clone(), hub.clone()));
         let notices = Arc::<Notices>::default();
         let observatory = Arc::new(Observatory::new(config, group.clone(), peers.clone()));
-        let groups = Groups::default();
-        groups.insert(group.clone());
-        let switchboard = Arc::new(Switchboard::new(config.cluster.id.clone(), id, groups));
+        let switchboard = switchboard_of(config, &group);
         let (chain, carrier) = (audit.clone(), bridge.clone());
         let replicas = Arc::new(Replicas::new(group.clone(), chain, carrier, peers.clone()));
         let gate = Arc::new(Gate { replicas: replicas.clone() });
+        let drilling = Drilling::begin(config, &tasks, (&group, &peers), observatory.clone(), cut);
         switchboard.connect(Parts {
             hub: hub.clone(),
             confirm: probing.clone(),
@@ -206,7 +207,7 @@ impl RunningAgent {
             group: group.clone(),
             observatory: observatory.clone(),
             notices: notices.clone(),
-            drilling: Drilling::begin(config, &tasks, (&group, &peers), observatory.clone(), cut),
+            drilling: drilling.clone(),
         });
         let agent = Self {
             group,
@@ -221,6 +222,7 @@ impl RunningAgent {
             peers: peers.clone(),
             notices,
             outlook,
+            drilling,
         };
         let cast = Cast { probing, hub, heartbeats, peers };
         agent.begin_observing(config, &cast);
@@ -384,6 +386,12 @@ async fn form(group: Group, members: Arc<Vec<Member>>, cancel: CancellationToken
         }
     }
     cancel.cancelled().await;
+}
+
+fn switchboard_of(config: &AgentConfig, group: &Group) -> Arc<Switchboard> {
+    let groups = Groups::default();
+    groups.insert(group.clone());
+    Arc::new(Switchboard::new(config.cluster.id.clone(), config.node.id, groups))
 }
 
 fn open_audit(config: &AgentConfig, storage: &AuditStorage) -> Result<AuditLog, AgentError> {

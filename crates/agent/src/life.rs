@@ -41,6 +41,7 @@ use crate::agent::{AgentSeams, AuditStorage, RunningAgent};
 use crate::calls::CallsDoor;
 use crate::certificate::certificate;
 use crate::config::{AgentConfig, Tls};
+use crate::drills::Kill;
 use crate::effects;
 use crate::facts::{self, AgentFacts, Sources};
 use crate::failovers;
@@ -188,7 +189,7 @@ impl Inside<'_> {
         shutdown: CancellationToken,
         starting: Option<Starting>,
     ) -> Result<(), AgentError> {
-        let mut so_far = SoFar { lived: self.has_lived(), starting, onlooker: None };
+        let mut so_far = SoFar { lived: self.has_lived(), starting, onlooker: None, killed_by: 0 };
         let ended = self.try_to_run(shutdown, &mut so_far).await;
         so_far.look_away().await;
         ended
@@ -305,11 +306,7 @@ impl Inside<'_> {
         prepare_data_dir(config)?;
         let tls = certificate(config, self.clock.now()).map_err(AgentError::Tls)?;
         let tls = tls.map(|tls| Renewal::new(config, self.clock.clone(), tls));
-        if !self.keys.are_known() {
-            let read = SealingKeys::read(&config.secrets.keys);
-            self.keys.supply(&read.map_err(|error| AgentError::Secrets(Arc::new(error)))?);
-        }
-        let sealer = Sealer::new(self.keys.clone(), Arc::new(SystemEntropy));
+        let sealer = self.sealer()?;
         let (peer_listener, api_listener, http_listener) = bind(config).await?;
         let calls = CallsDoor::open(config, self.clock.clone()).await?;
         let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
@@ -351,22 +348,53 @@ impl Inside<'_> {
         }
         tracing::info!(agent = %config.node.name, cluster = config.cluster.id, "the agent runs");
 
-        let renewal = agent.group.renewal();
+        let (renewal, mut kill) = (agent.group.renewal(), None);
         let ended = tokio::select! {
             biased;
             () = shutdown.cancelled() => Ok(()),
             () = renewal.cancelled() => Err(AgentError::Renewed),
             Some(ended) = servers.join_next() => ended.unwrap_or_else(|error| Err(AgentError::Ended(error.to_string()))),
             error = self.lost(&agent, pause) => Err(error),
+            killed = agent.drilling.killed(&mut so_far.killed_by) => {
+                kill = Some(killed);
+                Ok(())
+            }
         };
         tracing::info!("the agent stops: the API first, DNS last");
         serving.cancel();
         self.transfers.lead_updates(None);
-        agent.stop().await;
-        peers_stop.cancel();
-        let _ = timeout(CLOSING, async { while servers.join_next().await.is_some() {} }).await;
-        servers.shutdown().await;
-        ended
+        let stopping = stop(agent, servers, peers_stop);
+        let Some(kill) = kill else {
+            stopping.await;
+            return ended;
+        };
+        self.stay_dead(kill, stopping, &shutdown, so_far).await
+    }
+
+    /// Stops for a drill, and has DNS follow the others until the kill is over. Errors: it is.
+    async fn stay_dead(
+        &self,
+        kill: Kill,
+        stopping: impl Future<Output = ()>,
+        shutdown: &CancellationToken,
+        so_far: &mut SoFar,
+    ) -> Result<(), AgentError> {
+        let following = async {
+            stopping.await;
+            let why = "a drill has killed this agent";
+            so_far.onlooker = look_on(&self.config, &self.clock, &self.publisher, why);
+        };
+        tokio::join!(following, shutdown.run_until_cancelled(kill.lasts()));
+        if shutdown.is_cancelled() { Ok(()) } else { Err(AgentError::Renewed) }
+    }
+
+    /// Returns what seals secrets. Errors: the keys still cannot be read.
+    fn sealer(&self) -> Result<Sealer, AgentError> {
+        if !self.keys.are_known() {
+            let read = SealingKeys::read(&self.config.secrets.keys);
+            self.keys.supply(&read.map_err(|error| AgentError::Secrets(Arc::new(error)))?);
+        }
+        Ok(Sealer::new(self.keys.clone(), Arc::new(SystemEntropy)))
     }
 
     /// Begins what the agent exchanges with other servers and with people.
@@ -453,6 +481,8 @@ struct SoFar {
     starting: Option<Starting>,
     /// Follows the others until the agent runs.
     onlooker: Option<Onlooker>,
+    /// The last run of a drill that has killed this agent, or tried to.
+    killed_by: u64,
 }
 
 impl SoFar {
@@ -468,6 +498,18 @@ impl SoFar {
             onlooker.end().await;
         }
     }
+}
+
+/// Stops an agent, and then its servers.
+async fn stop(
+    agent: RunningAgent,
+    mut servers: JoinSet<Result<(), AgentError>>,
+    peers_stop: CancellationToken,
+) {
+    agent.stop().await;
+    peers_stop.cancel();
+    let _ = timeout(CLOSING, async { while servers.join_next().await.is_some() {} }).await;
+    servers.shutdown().await;
 }
 
 /// Follows the others, if they would hear this agent.

@@ -13,6 +13,11 @@ const GUIDE: Guide = Guide(include_str!("../../../docs/guides/your-first-drill.m
 /// The demo's whole story, on a busy machine as well.
 const STORY: Duration = Duration::from_secs(120);
 const ANSWER: &str = "dig @127.0.0.1 -p 5300 shop.demo.test +short";
+/// Succeeds if the API of each agent takes a connection.
+const ALL_APIS: &str =
+    "for port in 7400 7401 7402; do (: </dev/tcp/127.0.0.1/$port) || exit 1; done";
+/// Succeeds if each agent answers in DNS.
+const ALL_ANSWER: &str = "for port in 5300 5301 5302; do dig @127.0.0.1 -p $port shop.demo.test +short | grep ^127; done";
 
 #[test]
 fn a_newcomer_measures_a_recovery_and_a_signal_aborts_a_drill() -> Result<()> {
@@ -51,11 +56,21 @@ fn a_newcomer_measures_a_recovery_and_a_signal_aborts_a_drill() -> Result<()> {
     says(ANSWER, &["127.0.2.1"])?;
     says(&signal, &["of drill weekly: FAILED", "ServiceDown", "exit code 1", "127.0.1.1"])?;
 
-    let [leader] = GUIDE.steps(3)?;
-    says(&leader, &["of drill leader: SUCCEEDED"])?;
+    let [schedule, report] = GUIDE.steps(3)?;
+    says(&schedule, &[])?;
+    poll::until("a closed API", LIMIT, || says(&format!("! ({ALL_APIS})"), &[]))?;
+    says(ALL_ANSWER, &[])?;
+    says(&report, &["of drill leader: SUCCEEDED", "by holdfast", "moved shop"])?;
+    says(
+        &format!("{report} | grep -cE '^(detect|decide|act|switch|seen) +[0-9]'").replace('\n', ""),
+        &["5"],
+    )?;
+    poll::until("all APIs", LIMIT, || says(ALL_APIS, &[]))?;
+    awaits("holdfast drill run first --wait", "earlier recoveries")?;
+    says("holdfast drill list", &[" → "])?;
 
     let [evidence] = GUIDE.steps(4)?;
-    says(&evidence, &["by you: reviewed", "participants: you", "every hash fits"])?;
+    says(&evidence, &["by you: reviewed", "participants: you", "the trusted one"])?;
     let forged = "sed s/Succeeded/Failed/ first.jsonl >forged; ! holdfast drill verify forged 2>&1";
     says(forged, &["is no intact evidence"])
 }

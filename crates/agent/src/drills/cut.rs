@@ -44,7 +44,7 @@ impl Cut {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = until;
     }
 
-    pub(super) fn lift(&self) {
+    fn lift(&self) {
         self.set(None);
     }
 
@@ -104,7 +104,7 @@ impl Wire for CutWire {
 
 /// What the answers of the other voters mean for a cut.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Grant {
+pub(super) enum Grant {
     /// They have a quorum, and the drill runs.
     Renewed,
     /// They are enough, but elect a leader or lag behind.
@@ -127,45 +127,75 @@ fn grant_by(answers: &[u8], voters: usize) -> Grant {
     }
 }
 
-/// Keeps a cut for at most `longest`, as far as the answers of `ask` allow it.
-async fn hold<F: Future<Output = Grant>>(cut: &Cut, longest: Duration, ask: impl Fn() -> F) {
-    let (end, mut has_begun) = (Instant::now() + longest, false);
+/// Begins a cut once `ask` grants a lease. Returns `false` if the drill or its time is over first.
+pub(super) async fn begin<F: Future<Output = Grant>>(
+    cut: &Cut,
+    end: Instant,
+    ask: impl Fn() -> F,
+) -> bool {
     while Instant::now() < end {
         let asked = Instant::now();
-        let grant = ask().await;
-        if grant == Grant::Over || has_begun && (grant == Grant::Needed || !cut.is_on()) {
-            break;
+        match ask().await {
+            Grant::Over => break,
+            Grant::Renewed => {
+                cut.set(Some(end.min(asked + DrillRun::LEASE)));
+                return true;
+            }
+            Grant::Open | Grant::Needed => sleep(RENEW_EVERY).await,
         }
-        if grant == Grant::Renewed {
-            cut.set(Some(end.min(asked + DrillRun::LEASE)));
-            has_begun = true;
-        }
-        sleep(RENEW_EVERY).await;
     }
-    cut.lift();
+    false
+}
+
+/// Keeps a cut until `end` at most, as far as the answers of `ask` allow it.
+pub(super) async fn keep<F: Future<Output = Grant>>(cut: &Cut, end: Instant, ask: impl Fn() -> F) {
+    while cut.is_on() {
+        sleep(RENEW_EVERY).await;
+        let asked = Instant::now();
+        match ask().await {
+            Grant::Over | Grant::Needed => cut.lift(),
+            Grant::Renewed if cut.is_on() => cut.set(Some(end.min(asked + DrillRun::LEASE))),
+            Grant::Renewed | Grant::Open => {}
+        }
+    }
+}
+
+async fn hold<F: Future<Output = Grant>>(cut: &Cut, end: Instant, ask: impl Fn() -> F) {
+    if begin(cut, end, &ask).await {
+        keep(cut, end, &ask).await;
+    }
 }
 
 impl Drilling {
     /// Cuts this agent off whenever a drill names it, until the group ends on it.
     pub(super) async fn obey_cuts(&self) {
-        let (mut views, mut last) = (self.group.steady_view(), 0);
-        loop {
-            let ours = move |view: &Arc<View>| {
-                let run = view.drills.running()?;
-                let is_ours =
-                    run.id > last && run.is_in_force() && run.agent == Some(self.peers.me());
-                is_ours.then_some((run.id, run.spec.duration.0))
-            };
-            let found = views.wait_for(|view| ours(view).is_some()).await.map(|view| ours(&view));
-            let Ok(Some((run, longest))) = found else { return };
+        let mut last = 0;
+        while let Some((run, end)) = self.next_fault(last, false).await {
             last = run;
             tracing::warn!(run, "a drill cuts this agent off from the others");
-            hold(&self.cut, longest, || self.ask_for_lease(run)).await;
+            hold(&self.cut, end, || self.ask_for_lease(run)).await;
             tracing::info!(run, "this agent is no longer cut off");
         }
     }
 
-    async fn ask_for_lease(&self, run: u64) -> Grant {
+    /// Waits for a run after `last` that kills this agent, or else cuts it off.
+    ///
+    /// Returns the run and the fault's latest end; `None` once the group has ended on this agent.
+    pub(super) async fn next_fault(&self, last: u64, kills: bool) -> Option<(u64, Instant)> {
+        let is_ours = |view: &Arc<View>| {
+            view.drills.running().is_some_and(|run| {
+                run.id > last
+                    && run.is_in_force()
+                    && run.agent == Some(self.peers.me())
+                    && run.spec.fault.leader == kills
+            })
+        };
+        let mut views = self.group.steady_view();
+        let view = views.wait_for(is_ours).await.ok()?;
+        view.drills.running().map(|run| (run.id, Instant::now() + run.spec.duration.0))
+    }
+
+    pub(super) async fn ask_for_lease(&self, run: u64) -> Grant {
         let voters = self.group.view().borrow().voters.clone();
         let others = voters.iter().copied().filter(|id| !self.peers.is_self(*id));
         let ask =
@@ -228,7 +258,7 @@ mod tests {
                 sleep(lasts - RENEW_EVERY / 2).await;
                 cut.is_on()
             };
-            let ((), was_on) = tokio::join!(hold(&cut, 60 * SECOND, ask), look);
+            let ((), was_on) = tokio::join!(hold(&cut, began + 60 * SECOND, ask), look);
             assert!(was_on && !cut.is_on(), "{later:?}");
             assert!(began.elapsed() <= lasts + RENEW_EVERY, "{later:?}: {:?}", began.elapsed());
         }
@@ -243,7 +273,7 @@ mod tests {
             }
             Grant::Renewed
         };
-        let mut holding = std::pin::pin!(hold(&cut, 60 * SECOND, ask));
+        let mut holding = std::pin::pin!(hold(&cut, began + 60 * SECOND, ask));
         for (wait, is_on) in [(DrillRun::LEASE - SECOND, true), (SECOND, false)] {
             tokio::time::timeout(wait, &mut holding).await.expect_err("it hangs");
             assert_eq!(cut.is_on(), is_on);

@@ -2,10 +2,12 @@
 //!
 //! ```text
 //! the agent that it names ─▶ cut: no messages to or from other agents, as long as these renew a lease
+//! the leader that it names ─▶ kill: that cut, and then all but DNS stops until the lease ends
 //! the leader ─────────────▶ sight: DNS queries from every agent ─▶ RecordDrillSight
 //! ```
 
 mod cut;
+mod kill;
 mod sight;
 
 use std::net::SocketAddr;
@@ -16,6 +18,7 @@ use holdfast_core::AgentName;
 use tokio_util::sync::CancellationToken;
 
 use self::cut::{Cut, CutWire};
+pub(crate) use self::kill::Kill;
 use crate::agent::AgentSeams;
 use crate::config::AgentConfig;
 use crate::convergence::Outside;
@@ -75,6 +78,5 @@ impl Drilling {
             std::future::pending::<()>().await;
         };
         cancel.run_until_cancelled(both).await;
-        self.cut.lift();
     }
 }

@@ -12,7 +12,7 @@ use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{objectives, runs, samples, services};
+use super::{drills, objectives, runs, samples, services};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
@@ -53,7 +53,9 @@ impl Exposition {
             let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
             let services = services::page_of(&view, &self.limits);
             let now = self.clock.now().max(view.answers.at);
-            let computed = objectives::page_of(&view, now) + &runs::page_of(&view, now);
+            let computed = objectives::page_of(&view, now)
+                + &runs::page_of(&view, now)
+                + &drills::page_of(&view, now);
             limited(&(self.handle.render() + &computed), &self.limits) + &services
         })
     }

@@ -126,6 +126,7 @@ fn every_metric_has_a_help_text_and_a_row_in_the_manual() {
         names.iter().for_each(|name| metrics::gauge!(name.clone()).set(0.0));
     });
     let of_services = super::services::tests::sample()
+        + &super::drills::tests::sample()
         + &super::objectives::tests::sample()
         + &super::runs::tests::sample();
     names.extend(exported(&of_services).into_keys().filter(|name| !name.contains('{')));
@@ -156,6 +157,7 @@ fn every_metric_that_there_was_is_exported_with_its_labels() {
     }
     let page = recorder.handle().render()
         + &super::services::tests::sample()
+        + &super::drills::tests::sample()
         + &super::objectives::tests::sample()
         + &super::runs::tests::sample();
     released::must_hold("metrics.txt", &exported(&page));

@@ -10,7 +10,9 @@ use holdfast_core::{ResourceName, Timestamp, View};
 use super::services::head;
 
 /// Name and help text of a gauge.
-type Gauge = (&'static str, &'static str);
+pub(super) type Gauge = (&'static str, &'static str);
+/// Values of gauges, by their labels.
+pub(super) type Gauges = BTreeMap<Gauge, BTreeMap<String, f64>>;
 
 const OPEN: Gauge = ("holdfast_plan_open_runs", "Runs of a plan that have not ended");
 const STATE: Gauge = ("holdfast_plan_last_run_state", "1 for the state of a plan's newest run");
@@ -27,7 +29,7 @@ const PHASE: Gauge =
 
 /// Returns the figures of the runs in the text format of Prometheus.
 pub(super) fn page_of(view: &View, now: Timestamp) -> String {
-    let mut values: BTreeMap<Gauge, BTreeMap<String, f64>> = BTreeMap::new();
+    let mut values = Gauges::new();
     let mut add = |gauge: Gauge, run: &PlanRun, labels: &str, value: f64| {
         let labels = format!("plan=\"{}\"{labels}", run.plan);
         *values.entry(gauge).or_default().entry(labels).or_default() += value;
@@ -57,6 +59,11 @@ pub(super) fn page_of(view: &View, now: Timestamp) -> String {
             }
         }
     }
+    page_with(values)
+}
+
+/// Returns gauges in the text format of Prometheus.
+pub(super) fn page_with(values: Gauges) -> String {
     let metric = |((name, help), series): (Gauge, BTreeMap<String, f64>)| {
         let lines = series.iter().map(|(labels, value)| format!("{name}{{{labels}}} {value}\n"));
         [head(name, help)].into_iter().chain(lines).collect::<String>() + "\n"

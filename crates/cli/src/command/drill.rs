@@ -119,6 +119,9 @@ pub(crate) struct EvidenceArgs {
 pub(crate) struct VerifyArgs {
     /// File that `holdfast drill evidence` wrote.
     path: PathBuf,
+    /// Last hash that the file must have, from a source that you trust; shows that nobody rewrote it.
+    #[arg(long, value_name = "HASH")]
+    head: Option<String>,
 }
 
 /// Arguments of `drill overdue`.
@@ -149,7 +152,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Report(args) => show(&args, session).await,
         Args::Sign(args) => sign(args, session).await,
         Args::Evidence(args) => evidence::write(&args.run, &args.out, session).await,
-        Args::Verify(args) => evidence::verify(&args.path, session),
+        Args::Verify(args) => evidence::verify(&args.path, args.head.as_deref(), session),
         Args::Overdue(args) => {
             let answer = list(&session.client()?, args.stale).await?;
             let differs = args.exit_code && answer.services.iter().any(|one| one.overdue);

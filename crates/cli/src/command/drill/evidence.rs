@@ -1,7 +1,7 @@
 //! Evidence of a run: the audit chain from its start to its end or its last sign-off, without gaps.
 //!
 //! The file has nothing but records, so every figure of its report is under their hashes. Whoever
-//! rewrites all of them changes the last hash, which an auditor compares with the cluster's.
+//! rewrites all of them changes the last hash, which `--head` compares with a trusted one.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -49,13 +49,19 @@ struct Evidence {
     /// Number of records in the file.
     records: u64,
     head: Head,
+    /// `true` if a trusted hash was given, so that the file is not only consistent.
+    is_anchored: bool,
 }
 
-/// Reads a file of evidence. Errors: what is wrong with it.
-fn read(mut input: impl BufRead + Seek) -> Result<Evidence, String> {
+/// Reads a file of evidence, whose last hash must be `trusted`. Errors: what is wrong with it.
+fn read(mut input: impl BufRead + Seek, trusted: Option<&str>) -> Result<Evidence, String> {
     let checked = verify_export(&mut input, Contiguity::Chain, None).map_err(|e| e.to_string())?;
     if let Some(finding) = checked.finding {
         return Err(finding.to_string());
+    }
+    let last = checked.head.hash.to_string();
+    if trusted.is_some_and(|trusted| !trusted.eq_ignore_ascii_case(&last)) {
+        return Err(format!("its head is {last}, and not the one of --head"));
     }
     input.rewind().map_err(|error| error.to_string())?;
     let mut records = input.lines().map(|line| record_from_json(&line.map_err(|e| e.to_string())?));
@@ -93,16 +99,25 @@ fn read(mut input: impl BufRead + Seek) -> Result<Evidence, String> {
         }
     }
     let run = ended.ok_or_else(|| format!("it lacks the end of run {id}"))?;
-    let (records, head) = (checked.checked, checked.head);
-    Ok(Evidence { run, timeline, participants, told_at, acknowledged_at, records, head })
+    let (records, head, is_anchored) = (checked.checked, checked.head, trusted.is_some());
+    Ok(Evidence {
+        run,
+        timeline,
+        participants,
+        told_at,
+        acknowledged_at,
+        records,
+        head,
+        is_anchored,
+    })
 }
 
-fn open(path: &Path) -> Result<Evidence, Failure> {
+fn open(path: &Path, trusted: Option<&str>) -> Result<Evidence, Failure> {
     let file = File::open(path).map_err(|error| {
         Failure::error(format!("cannot read {}: {error}", path.display()))
             .next("name a file that `holdfast drill evidence` wrote")
     })?;
-    read(BufReader::new(file)).map_err(|problem| {
+    read(BufReader::new(file), trusted).map_err(|problem| {
         Failure::error(format!("{} is no intact evidence: {problem}", path.display()))
             .next("write it again: holdfast drill evidence RUN --out FILE")
     })
@@ -123,6 +138,7 @@ fn page(evidence: &Evidence) -> Page {
         "records": evidence.records,
         "last_sequence": head.length,
         "head": head.hash.to_string(),
+        "anchored": evidence.is_anchored,
     });
     let when = |ms: Option<u64>| {
         ms.map_or_else(|| "none".to_owned(), |ms| format!("after {}", words::duration(ms)))
@@ -140,16 +156,19 @@ fn page(evidence: &Evidence) -> Page {
         lines.push(format!("these are the first {MOST_SHOWN} records; the file has all"));
     }
     lines.push(format!("OK {} records, every hash fits; head {}", evidence.records, head.hash));
-    lines.push(format!(
-        "the cluster must have the same: holdfast audit verify --last {}",
-        head.length
-    ));
+    lines.push(match evidence.is_anchored {
+        true => "the head is the trusted one, so no record was changed".to_owned(),
+        false => format!(
+            "NOT ANCHORED: a rewritten file would pass too; give --head the hash from `holdfast audit verify --last {}`",
+            head.length
+        ),
+    });
     report::page(data, run, &[]).text(report::text(&lines))
 }
 
 /// Checks a file of evidence, and shows what it proves.
-pub(super) fn verify(path: &Path, session: &Session) -> Outcome {
-    session.out.page(&page(&open(path)?))?;
+pub(super) fn verify(path: &Path, trusted: Option<&str>, session: &Session) -> Outcome {
+    session.out.page(&page(&open(path, trusted)?))?;
     Ok(Exit::Success)
 }
 
@@ -200,10 +219,10 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
         file.write_all(part.lines.as_bytes()).map_err(|error| unwritable(path, &error))?;
     }
     durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
-    let Evidence { records, head, .. } = open(path)?;
+    let Evidence { records, head, .. } = open(path, None)?;
     let (file, hash) = (path.display().to_string(), head.hash.to_string());
     let text = format!(
-        "{records} records of run {} written to {file}; head {hash}\nto check it: holdfast drill verify {file}",
+        "{records} records of run {} written to {file}\nkeep its head apart from it, and check it: holdfast drill verify {file} --head {hash}",
         run.id
     );
     let data = json!({ "run": run.id, "records": records, "file": file, "head": hash });
@@ -252,13 +271,13 @@ mod tests {
     }
 
     /// The lines of a run that ann starts, of which a receiver hears, and that bob signs off.
-    fn lines() -> Vec<String> {
-        let (drill, reason) = (ended().drill, String::new());
+    fn lines(run: DrillRun) -> Vec<String> {
+        let (drill, reason) = (run.drill.clone(), String::new());
         let receiver = "team".parse().expect("a name");
         let events = [
             ("ann", Event::DrillStarted { run: 4, drill, reason }),
             ("ann", Event::NoticeDelivered { receiver, group: String::new() }),
-            ("ann", Event::DrillEnded(Box::new(ended()))),
+            ("ann", Event::DrillEnded(Box::new(run))),
             ("eve", Event::DrillSigned { run: 3, comment: String::new() }),
             ("bob", Event::DrillSigned { run: 4, comment: "read".into() }),
         ];
@@ -275,7 +294,7 @@ mod tests {
 
     #[test]
     fn evidence_gives_the_report_the_people_and_the_sign_offs() {
-        let evidence = read(Cursor::new(lines().concat())).expect("it is intact");
+        let evidence = read(Cursor::new(lines(ended()).concat()), None).expect("it is intact");
         let text = page(&evidence).render(Format::Table, false).expect("printable");
         for part in
             ["RTO 850ms", "participants: ann\n", "notification: after 1.0s", "by bob: read\n"]
@@ -286,8 +305,25 @@ mod tests {
     }
 
     #[test]
+    fn evidence_that_was_rewritten_with_new_hashes_fails_against_the_trusted_head() {
+        let shown = |lines: &[String], trusted: Option<&str>| {
+            let evidence = read(Cursor::new(lines.concat()), trusted)?;
+            Ok::<_, String>(page(&evidence).render(Format::Table, false).expect("printable"))
+        };
+        let real = lines(ended());
+        let head =
+            read(Cursor::new(real.concat()), None).expect("it is intact").head.hash.to_string();
+        assert!(shown(&real, Some(&head)).expect("it is real").contains("the trusted one"));
+        let forged = lines(DrillRun { outcome: DrillOutcome::Succeeded, ..ended() });
+        for lines in [&forged[..], &real[..4]] {
+            assert!(shown(lines, None).expect("its hashes fit").contains("NOT ANCHORED"));
+            assert!(shown(lines, Some(&head)).expect_err("it is changed").contains("its head is"));
+        }
+    }
+
+    #[test]
     fn evidence_that_was_edited_or_cut_is_refused() {
-        let all = lines();
+        let all = lines(ended());
         for (text, problem) in [
             (all.concat().replace("\"Failed\"", "\"Succeeded\""), "record 3: flip"),
             ([&all[..1], &all[2..]].concat().concat(), "record 2: delete"),
@@ -295,7 +331,7 @@ mod tests {
             (all[1..].concat(), "it does not begin with the start"),
             (String::new(), "it is empty"),
         ] {
-            let refused = read(Cursor::new(text)).expect_err(problem);
+            let refused = read(Cursor::new(text), None).expect_err(problem);
             assert!(refused.contains(problem), "{refused}");
         }
     }
