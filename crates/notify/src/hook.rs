@@ -24,7 +24,7 @@ impl Courier {
     /// Connects to the server of a hook, with TLS if it has that, and sends nothing.
     pub async fn reach_hook(&self, hook: &Hook, at: Timestamp) -> CallResult {
         let reached = async { self.http.stream(&bare(hook, "", at)?, None).await };
-        let said = "it takes connections; without answers_ping, nothing is sent";
+        let said = "it takes connections; nothing is sent, because answers lacks the action";
         hidden(hook, reached.await.map(|_| CallResult::new(CallStatus::Succeeded, said)))
     }
 

@@ -32,7 +32,7 @@ use ring::{digest, hmac};
 
 pub use checks::{change_secrets, change_texts, check_context, hidden_in_path, secrets_of};
 pub use file::{KeyFileError, new_key};
-pub use text::{is_sealed, longest_secret, resource_context};
+pub use text::{is_sealed, longest_secret, resource_context, secret_context};
 
 /// The bytes of a sealing key.
 pub const KEY_LENGTH: usize = 32;

@@ -5,7 +5,7 @@
 
 use data_encoding::{BASE64, HEXLOWER};
 use holdfast_core::Sealed;
-use holdfast_core::resource::ResourceKey;
+use holdfast_core::resource::{ResourceKey, ResourceSpec};
 use holdfast_core::sealed::SealingKeyId;
 use ring::aead::AES_256_GCM;
 
@@ -14,6 +14,18 @@ use crate::{SealError, Sealer, SealingKeys};
 /// For what the secrets of a declaration of a plain kind are sealed.
 pub fn resource_context(key: &ResourceKey) -> String {
     format!("secrets of {}/{}", key.kind, key.name)
+}
+
+/// For what the secret in one field of a declaration is sealed.
+///
+/// That of a hook opens only for the server that it was declared with, so nobody sends it elsewhere.
+pub fn secret_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> String {
+    match spec {
+        ResourceSpec::Hook(hook) if field != "url" => {
+            format!("{} for {}\n{}", resource_context(key), hook.url, hook.ca_pem.trim())
+        }
+        _ => resource_context(key),
+    }
 }
 
 /// Whether a value is a sealed secret.

@@ -8,7 +8,7 @@ use holdfast_notify::{
     Alertmanager, Delivery, OpenReceiver, PagerDuty, Secret, SlackBot, SlackWebhook, Smtp, Teams,
     Webhook,
 };
-use holdfast_seal::{SealingKeys, resource_context};
+use holdfast_seal::{SealingKeys, secret_context};
 
 /// Port at which mail servers speak TLS from the start.
 const SUBMISSIONS: u16 = 465;
@@ -38,15 +38,16 @@ pub(crate) fn unsealed(
     spec: &ResourceSpec,
     keys: &SealingKeys,
 ) -> Result<ResourceSpec, Delivery> {
-    let (mut spec, context) = (spec.clone(), resource_context(key));
-    for (field, secret) in spec.secrets() {
+    let mut open = spec.clone();
+    for (field, secret) in open.secrets() {
+        let context = secret_context(key, spec, field);
         let Some(opened) = keys.open_text(secret, &context) else { continue };
         // Another agent may have the key, and may lead soon.
         let opened = opened.map_err(|error| Delivery::later(format!("{field}: {error}")))?;
         let opened = String::from_utf8(opened);
         *secret = opened.map_err(|_| Delivery::Refused(format!("{field}: it is not text")))?;
     }
-    Ok(spec)
+    Ok(open)
 }
 
 fn receiver(declared: Receiver) -> OpenReceiver {
@@ -113,7 +114,7 @@ mod tests {
         let name = ResourceName::new("chat").expect("valid");
         let key_of = ResourceKey { kind: ResourceKind::Receiver, name };
         let sealer = Sealer::new(SealingKeys::new([key]), Arc::new(SystemEntropy));
-        let url = sealer.seal_text(URL.as_bytes(), &resource_context(&key_of));
+        let url = sealer.seal_text(URL.as_bytes(), &holdfast_seal::resource_context(&key_of));
         let declared = json!({ "type": "slack", "url": url.expect("there is a key") });
         let spec = ResourceSpec::read(ResourceKind::Receiver, declared).expect("valid");
         let mut resources = Resources::default();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_consensus::Group;
-use holdfast_core::call::{Call, CallChange, CallId, CallResult, CallStatus, PING};
+use holdfast_core::call::{Call, CallChange, CallId, CallResult, CallStatus};
 use holdfast_core::resource::{Hook, HookType, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_core::seam::Clock;
 use holdfast_core::time::spelled;
@@ -110,8 +110,7 @@ impl Caller {
             let why = "no key of the leader opens the secrets of the hook; check [secrets] keys";
             return CallResult::new(CallStatus::Failed, why);
         };
-        // A program that ignores the action would take a ping for an order.
-        let only_looks = call.action == PING && !hook.answers_ping;
+        let only_looks = call.only_looks_at(&hook);
         let (courier, at) = (&self.courier, self.clock.now());
         match hook.r#type {
             HookType::Command => self.run(&hook, &request, only_looks).await,
@@ -137,7 +136,8 @@ impl Caller {
         }
         match command::check(allowed) {
             Ok(()) => {
-                let said = "its program is executable; without answers_ping, it is not run";
+                let said =
+                    "its program is executable; it is not run, because answers lacks the action";
                 CallResult::new(CallStatus::Succeeded, said)
             }
             Err(why) => CallResult::new(CallStatus::Failed, &why),

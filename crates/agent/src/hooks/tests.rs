@@ -107,7 +107,13 @@ impl Scene {
 }
 
 fn command(timeout: &str) -> Value {
-    json!({ "type": "command", "command": "db", "timeout": timeout, "parameters": { "port": "1 2" } })
+    json!({
+        "type": "command",
+        "command": "db",
+        "timeout": timeout,
+        "parameters": { "port": "1 2" },
+        "answers": ["lag"],
+    })
 }
 
 /// Makes a named pipe, which ends for its reader once all writers have ended.
@@ -162,7 +168,7 @@ async fn the_exit_status_says_whether_to_try_again_and_the_last_line_why() {
 
 #[tokio::test]
 async fn a_ping_runs_only_a_command_that_answers_pings() {
-    let answering = json!({ "type": "command", "command": "db", "answers_ping": true });
+    let answering = json!({ "type": "command", "command": "db", "answers": ["ping"] });
     for (hook, status) in
         [(command("30s"), CallStatus::Succeeded), (answering, CallStatus::Refused)]
     {
@@ -220,7 +226,8 @@ async fn a_webhook_gets_a_signed_event_and_its_answer_shows_no_secret() {
         }
     };
     let url = serve(Router::new().route("/", post(answer))).await;
-    let hook = json!({ "type": "webhook", "url": url, "secrets": [SECRET], "token": TOKEN });
+    let mut hook = json!({ "type": "webhook", "url": url, "secrets": [SECRET], "token": TOKEN });
+    hook["answers"] = json!(["lag", "query"]);
     let scene = Scene::new(hook, "").await;
     assert!(scene.call("ping").await.succeeded());
     assert!(heard.try_recv().is_err(), "it does not answer pings");
@@ -251,7 +258,7 @@ async fn a_grpc_server_answers_with_a_number_or_a_status() {
     let url = format!("http://{}", listener.local_addr().expect("bound"));
     let server = tonic::transport::Server::builder().add_service(HookServer::new(Database));
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    let hook = json!({ "type": "grpc", "url": url, "token": TOKEN, "answers_ping": true });
+    let hook = json!({ "type": "grpc", "url": url, "token": TOKEN, "answers": Hook::QUESTIONS });
     let scene = Scene::new(hook, "").await;
     for (action, told) in [
         ("lag", "succeeded: 2"),

@@ -168,7 +168,9 @@ impl Declarations {
         let ask = ask.map_err(|problem| Refusal::field("on", problem))?;
         let name = actor.name.clone();
         let answer = pb::CheckAccessResponse { index, name, ..Default::default() };
-        Ok(match view.rights.check(&actor, &ask) {
+        let second = ask.also().map_or(Ok(None), |also| view.rights.check(&actor, &also));
+        let first = view.rights.check(&actor, &ask);
+        Ok(match first.and_then(|binding| second.map(|_| binding)) {
             Ok(binding) => {
                 let binding = binding.map(ToString::to_string).unwrap_or_default();
                 pb::CheckAccessResponse { allowed: true, binding, ..answer }

@@ -4,7 +4,7 @@
 //! sealed as it was, so that nothing changes.
 
 use holdfast_core::resource::{Resource, ResourceSpec};
-use holdfast_seal::{Sealer, is_sealed, resource_context};
+use holdfast_seal::{Sealer, is_sealed, secret_context};
 use tonic::Code;
 
 use crate::refusal::Refusal;
@@ -74,11 +74,24 @@ pub(super) fn seal_resource(
     stored: Option<&ResourceSpec>,
     sealer: &Sealer,
 ) -> Result<Resource, Refusal> {
-    let mut stored = stored.cloned();
-    let known = stored.iter_mut().flat_map(ResourceSpec::secrets).map(|(_, secret)| secret.clone());
-    let known = known.filter(|text| is_sealed(text)).collect();
-    let mut sealing = Sealing { sealer, context: resource_context(&resource.key()), known };
-    sealing.seal_all(resource.spec.secrets())?;
+    let key = resource.key();
+    let known_for = |context: &str| -> Vec<String> {
+        let Some(stored) = stored else { return Vec::new() };
+        let mut copy = stored.clone();
+        let secrets = copy.secrets().into_iter();
+        let alike = secrets.filter(|(field, _)| secret_context(&key, stored, field) == context);
+        alike.map(|(_, secret)| secret.clone()).filter(|text| is_sealed(text)).collect()
+    };
+    let fields: Vec<&str> = resource.spec.secrets().into_iter().map(|(field, _)| field).collect();
+    let mut sealing = Sealing { sealer, context: String::new(), known: Vec::new() };
+    // One by one, because a secret may be sealed for the sealed text of an earlier one.
+    for (place, field) in fields.into_iter().enumerate() {
+        let context = secret_context(&key, &resource.spec, field);
+        if context != sealing.context {
+            sealing = Sealing { sealer, known: known_for(&context), context };
+        }
+        sealing.seal_all(resource.spec.secrets().into_iter().skip(place).take(1).collect())?;
+    }
     Ok(resource)
 }
 
@@ -87,10 +100,11 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use holdfast_core::resource::Plain;
+    use holdfast_core::resource::{Plain, ResourceKind};
     use holdfast_core::seam::Entropy;
     use holdfast_core::spec::SpecError;
     use holdfast_seal::SealingKeys;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -159,6 +173,35 @@ mod tests {
         assert_eq!(keys.open_text(&other.token, "pager"), Some(Ok(b"hunter3".to_vec())));
         let moved = sealed(stored.clone(), ("chat", &[]), sealer).expect_err("it is the pager's");
         assert!(moved.starts_with("resource.spec.token: "), "{moved}");
+    }
+
+    #[test]
+    fn the_sealed_token_of_a_hook_goes_to_no_other_server() {
+        let keys = SealingKeys::new([[7; 32]]);
+        let sealer = sealer(&keys);
+        let seal = |written: &Value, stored: Option<&ResourceSpec>| {
+            let spec = ResourceSpec::read(ResourceKind::Hook, written.clone()).expect("a hook");
+            let resource = Resource { name: "db".parse().expect("a name"), spec };
+            seal_resource(resource, stored, &sealer).map_err(|refusal| refusal.text())
+        };
+        for kind in ["webhook", "grpc", "prometheus"] {
+            let written = json!({ "type": kind, "url": "https://db.example", "token": "hunter2" });
+            let stored = seal(&written, None).expect("it has a key");
+            let context = secret_context(&stored.key(), &stored.spec, "token");
+            let exported = stored.spec.write(serde_json::value::Serializer).expect("plain data");
+            let token = exported["token"].as_str().expect("a text");
+            assert_eq!(keys.open_text(token, &context), Some(Ok(b"hunter2".to_vec())));
+            assert_eq!(seal(&written, Some(&stored.spec)).as_ref(), Ok(&stored));
+            for before in [Some(&stored.spec), None] {
+                assert_eq!(seal(&exported, before).as_ref(), Ok(&stored));
+                for field in ["url", "ca_pem"] {
+                    let mut moved = exported.clone();
+                    moved[field] = json!("https://other.example");
+                    let refused = seal(&moved, before).expect_err("it is for another server");
+                    assert!(refused.starts_with("resource.spec.token: "), "{refused}");
+                }
+            }
+        }
     }
 
     #[test]

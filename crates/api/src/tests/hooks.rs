@@ -31,15 +31,17 @@ async fn whoever_tests_a_hook_gets_its_result_and_a_repetition_calls_nobody() {
             apply(&node, command);
         }
     };
-    let request = test("db", "lag");
+    let request = test("db", "ping");
     let (answer, ()) = tokio::join!(client.test_hook(request.clone()), agent);
     let answer = answer.expect("it is declared").into_inner();
     let number = answer.result.as_ref().and_then(|result| result.millionths);
     assert_eq!((answer.agent.as_str(), number), ("eu-1", Some(7)));
     assert_eq!(client.test_hook(request).await.expect("it is known").into_inner(), answer);
-    for (hook, action, code) in
-        [("ghost", "", Code::NotFound), ("db", "promote", Code::InvalidArgument)]
-    {
+    for (hook, action, code) in [
+        ("ghost", "", Code::NotFound),
+        ("db", "promote", Code::InvalidArgument),
+        ("db", "lag", Code::InvalidArgument),
+    ] {
         let status = client.test_hook(test(hook, action)).await.expect_err("it is refused");
         assert_eq!(status.code(), code, "{status}");
     }

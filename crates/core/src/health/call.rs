@@ -45,7 +45,7 @@ const MOST_ADDRESSES: usize = 32;
 
 /// Returns `true` for an action that changes nothing.
 pub fn only_reads(action: &str) -> bool {
-    [PING, LAG, QUERY].contains(&action)
+    Hook::QUESTIONS.contains(&action)
 }
 
 /// Part of the state that opened a call, and reads its result.
@@ -206,6 +206,14 @@ impl Call {
     /// The time keeps keys of two clusters apart, and those from before a restored backup.
     pub fn idempotency_key(&self) -> String {
         format!("call-{}-{}", self.opened_at.0, self.id)
+    }
+
+    /// Returns `true` if an agent must not send this call, but only look whether the hook is there.
+    ///
+    /// A program that ignores the action would take a question for an order.
+    pub fn only_looks_at(&self, hook: &Hook) -> bool {
+        let is_check = matches!(self.owner, CallOwner::Test | CallOwner::Readiness(_));
+        (is_check || self.action == PING) && !hook.is_harmless(&self.action)
     }
 
     /// Returns `true` if the declaration lets this agent run the command of the call.

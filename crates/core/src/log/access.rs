@@ -45,6 +45,9 @@ const SIGNED: &str = "tsig:";
 const A_DAY: Duration = Duration::from_secs(86_400);
 /// Kind that people on call declare with `order`, and programs that send alerts with `declare`.
 const SILENCE: &str = "silence";
+/// Kinds that need `order` beside `declare`.
+const ARMED: [ResourceKind; 4] =
+    [ResourceKind::Plan, ResourceKind::Hook, ResourceKind::SafetyRule, ResourceKind::Drill];
 /// Number of administrators that a denial names.
 const MOST_ADMINS: usize = 3;
 /// End of a denial's stored next step, with a command that lacks its verb.
@@ -79,13 +82,18 @@ impl Ask {
         let verb = match kind {
             "role" | "binding" | "cluster" => Verb::Administer,
             "tsig" => Verb::Keys,
-            // Its schedule moves clients.
-            "drill" => Verb::Order,
             // Whoever deploys must not lift the freeze that refuses it.
             "maintenance" | "freeze" | "switch" | SILENCE => Verb::Order,
             _ => Verb::Declare,
         };
         Self::new(verb, kind, name)
+    }
+
+    /// Returns the second right that declarations need which call hooks, move clients or brake that.
+    pub fn also(&self) -> Option<Self> {
+        let (kind, _) = self.on.split_once('/')?;
+        let arms = self.verb == Verb::Declare && ARMED.iter().any(|one| one.noun() == kind);
+        arms.then(|| Self { verb: Verb::Order, on: self.on.clone() })
     }
 
     /// Creates the right that a person means by a verb and an object, such as `declare role/x`.

@@ -113,9 +113,9 @@ pub struct Hook {
     /// Parameters of every call, unless the call has its own of that name.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
-    /// `true` if the program changes nothing for the action `ping`, so that agents may send it.
+    /// Those of [`Hook::QUESTIONS`] for which the program changes nothing, so that checks may send them.
     #[serde(default)]
-    pub answers_ping: bool,
+    pub answers: Vec<String>,
 }
 
 serialize_briefly! { Hook {
@@ -136,7 +136,7 @@ serialize_briefly! { Hook {
     "timeout": timeout,
     "attempts": attempts,
     "parameters": parameters,
-    "answers_ping": answers_ping
+    "answers": answers
 } }
 
 impl HookType {
@@ -166,8 +166,8 @@ impl HookType {
     /// Returns the keys that the type may have, besides those of all types.
     fn further(self) -> &'static [&'static str] {
         match self {
-            Self::Webhook | Self::Grpc => &["token", "ca_pem", "answers_ping"],
-            Self::Command => &["regions", "agents", "side", "overlap", "answers_ping"],
+            Self::Webhook | Self::Grpc => &["token", "ca_pem", "answers"],
+            Self::Command => &["regions", "agents", "side", "overlap", "answers"],
             Self::Prometheus => &["token", "user", "password", "tenant", "ca_pem"],
         }
     }
@@ -179,6 +179,8 @@ impl Hook {
         (Duration::from_millis(100), Duration::from_secs(3600));
     /// Most attempts of a call.
     pub const MOST_ATTEMPTS: u32 = 10;
+    /// Actions that only read.
+    pub const QUESTIONS: [&'static str; 3] = ["ping", "lag", "query"];
     /// What agents replace in a query, each written like `{{.service}}`.
     pub const PLACEHOLDERS: [&'static str; 6] =
         ["service", "namespace", "from", "to", "from_region", "to_region"];
@@ -205,6 +207,11 @@ impl Hook {
     /// Returns the most attempts of a call.
     pub fn attempts(&self) -> u32 {
         self.attempts.unwrap_or(USUAL_ATTEMPTS)
+    }
+
+    /// Returns `true` if the hook is known to change nothing for this action.
+    pub fn is_harmless(&self, action: &str) -> bool {
+        self.r#type == HookType::Prometheus || self.answers.iter().any(|one| one == action)
     }
 
     /// Checks the name of an action. Errors: it is no DNS label.
@@ -276,7 +283,7 @@ impl Hook {
             ("agents", !self.agents.is_empty()),
             ("side", self.side.is_some()),
             ("overlap", self.overlap),
-            ("answers_ping", self.answers_ping),
+            ("answers", !self.answers.is_empty()),
         ];
         let all = self.lines().map(|(key, line)| (key, !line.is_empty())).chain(others);
         let given: Vec<&str> = all.filter(|(_, is_given)| *is_given).map(|(key, _)| key).collect();
@@ -304,6 +311,7 @@ impl Hook {
             ("secrets", self.secrets.len()),
             ("regions", self.regions.len()),
             ("agents", self.agents.len()),
+            ("answers", self.answers.len()),
         ];
         if let Some((field, _)) = lists.into_iter().find(|(_, length)| *length > MOST) {
             return Err(spec_error(field, format!("at most {MOST} are allowed")));
@@ -311,6 +319,9 @@ impl Hook {
         let is_odd = |line: &str| line.len() > LONGEST || line.contains(char::is_control);
         if let Some((field, _)) = self.lines().find(|(_, line)| is_odd(line)) {
             return Err(spec_error(field, format!("write one line of at most {LONGEST} bytes")));
+        }
+        if !self.answers.iter().all(|action| Self::QUESTIONS.contains(&action.as_str())) {
+            return Err(spec_error("answers", "list only ping, lag and query"));
         }
         if self.query.len() > LONGEST {
             return Err(spec_error("query", format!("write at most {LONGEST} bytes")));
@@ -365,10 +376,12 @@ impl Plain for Hook {
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut String)> {
-        let mut all = Vec::from([("token", &mut self.token), ("password", &mut self.password)]);
+        let mut all = Vec::new();
+        // It comes first, because the others are sealed for its sealed text.
         if self.r#type == HookType::Webhook {
             all.push(("url", &mut self.url));
         }
+        all.extend([("token", &mut self.token), ("password", &mut self.password)]);
         all.extend(self.secrets.iter_mut().map(|secret| ("secrets", secret)));
         all
     }
@@ -408,6 +421,8 @@ mod tests {
             (command("side", json!("to")), ""),
             (command("url", json!(URL)), "url"),
             (command("timeout", json!("99ms")), "timeout"),
+            (command("answers", json!(["ping", "lag"])), ""),
+            (command("answers", json!(["promote"])), "answers"),
             (command("attempts", json!(0)), "attempts"),
             (command("parameters", json!({ "data_dir": "/var/a b" })), ""),
             (command("parameters", json!({ "A=B": "x" })), "parameters"),

@@ -15,6 +15,7 @@ mod access;
 mod alerts;
 mod announcing;
 mod apply;
+mod arming;
 mod authorizations;
 mod breakglass;
 mod calls;

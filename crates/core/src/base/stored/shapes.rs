@@ -303,7 +303,7 @@ const SHAPES: &[Shape] = shapes! {
     HeartbeatCheck { ttl }
     Hole { start low to owed }
     Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
-        parameters answers_ping }
+        parameters answers }
     HookCalls { last open tests }
     HookInquiry { hook action service mark open call asked_at agent result }
     HookSide [ from to ]

@@ -6,7 +6,7 @@ use alloc::string::ToString;
 use super::not_found;
 use crate::call::{
     Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, HookCalls,
-    HookTest, LAG, NewCall, QUERY, only_reads,
+    HookTest, LAG, NewCall, PING, QUERY, only_reads,
 };
 use crate::command::{Command, Rejection, Reply};
 use crate::id::{AgentId, PoolName};
@@ -74,11 +74,18 @@ impl State {
         work: &mut Work<'_>,
         test: &HookTest,
     ) -> Result<Reply, Rejection> {
-        Hook::named(&self.data.resources, &test.hook)
+        let hook = Hook::named(&self.data.resources, &test.hook)
             .ok_or_else(|| not_found("hook", &test.hook))?;
         if !only_reads(&test.action) {
             let problem = "a test may only ask for ping, lag or query; rehearse others with a plan";
             return Err(Rejection::InvalidOrder(problem.into()));
+        }
+        if test.action != PING && !hook.is_harmless(&test.action) {
+            let HookTest { hook, action, .. } = test;
+            return Err(Rejection::InvalidOrder(format!(
+                "hook {hook} might act on {action}; if it changes nothing then, add {action} to its \
+                 answers"
+            )));
         }
         let tests = self.data.calls.open.values().filter(|call| call.owner == CallOwner::Test);
         if tests.count() >= HookCalls::MOST_TESTS {
@@ -113,5 +120,12 @@ fn judged(call: &Call, result: &CallResult) -> CallResult {
         return CallResult::new(CallStatus::Failed, &why);
     }
     let value = result.value.filter(|_| result.succeeded());
+    // Programs say -1 for a lag that they do not know, and that must pass no gate.
+    if let Some(lag) = value.filter(|lag| call.action == LAG && lag.0 < 0) {
+        return CallResult::new(
+            CallStatus::Failed,
+            &format!("the hook gave a negative lag, {lag}"),
+        );
+    }
     CallResult { value, ..CallResult::new(result.status, &result.output) }
 }

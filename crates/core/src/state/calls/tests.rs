@@ -225,7 +225,7 @@ fn a_command_waits_for_an_agent_of_its_side_while_the_line_moves() {
 
 #[test]
 fn a_test_only_reads_and_a_lag_needs_a_number() {
-    let mut group = Group::with(command());
+    let mut group = Group::with(json!({ "type": "command", "command": "pg", "answers": ["lag"] }));
     let test = |action: &str| {
         let action = action.into();
         Command::TestHook(HookTest { hook: db(), action, service: None, from: None, to: None })
@@ -234,6 +234,7 @@ fn a_test_only_reads_and_a_lag_needs_a_number() {
     for (action, value, told) in [
         (PING, None, "succeeded"),
         (LAG, Some(HookNumber(1_500_000)), "succeeded: 1.5"),
+        (LAG, Some(HookNumber::whole(-1)), "failed: the hook gave a negative lag, -1"),
         (LAG, None, "failed: the hook gave no number for lag"),
     ] {
         group.must(test(action));

@@ -202,6 +202,12 @@ fn judge_answers(check: &mut PlanCheck, answers: &[(&Question, &HookInquiry)]) {
             check.unknown = format!("hook {} has not answered yet", inquiry.hook);
             continue;
         };
+        if let Some(action) = &question.withheld {
+            check.unknown = format!(
+                "hook {} is not asked for {action}; if that changes nothing, add it to its answers",
+                inquiry.hook
+            );
+        }
         if inquiry.action == LAG && result.succeeded() {
             check.lag = check.lag.max(result.value.map(|lag| lag.as_seconds()));
         }

@@ -1,6 +1,6 @@
 //! The questions that a check asks the hooks of a plan, and what their answers mean.
 //!
-//! Invariant: every question has an action that only reads.
+//! Invariant: every question is a ping, or an action that its hook lists among its `answers`.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -38,6 +38,8 @@ enum Limit {
 #[derive(Debug, Clone)]
 pub(super) struct Question {
     pub(super) call: NewCall,
+    /// Action of a gate that became a ping, because the hook might act on it.
+    pub(super) withheld: Option<String>,
     limit: Limit,
     mark: u64,
 }
@@ -84,8 +86,9 @@ pub(super) fn of_plan(
             break;
         }
         let question = Question::new(data, call, limit);
-        if questions.iter().all(|known| known.mark != question.mark) {
-            questions.push(question);
+        match questions.iter_mut().find(|known| known.mark == question.mark) {
+            Some(known) => known.withheld = known.withheld.take().or(question.withheld),
+            None => questions.push(question),
         }
     }
     questions
@@ -122,7 +125,12 @@ fn about(call: &NewCall, one: &Move<'_>) -> NewCall {
 
 impl Question {
     fn new(data: &Snapshot, mut call: NewCall, limit: Limit) -> Self {
-        let timeout = Hook::named(&data.resources, &call.hook).map(Hook::timeout);
+        let declared = Hook::named(&data.resources, &call.hook);
+        let may_ask =
+            call.action == PING || declared.is_some_and(|hook| hook.is_harmless(&call.action));
+        let withheld = (!may_ask).then(|| core::mem::replace(&mut call.action, PING.into()));
+        let limit = if may_ask { limit } else { Limit::Any };
+        let timeout = declared.map(Hook::timeout);
         (call.timeout, call.attempts) = (timeout.min(Some(PATIENCE)), Some(ATTEMPTS));
         let key = ResourceKey { kind: ResourceKind::Hook, name: call.hook.clone() };
         let revision = data.resources.get(&key).map(|state| state.revision);
@@ -130,7 +138,7 @@ impl Question {
         let asked = (revision, hook, action, service, from, to, parameters);
         let Hash(bytes) = stored::hash(&asked, MARKED_AS);
         let mark = bytes.first_chunk().copied().map_or(0, u64::from_be_bytes);
-        Self { call, limit, mark }
+        Self { call, withheld, limit, mark }
     }
 
     /// Returns the inquiry for this question, with what earlier ones know.

@@ -43,7 +43,8 @@ impl Group {
         service.dns.tier = Tier::new(0);
         group.must(Command::ApplyService { service, if_revision: None });
         group.report(&[("e1", true), ("e2", true)], Extent::WHOLE);
-        group.declare(ResourceKind::Hook, "db", json!({ "type": "command", "command": "pg" }));
+        let hook = json!({ "type": "command", "command": "pg", "answers": ["lag", "query"] });
+        group.declare(ResourceKind::Hook, "db", hook);
         group.pass(60 * SECOND);
         group
     }
@@ -312,4 +313,40 @@ fn many_plans_share_few_calls_and_all_are_asked_in_the_end() {
         assert_eq!(actions.len(), expected);
     }
     assert!(names.iter().all(|name| group.check(name).label() == "ready"));
+}
+
+#[test]
+fn a_hook_gets_no_question_that_it_does_not_list() {
+    let mut group = Group::new();
+    let hook = json!({ "type": "grpc", "url": "http://db.example", "answers": ["query"] });
+    group.declare(ResourceKind::Hook, "db", hook);
+    let lag = json!({ "type": "lag", "hook": "db", "max_lag": "5s" });
+    let steps =
+        json!([{ "type": "hook", "hook": "db" }, lag, { "type": "capacity", "hook": "db" }]);
+    group.plan("away", json!({ "services": ["shop"], "from": "eu", "steps": steps }));
+    let hook = Hook::named(&group.state.data.resources, &read("db")).expect("it is declared");
+    let looks: Vec<bool> = group.calls().iter().map(|call| call.only_looks_at(hook)).collect();
+    assert_eq!(looks, [true, false], "even the ping is not sent");
+    assert_eq!(group.answer(&number(100)), ["ping", "query"]);
+    let check = group.check("away");
+    assert_eq!((check.label(), check.lag), ("unknown", None));
+    assert!(check.unknown.starts_with("hook db is not asked for lag"), "{}", check.unknown);
+    let (hook, action) = (read("db"), "lag".into());
+    let command = Command::TestHook(HookTest { hook, action, service: None, from: None, to: None });
+    let entry = Entry { at: group.now, actor: Actor::system(), request_id: None, command };
+    let refused = group.state.apply(group.state.index() + 1, &entry).outcome.result;
+    assert!(refused.is_err_and(|why| why.to_string().contains("add lag to its answers")));
+}
+
+#[test]
+fn the_alert_follows_the_tier_of_the_service() {
+    let mut group = Group::with(json!([{ "type": "capacity", "headroom": 50 }]));
+    for (tier, severity) in [(1, Severity::Error), (2, Severity::Warning), (3, Severity::Info)] {
+        let shop = group.state.data.services.get(&read("shop")).expect("it is declared");
+        let mut service = crate::spec::Service::clone(&shop.spec);
+        service.dns.tier = Tier::new(tier);
+        group.must(Command::ApplyService { service, if_revision: None });
+        group.pass(SECOND);
+        assert_eq!(group.alert("away"), Some(severity), "tier {tier}");
+    }
 }

@@ -15,11 +15,10 @@ use crate::access::Ask;
 use crate::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::event::Event;
 use crate::id::{Epoch, PoolName, ResourceName, RunId, ServiceId};
-use crate::resource::{RecoveryPlan, Resource, ResourceKey, ResourceKind, StepType, Verb};
+use crate::resource::{RecoveryPlan, Resource, StepType, Verb};
 use crate::run::{Headroom, PlanRun, RunChange, RunState, StepState, StepTask};
-use crate::spec::{Service, spec_error};
+use crate::spec::spec_error;
 use crate::state::apply::not_found;
-use crate::state::authorizations::fence_of;
 use crate::state::{State, Work};
 
 impl State {
@@ -43,45 +42,13 @@ impl State {
                 let approves = *change == RunChange::Approve && override_rules.is_empty();
                 (run.plan.clone(), plans.collect(), approves)
             }
-            other => return self.may_arm(actor, other).map(|()| None),
+            other => return self.may_arm(actor, other),
         };
         let may = |verb| self.may_for_all(actor, verb, (&name, plans.as_slice()));
         match may(Verb::Order) {
             Err(denied) if approves => may(Verb::Approve).map_err(|_| denied),
             allowed => allowed,
         }
-    }
-
-    /// Checks the right `order` for declarations that call hooks, move clients or lift a brake.
-    fn may_arm(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
-        let of_key = |key: &ResourceKey| {
-            let arms = matches!(
-                key.kind,
-                ResourceKind::Plan | ResourceKind::Hook | ResourceKind::SafetyRule
-            );
-            arms.then(|| Ask::new(Verb::Order, key.kind.noun(), &key.name))
-        };
-        // A fence hook stops whatever has the address of an endpoint.
-        let of_fence = || Ask::new(Verb::Order, "cluster", "hooks");
-        let stored = |id: &ServiceId| self.data.services.get(id).map(|state| &*state.spec);
-        let ask = match command {
-            Command::ApplyResource { resource, .. } => of_key(&resource.key()),
-            Command::DeleteResource { key, .. } => of_key(key),
-            Command::ApplyService { service, .. } => {
-                let is_kept = |old: &Service| {
-                    old.pools == service.pools && fence_of(old) == fence_of(service)
-                };
-                let aims = fence_of(service).is_some() && !stored(&service.id).is_some_and(is_kept);
-                aims.then(of_fence)
-            }
-            Command::RegisterEndpoint { service, endpoint, .. } => {
-                let is_new = |spec: &Service| spec.endpoints().all(|(_, one)| one != endpoint);
-                let aims = stored(service).is_some_and(|it| fence_of(it).is_some() && is_new(it));
-                aims.then(of_fence)
-            }
-            _ => None,
-        };
-        ask.map_or(Ok(()), |ask| self.index.rights.check(actor, &ask).map(drop))
     }
 
     /// Returns the binding that allows a verb on every service of these plans. Errors: the denial.
