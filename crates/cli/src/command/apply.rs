@@ -182,7 +182,7 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
             if service.context.objectives != RecoveryObjectives::default()
                 || service.context.redundancy != Redundancy::default())
     };
-    let is_exclusive = |document: &Manifest| matches!(document, Manifest::Service(service) if service.failover.exclusive.is_some());
+    let is_exclusive = |document: &Manifest| matches!(document, Manifest::Service(service) if service.is_exclusive());
     if documents.iter().any(is_exclusive) {
         return knowing(&client, EXCLUSIVE).await;
     }

@@ -65,7 +65,7 @@ impl PoolLayout {
         if self.share == Self::WHOLE {
             return Ok(());
         }
-        if spec.failover.exclusive.is_some() {
+        if spec.is_exclusive() {
             return Err(format!("service {id} is exclusive, so it moves only as a whole"));
         }
         if matches!(spec.policy, Policy::Steered(_)) {

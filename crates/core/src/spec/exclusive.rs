@@ -26,6 +26,18 @@ impl Default for Exclusive {
     }
 }
 
+impl Service {
+    /// Returns `true` if only one of its endpoints at a time may write.
+    pub fn is_exclusive(&self) -> bool {
+        self.failover.exclusive.is_some()
+    }
+
+    /// Returns the hook that stops a former writer.
+    pub fn fence(&self) -> Option<&ResourceName> {
+        self.failover.exclusive.as_ref()?.fence.as_ref()
+    }
+}
+
 impl Exclusive {
     /// Shortest lease.
     pub const SHORTEST_LEASE: Duration = Duration::from_secs(1);

@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use super::State;
-use super::authorizations::fence_of;
 use crate::access::Ask;
 use crate::command::{Actor, Command, Rejection};
 use crate::id::{ResourceName, ServiceId};
@@ -43,7 +42,7 @@ impl State {
             Command::ApplyService { service, .. } => self.ask_to_swap(&service.id, Some(service)),
             Command::DeleteService { id, .. } => self.ask_to_swap(id, None),
             Command::RegisterEndpoint { service, endpoint, .. } => {
-                let fenced = self.stored_spec(service).filter(|spec| fence_of(spec).is_some());
+                let fenced = self.stored_spec(service).filter(|spec| spec.fence().is_some());
                 let is_new = |spec: &Service| spec.endpoints().all(|(_, one)| one != endpoint);
                 fenced.is_some_and(is_new).then(to_aim)
             }
@@ -70,7 +69,7 @@ impl State {
     /// Returns the right that it takes to go from a stored service to another declaration, or back.
     fn ask_to_swap(&self, id: &ServiceId, other: Option<&Service>) -> Option<Ask> {
         let [stored, other] = [self.stored_spec(id), other]
-            .map(|spec| spec.and_then(|spec| Some((fence_of(spec)?, &spec.pools))));
+            .map(|spec| spec.and_then(|spec| Some((spec.fence()?, &spec.pools))));
         (stored != other).then(to_aim)
     }
 

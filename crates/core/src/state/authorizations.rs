@@ -15,7 +15,6 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-pub(super) use self::declared::fence_of;
 use super::{ServiceState, State, Touch, Work};
 use crate::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
 use crate::call::{CallOwner, CallSide, FENCE, NewCall};
@@ -57,7 +56,7 @@ impl State {
     /// Returns `true` if the selected endpoint of a service may write, as any may in a shared one.
     pub fn is_authorized(&self, id: &ServiceId) -> bool {
         let service = self.data.services.get(id);
-        let is_shared = service.is_none_or(|service| service.spec.failover.exclusive.is_none());
+        let is_shared = service.is_none_or(|service| !service.spec.is_exclusive());
         let active = self.data.authorizations.get(id).and_then(|grant| grant.active());
         is_shared
             || active
@@ -67,7 +66,7 @@ impl State {
     /// Takes the steps that lead the authorization of a service towards its selection.
     pub(super) fn settle_authorization(&mut self, work: &mut Work<'_>, id: &ServiceId) {
         let service = self.data.services.get(id);
-        let service = service.filter(|service| service.spec.failover.exclusive.is_some()).cloned();
+        let service = service.filter(|service| service.spec.is_exclusive()).cloned();
         if let Some(grant) = self.data.authorizations.get(id) {
             let mut grant = Authorization::clone(grant);
             if grant.withdrawal.is_none() {
@@ -147,7 +146,7 @@ impl State {
         (epoch, former): (Epoch, &Served),
         next: &Served,
     ) -> Option<CallId> {
-        let hook = spec.failover.exclusive.as_ref()?.fence.clone()?;
+        let hook = spec.fence()?.clone();
         // It may have been changed into a query, which succeeds and stops nobody.
         Hook::named(&self.data.resources, &hook)
             .filter(|one| one.r#type != HookType::Prometheus)?;

@@ -74,7 +74,7 @@ impl State {
             let name = status.spec.dns.name.clone();
             let mut now = before.answers.names.get(&name)?.clone();
             let mut then = after.answers.names.get(&name)?.clone();
-            if self.data.services.get(service)?.spec.failover.exclusive.is_some() {
+            if self.data.services.get(service)?.spec.is_exclusive() {
                 let sets = [&mut now, &mut then].map(|answers| &mut Arc::make_mut(answers).sets);
                 sets.into_iter().flatten().for_each(|set| set.ttl = Duration::ZERO);
             }

@@ -85,8 +85,7 @@ impl Preparation {
     /// A service with data needs a plan; a service with plans needs one that is ready.
     pub(super) fn plan(&self, service: &Service) -> Judged {
         let covering = self.covering(service);
-        let has_data =
-            service.context.objectives.rpo.is_some() || service.failover.exclusive.is_some();
+        let has_data = service.context.objectives.rpo.is_some() || service.is_exclusive();
         let Some((_, check)) = covering.first() else {
             if self.plans.is_empty() || !has_data || is_best_effort(service.dns.tier) {
                 return Judged::Aside;

@@ -32,7 +32,7 @@ fn check_service(view: &View, status: &ServiceStatus) -> Result<(), String> {
     let (spec, selection) = (&status.spec, &status.selection);
     let answer = answer(&view.answers, &spec.dns.name, Kind::ANY, &Client::anybody(0));
     let has_writer = status.authorization.as_ref().is_some_and(|grant| grant.active().is_some());
-    if spec.failover.exclusive.is_some() && !has_writer && answer.code == Code::ServerFailure {
+    if spec.is_exclusive() && !has_writer && answer.code == Code::ServerFailure {
         return Ok(());
     }
     if selection.refused {

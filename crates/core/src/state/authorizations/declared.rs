@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::ToString;
 
 use crate::command::Rejection;
-use crate::id::ResourceName;
 use crate::resource::{Hook, HookType, ResourceKey, ResourceKind};
 use crate::spec::{Service, Transfer, Zone, spec_error};
 use crate::state::State;
@@ -44,8 +43,8 @@ impl State {
             return Ok(());
         }
         let mut specs = self.data.services.values().map(|service| &service.spec);
-        let exclusive = specs
-            .find(|spec| spec.failover.exclusive.is_some() && spec.dns.name.is_within(&zone.name));
+        let exclusive =
+            specs.find(|spec| spec.is_exclusive() && spec.dns.name.is_within(&zone.name));
         let Some(spec) = exclusive else { return Ok(()) };
         let problem = format!(
             "service {} is exclusive, and secondaries hold no lease; move it to another zone first",
@@ -60,7 +59,7 @@ impl State {
             return Ok(());
         }
         let mut specs = self.data.services.values().map(|service| &service.spec);
-        let Some(user) = specs.find(|spec| fence_of(spec) == Some(&key.name)) else {
+        let Some(user) = specs.find(|spec| spec.fence() == Some(&key.name)) else {
             return Ok(());
         };
         Err(Rejection::InUse {
@@ -69,9 +68,4 @@ impl State {
             next_step: format!("change the fence of service/{} first", user.id),
         })
     }
-}
-
-/// Returns the fence hook of a service.
-pub(in crate::state) fn fence_of(service: &Service) -> Option<&ResourceName> {
-    service.failover.exclusive.as_ref()?.fence.as_ref()
 }

@@ -21,7 +21,7 @@ use crate::state::{ServiceState, State, Work};
 impl State {
     /// Returns `true` if a service is exclusive.
     pub(super) fn has_writer(&self, id: &ServiceId) -> bool {
-        self.data.services.get(id).is_some_and(|it| it.spec.failover.exclusive.is_some())
+        self.data.services.get(id).is_some_and(|it| it.spec.is_exclusive())
     }
 
     /// Returns `true` if a drill is to move an exclusive service.

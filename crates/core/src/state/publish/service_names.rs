@@ -78,7 +78,7 @@ pub(in crate::state) fn records_of_service(
 
 /// Returns the endpoints in the answer, and the lease that an agent needs to give it.
 fn answered<'a>(data: &'a Snapshot, state: &'a ServiceState) -> (&'a [Served], Option<Duration>) {
-    if state.spec.failover.exclusive.is_none() {
+    if !state.spec.is_exclusive() {
         return (&state.selection.served, None);
     }
     let grant = data.authorizations.get(&state.spec.id);
@@ -142,7 +142,7 @@ fn sets_under(
 ) -> Vec<RecordSet> {
     let spread = policy.spread();
     // No cache may keep a writer, because the next one may follow at any moment.
-    let ttl = if spec.failover.exclusive.is_some() { Duration::ZERO } else { ttl };
+    let ttl = if spec.is_exclusive() { Duration::ZERO } else { ttl };
     let one = match spread {
         Spread::All | Spread::Multivalue { .. } => Spread::Multivalue { max: 1 },
         Spread::Weighted | Spread::Sticky => spread,

@@ -63,7 +63,7 @@ pub(super) fn judge_times(
     }
     for step in plan.steps.iter().filter(|step| step.r#type == StepType::WaitTtl) {
         let takers = moves.iter().filter(|one| one.takes(step)).map(|one| &one.service.spec);
-        for service in takers.filter(|service| service.failover.exclusive.is_none()) {
+        for service in takers.filter(|service| !service.is_exclusive()) {
             let (id, ttl) = (&service.id, calm_ttl(&service.dns, data.settings.ttl_floor));
             if ttl >= step.timeout() {
                 let (step, ttl) = (step.name(), spelled(ttl));

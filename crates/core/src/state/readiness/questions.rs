@@ -74,7 +74,7 @@ pub(super) fn of_plan(
         }
     }
     let fences = moves.iter().filter_map(|one| {
-        let fence = one.service.spec.failover.exclusive.as_ref()?.fence.as_ref()?;
+        let fence = one.service.spec.fence()?;
         Some(about(&ping(fence), one))
     });
     let fences = fences.take(PlanCheck::MOST_INQUIRIES).enumerate();

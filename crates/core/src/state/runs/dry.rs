@@ -161,7 +161,7 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
         }
         StepType::Bake => format!("watch pool {to} for {hold}{asking}"),
         StepType::Release => "let verdicts decide again".into(),
-        StepType::WaitTtl if service.spec.failover.exclusive.is_some() => {
+        StepType::WaitTtl if service.spec.is_exclusive() => {
             "go on, because no cache keeps its answer".into()
         }
         StepType::WaitTtl => format!("wait for the TTL of {}", Period(service.ttl.served)),

@@ -199,8 +199,7 @@ impl State {
         };
         let was_placed = placed.is_some();
         let was_released = self.placement_of(&id).is_none_or(|it| it.run != turn.run.id.0);
-        let is_exclusive =
-            self.service_of(turn).is_some_and(|it| it.spec.failover.exclusive.is_some());
+        let is_exclusive = self.service_of(turn).is_some_and(|it| it.spec.is_exclusive());
         // The end of a placement moves neither an exclusive service back nor a released one.
         let present = self.former_place(&id).active;
         let must_lead = (is_exclusive || was_released) && active != present;

@@ -227,7 +227,7 @@ impl State {
             let stays = match of {
                 RunOf::Region { back: true, .. } if !self.is_evacuated(service, &spec) => continue,
                 // Only a plan of its own knows how to move a writer.
-                RunOf::Region { .. } => service.spec.failover.exclusive.is_some(),
+                RunOf::Region { .. } => service.spec.is_exclusive(),
                 RunOf::Plan(_) => run.is_triggered() && !self.follows_triggers(service),
             };
             match self.target_of(service, &spec).filter(|_| !stays) {

@@ -73,7 +73,7 @@ pub(super) fn is_ungraceful(run: &PlanRun, wave: u16, step: &PlanStep) -> bool {
 
 /// Returns the time at which every cache that keeps to TTLs has the present answer.
 pub(super) fn cached_until(service: &ServiceState) -> Timestamp {
-    if service.spec.failover.exclusive.is_some() {
+    if service.spec.is_exclusive() {
         return Timestamp(0);
     }
     (service.selected_at + for_certain(service.ttl.served)).max(service.ttl.forgotten_at)
