@@ -284,6 +284,12 @@ proptest! {
         prop_assert_eq!(whole.next_deadline(), restored.state.next_deadline());
     }
 
+    /// Every invariant holds after every entry of a log with safety rules.
+    #[test]
+    fn nothing_passes_a_safety_rule_unnamed(intents in safety::intents_with_rules(ENTRIES)) {
+        log_of(&intents, &mut Checker::new())?;
+    }
+
     /// No service is in two open runs, and no run is stuck.
     #[test]
     fn every_run_goes_on_or_waits_for_a_person(intents in runs::intents_with_runs(ENTRIES)) {

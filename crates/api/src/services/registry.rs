@@ -58,6 +58,7 @@ impl Registry {
             let view = self.0.agreed(call.within).await?;
             let index = view.answers.index;
             let command = Command::ApplyService { service: service.clone(), if_revision };
+            let command = command.noted(call.note.clone());
             let allowed = self.0.deps.agreement.may(&call.caller.actor, &command);
             allowed.map_err(Refusal::from)?;
             let came_to = self.0.deps.agreement.check_service(&service, if_revision);

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::client::{Answer, Client, resources};
 use crate::command::resources::Kind;
+use crate::command::safety::Overriding;
 use crate::command::{apply, export};
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -68,6 +69,8 @@ pub(crate) struct Note {
     /// Undo the changes after this time unless `holdfast confirm` confirms them.
     #[arg(long, value_name = "DURATION", value_parser = words::parse_duration)]
     pub(crate) confirm_within: Option<Duration>,
+    #[command(flatten)]
+    overriding: Overriding,
 }
 
 impl Note {
@@ -78,6 +81,7 @@ impl Note {
             ticket: self.ticket.clone(),
             confirm_within_ms: self.confirm_within.map_or(0, millis),
             change_id: self.confirm_within.map_or(String::new(), |_| client.request_id()),
+            override_rules: self.overriding.names(),
             ..Default::default()
         }
     }

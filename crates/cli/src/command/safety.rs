@@ -11,7 +11,7 @@ use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
 
 /// The safety rules that a command overrides.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Overriding {
     /// Go on although this safety rule refuses, which the audit log records; repeatable.
     #[arg(long = "override-rule", value_name = "NAME")]

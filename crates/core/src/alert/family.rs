@@ -150,16 +150,40 @@ impl AlertFamily {
 
     /// Returns the families of logic version 11. A rule in `apply` that asks for all must not grow.
     pub(super) fn of_version_11() -> impl Iterator<Item = Self> {
-        let later = [
-            Self::DrillFailed,
-            Self::DrillOverdue,
-            Self::DrillRunning,
-            Self::PlanNotReady,
-            Self::RunFailed,
-            Self::RunNotice,
-            Self::RunWaits,
-        ];
-        Self::ALL.into_iter().filter(move |family| !later.contains(family))
+        [
+            Self::AllDown,
+            Self::AlertsDropped,
+            Self::AuditStoreFails,
+            Self::AutomationPaused,
+            Self::BreakglassUsed,
+            Self::BudgetBurnsFast,
+            Self::BudgetBurnsSlowly,
+            Self::CertificateEnds,
+            Self::CheckUnjudged,
+            Self::ClockOff,
+            Self::DiskFull,
+            Self::DiskHangs,
+            Self::EndpointDown,
+            Self::FailedOver,
+            Self::FailoverBlocked,
+            Self::JourneyFails,
+            Self::ObjectiveUnmeasured,
+            Self::ObserverSilent,
+            Self::OverrideEnds,
+            Self::PauseEnds,
+            Self::PoolDown,
+            Self::QuorumAtRisk,
+            Self::ReceiverFails,
+            Self::RedundancyLost,
+            Self::RegionDown,
+            Self::ResolutionLate,
+            Self::ResponseLate,
+            Self::ServiceDegraded,
+            Self::ServiceDown,
+            Self::SilenceEnds,
+            Self::ZoneStale,
+        ]
+        .into_iter()
     }
 
     /// Name of the family in keys and labels.

@@ -7,7 +7,8 @@
 //! | `wait` | a change soon after the last one | is held unless something served is down |
 //!
 //! A rule judges a change when it begins, and never takes one back. No rule refuses the end of an
-//! order, a window, a placement or a fault. The state and readers of a view ask the same code.
+//! order, a window, a placement or a fault. A declaration counts only if it turns a region off or
+//! ranks the pools anew. The state and readers of a view ask the same code.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -113,12 +114,14 @@ pub(crate) enum Shift<'a> {
     Layout(u64, &'a PoolLayout),
     /// A window or a fault takes these endpoints out.
     Drain(&'a BTreeSet<EndpointName>),
+    /// The service gets this declaration; one without pools stands for its deletion.
+    Declare(&'a Service),
     /// The service moves to another pool by its verdicts.
     Move,
 }
 
 /// Everything of a service that rules look at.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Situation<'a> {
     pub(crate) spec: &'a Service,
     pub(crate) selection: &'a Selection,
@@ -138,10 +141,19 @@ impl Situation<'_> {
         shift: Shift<'_>,
         overriding: &[ResourceName],
     ) -> Result<Vec<RuleRefusal>, RuleRefusal> {
-        if matches!(shift, Shift::Order(Order::LowerTtl(_))) {
+        if self.rules.is_empty() {
             return Ok(Vec::new());
         }
-        let refusals = self.rules.iter().filter_map(|one| self.refusal(one, shift));
+        let left = self.fewest_left(shift);
+        let moves_nobody = match shift {
+            Shift::Order(Order::LowerTtl(_)) => true,
+            Shift::Declare(after) => left.is_none() && keeps_ranks(self.spec, after),
+            Shift::Order(_) | Shift::Layout(..) | Shift::Drain(_) | Shift::Move => false,
+        };
+        if moves_nobody {
+            return Ok(Vec::new());
+        }
+        let refusals = self.rules.iter().filter_map(|one| self.refusal(one, shift, left));
         let (overridden, others): (Vec<_>, Vec<_>) =
             refusals.partition(|refusal| overriding.contains(&refusal.rule));
         // A refusal that does not end comes first: waiting for another one would not help.
@@ -151,14 +163,19 @@ impl Situation<'_> {
         }
     }
 
-    fn refusal(&self, one: &Safeguard, shift: Shift<'_>) -> Option<RuleRefusal> {
+    fn refusal(
+        &self,
+        one: &Safeguard,
+        shift: Shift<'_>,
+        left: Option<usize>,
+    ) -> Option<RuleRefusal> {
         let (id, rule) = (&self.spec.id, &one.rule);
         let refusal = |problem, until| Some(RuleRefusal { rule: one.name.clone(), problem, until });
         if let Some(switch) = rule.switch.as_ref().filter(|_| one.is_switched_off) {
             return refusal(format!("switch {switch} is off"), None);
         }
         if let Some(least) = rule.min_regions
-            && let Some(left) = self.regions_left(shift)
+            && let Some(left) = left
             && left < usize::from(least)
         {
             let problem = format!("{id} would keep {left} of the {least} regions that must be on");
@@ -181,24 +198,47 @@ impl Situation<'_> {
         self.selection.refused || self.selection.served.iter().any(|one| is_down(&one.endpoint))
     }
 
+    /// Returns the fewest regions that a change leaves on, now or after the present orders.
+    ///
+    /// A pin or a forced verdict hides what lies under it, and no rule refuses its end.
+    fn fewest_left(&self, shift: Shift<'_>) -> Option<usize> {
+        if matches!(shift, Shift::Move) {
+            return None;
+        }
+        let hides = |order: &&Order| matches!(order, Order::Pin(_) | Order::ForceUp(_));
+        let later = self.orders.iter().any(hides).then(|| {
+            let mut later = self.clone();
+            later.orders.retain(|order| !hides(order));
+            later.regions_left(shift)
+        });
+        self.regions_left(shift).into_iter().chain(later.flatten()).min()
+    }
+
     /// Returns the number of regions that are on after a change, if it turns one off.
     ///
     /// A region without verdicts may be the one that lives, so it can be turned off, and is not on.
     fn regions_left(&self, shift: Shift<'_>) -> Option<usize> {
-        let may_live = |shift| self.regions(shift, |verdict| verdict != Verdict::Down);
-        let turns_off = !may_live(Shift::Move).is_subset(&may_live(shift));
-        turns_off.then(|| self.regions(shift, |verdict| verdict == Verdict::Up).len())
+        let is_up: fn(Verdict) -> bool = |verdict| verdict == Verdict::Up;
+        let may_live: fn(Verdict) -> bool = |verdict| verdict != Verdict::Down;
+        let loses =
+            |counts| !self.regions(Shift::Move, counts).is_subset(&self.regions(shift, counts));
+        (loses(is_up) || loses(may_live)).then(|| self.regions(shift, is_up).len())
     }
 
     /// Returns the regions with a pool that has enough endpoints which count after a change.
     ///
     /// A pool without a region is one of its own.
-    fn regions(&self, shift: Shift<'_>, counts: fn(Verdict) -> bool) -> BTreeSet<(bool, &str)> {
+    fn regions<'s>(
+        &'s self,
+        shift: Shift<'s>,
+        counts: fn(Verdict) -> bool,
+    ) -> BTreeSet<(bool, &'s str)> {
         let is_on = |pool: &&Pool| {
             let verdicts = pool.endpoints.iter().map(|one| self.verdict(shift, pool, one));
             verdicts.filter(|verdict| counts(*verdict)).count() >= usize::from(pool.min_up)
         };
-        let on = self.spec.pools.iter().filter(is_on);
+        let spec = if let Shift::Declare(after) = shift { after } else { self.spec };
+        let on = spec.pools.iter().filter(is_on);
         on.map(|pool| match &pool.region {
             Some(region) => (true, region.as_str()),
             None => (false, pool.name.as_str()),
@@ -210,6 +250,13 @@ impl Situation<'_> {
     fn verdict(&self, shift: Shift<'_>, pool: &Pool, endpoint: &Endpoint) -> Verdict {
         let name = &endpoint.name;
         let mut verdict = self.verdicts.get(name).copied().unwrap_or_default();
+        let is_there =
+            |old: &Endpoint| old.address == endpoint.address && old.port == endpoint.port;
+        if matches!(shift, Shift::Declare(_))
+            && !self.spec.endpoint(name).is_some_and(|(_, old)| is_there(old))
+        {
+            verdict = Verdict::Unknown;
+        }
         let mut is_out = self.guidance.window_drains.contains(name)
             || matches!(shift, Shift::Drain(more) if more.contains(name));
         // Orders outrank plans and drills.
@@ -236,4 +283,20 @@ impl Situation<'_> {
         is_out |= pin.map_or(is_led_off, |pinned| *pinned != pool.name);
         if is_out { Verdict::Down } else { verdict }
     }
+}
+
+/// Returns `true` if a declaration keeps the policy, and the rank of each pool that can serve.
+///
+/// A pool whose endpoints all get weight 0 stays on as a spare, but loses its clients.
+fn keeps_ranks(before: &Service, after: &Service) -> bool {
+    let rank = |pool: &Pool| {
+        let has_weight = pool.endpoints.iter().any(|one| one.weight > 0);
+        let can_serve = pool.endpoints.len() >= usize::from(pool.min_up);
+        can_serve.then_some((pool.priority, pool.weight, has_weight))
+    };
+    let is_kept = |old: &Pool| {
+        let new = after.pools.iter().find(|new| new.name == old.name);
+        rank(old).is_none() || new.and_then(rank) == rank(old)
+    };
+    before.policy == after.policy && before.pools.iter().all(is_kept)
 }

@@ -20,7 +20,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Actor, Command};
-use crate::id::RequestId;
+use crate::id::{RequestId, ResourceName};
 pub use crate::resource::DeclarationKey;
 use crate::resource::Resource;
 use crate::spec::{Service, Zone};
@@ -42,6 +42,8 @@ pub struct Note {
     pub provisional: Option<Provisional>,
     /// `true` if the change may take the declaration from another set.
     pub takes_over: bool,
+    /// Safety rules that may not refuse the change of a service.
+    pub override_rules: Vec<ResourceName>,
 }
 
 impl Note {

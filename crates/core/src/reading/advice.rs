@@ -10,6 +10,7 @@ use crate::alert::{AlertFamily, AlertKey, OutsideReport};
 use crate::decision::BlockReason;
 use crate::id::{EndpointName, ServiceId};
 use crate::quorum::Verdict;
+use crate::state::rule_against_move;
 use crate::view::View;
 
 /// Meaning of an alert, with the next step.
@@ -209,19 +210,19 @@ fn who_paused(view: &View, subject: &str) -> String {
     )
 }
 
-/// Says that a service is down, and why it does not move if a declared hold is the reason.
+/// Says that a service is down, and why it does not move if a brake is the reason.
 fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| who_blocks(view, &id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     format!("clients of {service} get no endpoint that is up{why}")
 }
 
-/// Returns `true` if a mode, a plan or a safety rule holds a move of the service.
+/// Returns `true` if a brake holds a move of the service; observe mode wants none.
 ///
 /// People hear only of `ServiceDown` then, so that alert has to say what they can do.
 fn is_held(view: &View, id: &ServiceId) -> bool {
     let blocked = view.services.get(id).and_then(|status| status.blocked.as_ref());
-    blocked.is_some_and(|blocked| blocked.reason.is_declared_hold())
+    blocked.is_some_and(|blocked| blocked.reason != BlockReason::ObserveMode)
 }
 
 /// Says what clients of a service get while its move is blocked.
@@ -252,6 +253,12 @@ fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
         (BlockReason::Approval, _) => "the move waits for an approval".into(),
         (BlockReason::ManualMode, _) => "only people move it".into(),
         (BlockReason::AwaitsPlan, _) => "only its plan moves it".into(),
+        (BlockReason::SafetyRule, _) => match rule_against_move(view, id) {
+            Some(refusal) => {
+                format!("safety rule {} holds the move: {}", refusal.rule, refusal.problem)
+            }
+            None => "a safety rule holds the move".into(),
+        },
         (reason, _) => format!("the brake {} holds the move back", reason.label()),
     })
 }

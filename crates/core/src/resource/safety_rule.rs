@@ -1,6 +1,6 @@
 //! Safety rules (`kind: SafetyRule`) and their switches (`kind: Switch`).
 //!
-//! A rule binds automatic moves, orders, maintenance windows, plans and drills alike.
+//! A rule binds automatic moves, orders, declarations, maintenance windows, plans and drills alike.
 //! [`safety`](crate::safety) decides what it refuses.
 
 use alloc::string::String;

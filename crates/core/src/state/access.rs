@@ -41,10 +41,13 @@ impl State {
     }
 
     /// Returns the binding that allows an actor's command; `None` if it needs none. Errors: the
-    /// denial, or the freeze that refuses the change.
+    /// denial, or the freeze or safety rule that refuses the change.
     pub fn may(&self, actor: &Actor, command: &Command) -> Result<Option<ResourceName>, Rejection> {
         let binding = self.has_right(actor, command)?;
-        self.check_freezes(actor, command).map(|()| binding)
+        self.check_freezes(actor, command)?;
+        let overrides = self.may_override(actor, command)?;
+        // A use of the role breakglass is never hidden behind another binding.
+        Ok(overrides.filter(|binding| self.index.rights.is_breakglass(binding)).or(binding))
     }
 
     fn has_right(

@@ -333,7 +333,11 @@ impl State {
     fn execute(&mut self, work: &mut Work<'_>) -> Result<Reply, Rejection> {
         self.authorize(work)?;
         let entry = work.entry;
+        let overridden = self.ask_rules_of_declaration(&entry.command)?;
         let reply = self.perform(work, &entry.command)?;
+        for (id, refusal) in overridden {
+            work.say(Some(id), safety::overridden(refusal));
+        }
         self.settle_unchanged(work, &reply);
         Ok(reply)
     }

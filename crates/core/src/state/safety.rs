@@ -7,13 +7,15 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{State, Touch, Work};
-use crate::command::Rejection;
+use crate::access::Ask;
+use crate::command::{Actor, Command, Rejection};
 use crate::event::Event;
 use crate::guidance::{GuidanceChange, PlaceRequest, Unplaceable};
 use crate::id::{EndpointName, ResourceName, ServiceId};
 use crate::overrides::Order;
-use crate::resource::{ResourceKey, ResourceKind};
+use crate::resource::{ResourceKey, ResourceKind, Verb};
 use crate::safety::{RuleRefusal, Safeguard, Shift, Situation};
+use crate::spec::Service;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -111,6 +113,54 @@ impl State {
     ) -> Result<Vec<RuleRefusal>, RuleRefusal> {
         let situation = (!self.index.rules.is_empty()).then(|| self.situation(id)).flatten();
         situation.map_or(Ok(Vec::new()), |situation| situation.allows(shift, overriding))
+    }
+
+    /// Returns the refusals that the note of a declaration overrides. Errors: another rule refuses.
+    ///
+    /// Only commands of clients are asked about, so the group still reverts what nobody confirmed.
+    pub(super) fn ask_rules_of_declaration<'a>(
+        &self,
+        command: &'a Command,
+    ) -> Result<Vec<(&'a ServiceId, RuleRefusal)>, Rejection> {
+        let (id, after) = match command.change() {
+            Command::ApplyService { service, .. } => (&service.id, Some(service)),
+            Command::DeleteService { id, .. } => (id, None),
+            _ => return Ok(Vec::new()),
+        };
+        let stored = self.data.services.get(id).filter(|_| !self.index.rules.is_empty());
+        let Some(stored) = stored else { return Ok(Vec::new()) };
+        let overriding: &[ResourceName] = match command {
+            Command::Noted { note, .. } => &note.override_rules,
+            _ => &[],
+        };
+        self.check_rule_names(overriding)?;
+        let deleted = Service { pools: Vec::new(), ..Service::clone(&stored.spec) };
+        let refusals = self.ask_rules(id, Shift::Declare(after.unwrap_or(&deleted)), overriding)?;
+        Ok(refusals.into_iter().map(|refusal| (id, refusal)).collect())
+    }
+
+    /// Returns the binding that lets an actor override a rule with a declaration, if it does so.
+    ///
+    /// Errors: a rule refuses the declaration, or the actor lacks the right `order`.
+    pub(super) fn may_override(
+        &self,
+        actor: &Actor,
+        command: &Command,
+    ) -> Result<Option<ResourceName>, Rejection> {
+        let Some((id, _)) = self.ask_rules_of_declaration(command)?.pop() else { return Ok(None) };
+        Ok(self.index.rights.check(actor, &Ask::new(Verb::Order, "service", id))?.cloned())
+    }
+
+    /// Checks endpoints that come or go by themselves, and so name no rule. Errors: a rule refuses.
+    pub(super) fn ask_rules_of_endpoints(&self, after: &Service) -> Result<(), Rejection> {
+        let id = &after.id;
+        let Err(refusal) = self.ask_rules(id, Shift::Declare(after), &[]) else { return Ok(()) };
+        let rule = &refusal.rule;
+        let next_step = format!(
+            "register another endpoint first; or change the manifest of {id}, and apply it with \
+             --override-rule {rule}"
+        );
+        Err(Rejection::Unsafe { problem: format!("{refusal}"), next_step })
     }
 
     /// Narrows what windows want to drain to what rules allow, and returns when to ask again.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use holdfast_core::guidance::SteerRequest;
 use holdfast_core::overrides::{Order, Scope};
 use holdfast_core::resource::{Period, Resource, ResourceSpec, SafetyRule, SafetySwitch};
+use holdfast_core::revision::Note;
 use holdfast_core::spec::Mode;
 use holdfast_core::{Command, PoolName, ResourceName, ServiceId, State};
 use proptest::collection::vec;
@@ -21,6 +22,7 @@ pub(crate) enum Careful {
     Mode(Mode),
     Approve { pool: u8, against: bool },
     DrainAgainstRule(u8),
+    DropPool { place: usize, against: bool },
     Unplace,
 }
 
@@ -57,6 +59,16 @@ impl Careful {
                 service.failover.mode = mode;
                 Command::ApplyService { service, if_revision: None }
             }
+            Self::DropPool { place, against } => {
+                let Some(stored) = state.snapshot().services.get(id) else {
+                    return Command::AdvanceTime;
+                };
+                let mut service = (*stored.spec).clone();
+                service.pools.remove(place % service.pools.len());
+                let override_rules = against.then(|| name.clone()).into_iter().collect();
+                let note = Note { override_rules, ..Note::default() };
+                Command::ApplyService { service, if_revision: None }.noted(note)
+            }
             Self::Approve { pool: number, against } => {
                 steer(SteerRequest::Approve(pool(number)), against)
             }
@@ -77,6 +89,7 @@ fn careful() -> impl Strategy<Value = Careful> {
         3 => select(vec![Mode::Enforce, Mode::Approve, Mode::Manual]).prop_map(Careful::Mode),
         6 => (0u8..2, any::<bool>()).prop_map(|(pool, against)| Careful::Approve { pool, against }),
         2 => (0u8..3).prop_map(Careful::DrainAgainstRule),
+        1 => (0usize..3, any::<bool>()).prop_map(|(place, against)| Careful::DropPool { place, against }),
         1 => Just(Careful::Unplace),
     ]
 }

@@ -16,6 +16,7 @@ pub(crate) fn note(words: &Words) -> Note {
         ticket: text("ticket"),
         owner: text("owner"),
         takes_over: words.key("takes_over").is_some(),
+        override_rules: Vec::new(),
         provisional: waits.map(|(id, within)| Provisional { id, within }),
     }
 }

@@ -45,6 +45,29 @@ fn addresses_at_the_name_of_a_service_are_its_endpoints() {
 }
 
 #[test]
+fn no_update_takes_the_last_endpoint_of_a_region_that_a_safety_rule_needs() {
+    use holdfast_core::resource::{Resource, ResourceSpec, SafetyRule};
+
+    let mut group = group();
+    group.done(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+    let mut shop = service("shop");
+    let mut spare = Pool { name: "spare".parse().expect("a name"), ..shop.pools[0].clone() };
+    spare.priority += 1;
+    spare.endpoints[0].name = "two".parse().expect("a name");
+    spare.endpoints[0].port += 1;
+    shop.pools.push(spare);
+    group.done(Command::ApplyService { service: shop, if_revision: None });
+    let rule = SafetyRule { matchers: Vec::new(), min_regions: Some(2), switch: None, wait: None };
+    let name = "careful".parse().expect("a name");
+    let resource = Resource { name, spec: ResourceSpec::SafetyRule(rule) };
+    let key = resource.key();
+    group.done(Command::ApplyResource { resource, if_revision: None });
+    assert_eq!(group.update("- shop"), Err(UpdateCode::Refused));
+    group.done(Command::DeleteResource { key, if_revision: None });
+    assert_eq!(group.update("- shop"), Ok(true));
+}
+
+#[test]
 fn a_name_made_for_an_address_that_stood_for_another_is_told_to_go_and_to_come() {
     let mut group = group();
     let mut odd = service("shop");

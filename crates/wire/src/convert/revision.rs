@@ -8,7 +8,8 @@ use holdfast_core::{RequestId, Timestamp};
 
 use super::Convert;
 use super::primitive::{
-    from_list, from_request_id_bytes, list, ms, optional, request_id, request_id_bytes, required,
+    from_list, from_request_id_bytes, list, ms, optional, parse_each, request_id, request_id_bytes,
+    required, texts,
 };
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -19,16 +20,31 @@ impl Convert for Note {
     type Proto = pb::ChangeNote;
 
     fn to_proto(&self) -> pb::ChangeNote {
-        let Self { reason, ticket, owner, provisional, takes_over } = self.clone();
+        let Self { reason, ticket, owner, provisional, takes_over, override_rules } = self.clone();
         let confirm_within_ms = provisional.map_or(0, |waits| ms(waits.within));
         let change_id = provisional.map_or(String::new(), |waits| waits.id.to_string());
-        let take_over = takes_over;
-        pb::ChangeNote { reason, ticket, owner, confirm_within_ms, change_id, take_over }
+        let (take_over, override_rules) = (takes_over, texts(&override_rules));
+        pb::ChangeNote {
+            reason,
+            ticket,
+            owner,
+            confirm_within_ms,
+            change_id,
+            take_over,
+            override_rules,
+        }
     }
 
     fn from_proto(proto: pb::ChangeNote) -> Result<Self, DecodeError> {
-        let pb::ChangeNote { reason, ticket, owner, confirm_within_ms, change_id, take_over } =
-            proto;
+        let pb::ChangeNote {
+            reason,
+            ticket,
+            owner,
+            confirm_within_ms,
+            change_id,
+            take_over,
+            override_rules,
+        } = proto;
         let waits = (confirm_within_ms > 0).then(|| {
             let id = request_id(&change_id).map_err(|error| error.within("change_id"))?;
             Ok::<_, DecodeError>(Provisional {
@@ -36,7 +52,9 @@ impl Convert for Note {
                 within: Duration::from_millis(confirm_within_ms),
             })
         });
-        Ok(Self { reason, ticket, owner, provisional: waits.transpose()?, takes_over: take_over })
+        let (provisional, takes_over) = (waits.transpose()?, take_over);
+        let override_rules = parse_each("override_rules", &override_rules)?;
+        Ok(Self { reason, ticket, owner, provisional, takes_over, override_rules })
     }
 }
 

@@ -339,7 +339,7 @@ const SHAPES: &[Shape] = shapes! {
     Nearness { least next }
     NewIncident { title severity services began_at }
     NewNote { text status severity title public cause @10 }
-    Note { reason ticket owner provisional takes_over }
+    Note { reason ticket owner provisional takes_over override_rules @13 }
     NotifyTarget { address key }
     Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
     Observation { target fingerprint state failure latency since abstention @2 }

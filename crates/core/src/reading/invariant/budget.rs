@@ -26,6 +26,8 @@ use crate::view::View;
 /// Automatic moves in the records of one node.
 #[derive(Debug, Default)]
 pub struct Budget {
+    /// `true` once the first view has been read.
+    has_begun: bool,
     services: BTreeMap<ServiceId, VecDeque<Timestamp>>,
     group: VecDeque<Timestamp>,
     /// Endpoints whose last verdict was down.
@@ -41,6 +43,9 @@ pub struct Budget {
 impl Budget {
     /// Checks a node's records. Errors: a move exceeds a budget.
     pub fn check(&mut self, view: &View, records: &[Record]) -> Result<(), Violation> {
+        if !core::mem::replace(&mut self.has_begun, true) {
+            self.begin(view);
+        }
         let rules = Rules::changed_in(records);
         for record in records {
             let (at, sequence) = (record.content.at, record.sequence);
@@ -84,6 +89,21 @@ impl Budget {
         Ok(())
     }
 
+    /// Takes from the first view what records before a snapshot would have told.
+    fn begin(&mut self, view: &View) {
+        self.orders.clone_from(&view.overrides);
+        for (id, status) in view.services.iter() {
+            let down = status.endpoints.iter().filter(|one| one.verdict == Verdict::Down);
+            self.down.extend(down.map(|one| (id.clone(), one.endpoint.clone())));
+            if let Some(placed) = &status.guidance.placement {
+                self.placed.insert(id.clone(), placed.layout.drained.clone());
+            }
+            if let Some(fault) = &status.guidance.fault {
+                self.faults.insert(id.clone(), fault.endpoints.clone());
+            }
+        }
+    }
+
     /// Notes what placements and faults take out.
     fn follow(&mut self, service: &ServiceId, change: &GuidanceChange) {
         match change {
@@ -100,31 +120,20 @@ impl Budget {
     }
 
     /// Returns `true` if all of these served endpoints are down or drained.
-    ///
-    /// Records that follow a snapshot lack earlier verdicts and orders, so the view counts too.
     fn is_unfit(
         &self,
         (view, at): (&View, Timestamp),
         service: &ServiceId,
         served: &[Served],
     ) -> bool {
-        let endpoints = view.services.get(service).map_or(&[][..], |status| &status.endpoints);
-        let down = |one: &Served| {
-            self.down.contains(&(service.clone(), one.endpoint.clone()))
-                || endpoints
-                    .iter()
-                    .any(|e| e.endpoint == one.endpoint && e.verdict == Verdict::Down)
-        };
+        let down = |one: &Served| self.down.contains(&(service.clone(), one.endpoint.clone()));
         let drained = |one: &Served| {
-            let orders = self.orders.values().chain(view.overrides.values());
-            orders.filter(|order| order.service == *service).any(|order| {
+            self.orders.values().filter(|order| order.service == *service).any(|order| {
                 matches!(&order.order, Order::Drain(scope) if scope.covers(&one.endpoint, Some(&one.pool)))
             })
         };
-        let present = view.services.get(service).map(|status| &status.guidance);
         let guided = |one: &Served| {
-            present.is_some_and(|it| it.drains(&one.pool) || it.fails(&one.endpoint))
-                || self.placed.get(service).is_some_and(|pools| pools.contains(&one.pool))
+            self.placed.get(service).is_some_and(|pools| pools.contains(&one.pool))
                 || self.faults.get(service).is_some_and(|failed| failed.contains(&one.endpoint))
         };
         let in_window = |one: &Served| is_in_window(view, at, service, &one.endpoint);

@@ -16,6 +16,7 @@ mod evidence;
 mod never_empty;
 mod one_selection;
 mod progress;
+mod ruled;
 mod served;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ pub use evidence::Evidence;
 pub use never_empty::check_never_empty;
 pub use one_selection::OneSelection;
 pub use progress::Progress;
+use ruled::Ruled;
 pub use served::{Observed, Served};
 
 use alloc::collections::BTreeMap;
@@ -48,7 +50,7 @@ pub enum Property {
     S3,
     /// Each DNS answer equals a committed epoch, and a server's answers never go back.
     S4,
-    /// A registered name is never empty and never unknown.
+    /// A registered name is never empty and never unknown, and safety rules hold.
     S8,
     /// Automatic moves per window stay within the budget.
     S9,
@@ -106,6 +108,7 @@ struct Node {
     progress: Progress,
     evidence: Evidence,
     budget: Budget,
+    ruled: Ruled,
     /// Head of the node's audit chain; `None` before its first record, and after a restore.
     head: Option<Head>,
 }
@@ -133,6 +136,7 @@ impl Checker {
         node.progress.check(view)?;
         node.evidence.check(view, records)?;
         node.budget.check(view, records)?;
+        node.ruled.check(view, records)?;
         self.one_selection.check(view, records)?;
         check_never_empty(view)?;
         self.served.commit(witness.node, view);

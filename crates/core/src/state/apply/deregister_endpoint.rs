@@ -22,6 +22,7 @@ impl State {
         for pool in &mut spec.pools {
             pool.endpoints.retain(|known| known.name != *endpoint);
         }
+        self.ask_rules_of_endpoints(&spec)?;
         work.say(Some(id), Event::EndpointDeregistered { endpoint: endpoint.clone() });
         self.follow_endpoints(&spec, core::slice::from_ref(endpoint), &[]);
         self.store_service(work, spec);

@@ -43,6 +43,7 @@ impl State {
         }
         spec.validate().map_err(Rejection::InvalidSpec)?;
         self.check_service_names(&spec)?;
+        self.ask_rules_of_endpoints(&spec)?;
         work.say(Some(id), registered(endpoint));
         self.follow_endpoints(&spec, &[], core::slice::from_ref(&endpoint.name));
         self.store_service(work, spec);

@@ -1,5 +1,7 @@
 //! Placements, faults, modes and safety rules, with the invariants checked after every entry.
 
+mod budgets;
+mod declarations;
 mod holds;
 mod placements;
 mod rules;

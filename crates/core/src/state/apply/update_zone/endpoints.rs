@@ -188,6 +188,8 @@ impl State {
             return refuse(UpdateCode::Refused, problem);
         }
         service.validate().or_else(|error| refuse(UpdateCode::Refused, format!("{error}")))?;
+        self.ask_rules_of_endpoints(service)
+            .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))?;
         let owner = Owner::Service(service.id.clone());
         let names = come.iter().filter_map(|new| service.dns.name.child(new.name.as_str()).ok());
         for name in names {

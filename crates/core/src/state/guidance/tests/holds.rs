@@ -29,6 +29,49 @@ fn an_approval_lets_one_move_happen() {
 }
 
 #[test]
+fn a_blocked_recovery_pages_within_the_times_of_its_route_and_names_the_blocker() {
+    let ruled: fn(&mut Shop) = |shop| {
+        shop.switch(false);
+        shop.declare(ResourceKind::SafetyRule, "careful", json!({ "switch": "master" }));
+    };
+    for (block, blocker, command) in [
+        (
+            ruled,
+            "safety rule careful holds the move: switch master is off",
+            "--override-rule careful",
+        ),
+        (Shop::pause, "holdfast paused automatic moves until", "holdfast resume"),
+    ] {
+        let mut shop = Shop::new(|_| {});
+        for name in ["team", "boss"] {
+            let written = json!({ "type": "teams", "url": "https://teams.example/workflow" });
+            shop.declare(ResourceKind::Receiver, name, written);
+        }
+        let escalation = json!([{ "after": "2m", "receiver": "boss" }]);
+        let route = json!({ "receiver": "team", "group_wait": "10s", "escalation": escalation });
+        shop.declare(ResourceKind::AlertRoute, "main", route);
+        block(&mut shop);
+        shop.down("eu");
+        for (receiver, after) in [("team", Duration::from_secs(10)), ("boss", 2 * MINUTE)] {
+            let told = |shop: &mut Shop| {
+                let view = shop.state.view();
+                let places = view.outbox.places.iter();
+                let own = places.filter(|(to, _)| to.receiver.as_str() == receiver);
+                let keys = own.flat_map(|(_, place)| &place.letter).flat_map(|it| &it.firing);
+                keys.map(|key| crate::advice::advice(&view, key)).collect::<Vec<_>>()
+            };
+            assert_eq!(told(&mut shop), [], "{receiver}");
+            shop.pass(after);
+            let told = told(&mut shop);
+            let names = told
+                .iter()
+                .any(|it| it.summary.contains(blocker) && it.next_step.contains(command));
+            assert!(names, "{receiver}: {told:?}");
+        }
+    }
+}
+
+#[test]
 fn an_outage_is_no_way_around_a_manual_mode() {
     let mut shop = Shop::new(|service| service.failover.mode = Mode::Manual);
     shop.see(&POOLS, ObserverState::Down);

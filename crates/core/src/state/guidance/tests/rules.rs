@@ -5,14 +5,14 @@ use crate::alert::Span;
 use crate::plan::Plan;
 use crate::resource::ResourceKey;
 
-fn under(rule: Value) -> Shop {
+pub(super) fn under(rule: Value) -> Shop {
     let mut shop = Shop::new(|_| {});
     shop.switch(true);
     shop.declare(ResourceKind::SafetyRule, "careful", rule);
     shop
 }
 
-fn is_ruled<T: core::fmt::Debug, E: ToString>(result: Result<T, E>, problem: &str) {
+pub(super) fn is_ruled<T: core::fmt::Debug, E: ToString>(result: Result<T, E>, problem: &str) {
     let refused = result.map_err(|error| error.to_string()).expect_err(problem);
     assert!(refused.starts_with("safety rule careful refuses this: "), "{refused}");
     assert!(refused.contains(problem), "{refused}");
@@ -49,6 +49,52 @@ fn no_path_turns_a_needed_region_off_unless_it_names_the_rule() {
     assert!(matches!(shop.steer(request.clone(), &["other"]), Err(Rejection::NotFound { .. })));
     shop.steer(request, &["careful"]).expect("it is named");
     assert_eq!((shop.serves(), shop.told("rule.overridden")), ("us".into(), 1));
+}
+
+#[test]
+fn a_pin_hides_no_change_that_would_leave_too_few_regions_after_it() {
+    let mut shop = under(json!({ "min_regions": 1 }));
+    shop.order(Order::Pin(named("eu"))).expect("one stays");
+    shop.place(draining(&["eu", "ap"])).expect("one stays after the pin");
+    is_ruled(shop.order(drain("us")), "would keep 0 of the 1");
+}
+
+#[test]
+fn a_region_is_turned_off_when_only_endpoints_without_verdicts_remain() {
+    let mut shop = under(json!({ "min_regions": 3 }));
+    let address = Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9)));
+    let endpoint = Endpoint { name: named("new"), address, port: 80, weight: 1 };
+    let service = super::shop();
+    shop.apply(Command::RegisterEndpoint { service, pool: named("eu"), endpoint }).expect("more");
+    is_ruled(shop.order(Order::Drain(Scope::Endpoint(named("eu")))), "would keep 2 of the 3");
+}
+
+#[test]
+fn the_checker_finds_an_order_that_passed_a_rule() {
+    for (rule, enabled) in
+        [(json!({ "min_regions": 3 }), true), (json!({ "switch": "master" }), false)]
+    {
+        let mut shop = under(rule);
+        shop.switch(enabled);
+        let (order, ticket) = (drain("eu"), String::new());
+        let command = Command::Steer {
+            service: super::shop(),
+            request: SteerRequest::Order { order, lasting: HOUR, ticket },
+            reason: "x".into(),
+            overriding: [named("careful")].into(),
+        };
+        let before = shop.state.view();
+        let entry = Entry { at: shop.now, actor: Actor::system(), request_id: None, command };
+        let records = shop.state.apply(shop.state.index() + 1, &entry).records;
+        assert_eq!(records[0].content.event.kind(), "rule.overridden");
+        let (mut checker, node) = (Checker::new(), AgentId(1));
+        let witness = Witness { node, view: &before, records: &[], hash: None };
+        assert_eq!(checker.check(&witness), Ok(()));
+        let view = shop.state.view();
+        let silent = Witness { node, view: &view, records: &records[1..], hash: None };
+        let found = checker.check(&silent).expect_err("no record overrides the rule").to_string();
+        assert!(found.starts_with("S8") && found.contains("rule careful"), "{found}");
+    }
 }
 
 #[test]
