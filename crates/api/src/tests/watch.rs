@@ -65,6 +65,35 @@ async fn a_watcher_hears_everything_and_can_come_back() {
 }
 
 #[tokio::test]
+async fn a_watcher_hears_of_a_move_with_its_epoch_and_the_endpoints_to_connect_to() {
+    let node = Node::start().await;
+    let mut client = registry(&node).await;
+    client.apply_service(apply(service("shop"))).await.expect("it is possible");
+    let request = pb::WatchServicesRequest::default();
+    let mut stream = client.watch_services(request).await.expect("there is room").into_inner();
+    let (_, place) = batch(&mut stream).await;
+    let pin = pb::SetOverrideRequest {
+        request_id: id(),
+        service: "shop".to_owned(),
+        order: Some(pb::Order { order: Some(pb::order::Order::Pin("green".to_owned())) }),
+        reason: "maintenance".to_owned(),
+        lasting_ms: 60_000,
+        ..Default::default()
+    };
+    let mut orders = pb::override_service_client::OverrideServiceClient::new(node.channel().await);
+    orders.set_override(pin).await.expect("it is possible");
+    let status = loop {
+        let told = stream.message().await.expect("the stream goes on").expect("and does not end");
+        if told.kind() == WatchKind::Modified {
+            break told.service.and_then(|entry| entry.status).expect("it has a status");
+        }
+    };
+    assert!(status.epoch > place);
+    let served = status.selection.expect("it has one").served;
+    assert!(!served.is_empty() && served.iter().all(|one| one.pool == "green"), "{served:?}");
+}
+
+#[tokio::test]
 async fn a_watcher_of_a_forgotten_place_begins_anew() {
     let node = Node::start().await;
     let mut client = registry(&node).await;

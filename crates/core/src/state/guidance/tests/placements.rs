@@ -92,6 +92,26 @@ fn a_ramp_shows_in_the_answers_of_every_plain_policy() {
 }
 
 #[test]
+fn a_sticky_client_moves_once_during_a_ramp() {
+    let mut shop = Shop::new(|service| service.policy = Policy::Sticky);
+    let name = shop.service().spec.dns.name.clone();
+    let mut moved = BTreeSet::new();
+    for share in [10, 50, 90, 100] {
+        shop.place(to("us", share)).expect("possible");
+        let view = shop.state.view();
+        let is_moved = |network: &u32| {
+            let client = Client::at(IpAddr::V4(Ipv4Addr::from(network << 8)), u32::from(share));
+            format!("{:?}", answer(&view.answers, &name, Kind::A, &client).answers)
+                .contains("10.0.0.2")
+        };
+        let now: BTreeSet<u32> = (0..10_000).filter(is_moved).collect();
+        assert!(now.is_superset(&moved), "a client went back at {share} %");
+        assert!(now.len().abs_diff(100 * usize::from(share)) <= 200, "{share}: {}", now.len());
+        moved = now;
+    }
+}
+
+#[test]
 fn each_side_of_a_split_takes_over_from_the_other() {
     let mut shop = Shop::new(|_| {});
     shop.down("ap");

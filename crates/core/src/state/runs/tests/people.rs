@@ -89,6 +89,35 @@ fn a_plan_back_starts_after_the_hold_down_of_a_place_that_has_recovered() {
 }
 
 #[test]
+fn two_triggers_fail_over_and_return_in_steps_once_the_data_is_back() {
+    let mut site = Site::new();
+    let steps = json!([{ "type": "switch" }]);
+    site.plan(
+        "away",
+        json!({ "services": ["db"], "from": "eu", "trigger": "auto", "steps": steps }),
+    );
+    let lag = json!({ "type": "lag", "hook": "pg", "max_lag": "1s" });
+    let ramp = json!({ "type": "ramp", "shares": [10, 50, 100], "every": "1m" });
+    let back = json!({
+        "services": ["db"], "direction": "back", "to": "eu", "trigger": "auto",
+        "steps": [lag, ramp, { "type": "release" }],
+    });
+    site.plan("back", back);
+    site.see("db", &["eu"], ObserverState::Down);
+    site.see("db", &["eu"], ObserverState::Up);
+    site.pass(6 * MINUTE);
+    site.answer("lag", 30);
+    site.pass(3 * SECOND);
+    assert_eq!(site.serves("db"), "us", "the hold-down is over, and the data is not back");
+    site.answer("lag", 0);
+    for share in [10, 50, 100] {
+        assert_eq!(site.share(), Some(share));
+        site.pass(MINUTE + SECOND);
+    }
+    assert_eq!((site.serves("db"), site.share()), ("eu".into(), None));
+}
+
+#[test]
 fn the_starter_cannot_give_the_approval_of_another_person() {
     let mut site = Site::new();
     site.go(json!([{ "type": "approval", "by_other": true }, { "type": "switch" }]));
