@@ -19,6 +19,7 @@ mod number;
 mod options;
 mod output;
 mod placement;
+mod polling;
 mod reading;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]

@@ -11,18 +11,16 @@ use holdfast_core::ResourceName;
 use holdfast_core::drill::{DrillOutcome, DrillRun, DrillStage};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
-use tokio::time::{Instant, sleep};
 
 use crate::client::{Client, drills};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json, note};
+use crate::polling::Polling;
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 
-/// Pause between two looks at a run that is awaited.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Time for which no agent may answer before a run is no longer awaited.
 const SILENCE: Duration = Duration::from_secs(30);
 
@@ -221,8 +219,8 @@ async fn start(args: RunArgs, session: &Session) -> Outcome {
 ///
 /// It asks one agent after the other for its own state, because the drill may cut any of them off.
 async fn wait(client: &Client, id: u64, session: &Session) -> Outcome {
-    let (message, mut heard) =
-        (request_for(&id.to_string(), pb::Consistency::Stale.into()), Instant::now());
+    let (message, mut polling) =
+        (request_for(&id.to_string(), pb::Consistency::Stale.into()), Polling::within(SILENCE));
     let (answer, run) = loop {
         client.begin_again();
         let looked = client.call("follow the drill", async |channel| {
@@ -234,17 +232,17 @@ async fn wait(client: &Client, id: u64, session: &Session) -> Outcome {
                 if run.stage == DrillStage::Ended {
                     break (answer.value, run);
                 }
-                heard = Instant::now();
+                polling.renew();
             }
             Err(failure) => {
                 let may_pass = failure.exit() == Exit::Unavailable || failure.is_about_absence();
-                if !may_pass || heard.elapsed() >= SILENCE {
+                if !may_pass || polling.is_over() {
                     return Err(failure);
                 }
             }
         }
         client.pass_over();
-        sleep(LOOK_EVERY).await;
+        polling.pause().await;
     };
     session.out.page(&report::page(json::of(&answer), &run, &answer.earlier_recoveries_ms))?;
     Ok(if run.outcome == DrillOutcome::Succeeded { Exit::Success } else { Exit::Error })

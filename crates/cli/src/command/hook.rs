@@ -13,12 +13,13 @@ use crate::client::hooks;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json as data};
+use crate::polling::Polling;
 use crate::session::{Outcome, Session};
 
 /// Time for a test, in which a hook with the usual timeout is claimed and ends.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// Pause before the result is asked for again.
-const PAUSE: Duration = Duration::from_millis(100);
+/// Time that the last request needs.
+const LAST_REQUEST: Duration = Duration::from_secs(1);
 
 /// Commands about hooks.
 #[derive(Debug, clap::Subcommand)]
@@ -61,6 +62,7 @@ pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
         ..Default::default()
     };
     let what = format!("test hook {}", args.hook);
+    let mut polling = Polling::within(client.remaining().saturating_sub(LAST_REQUEST));
     // A member answers before its share of the time is over; the same request goes on waiting.
     let (answer, result) = loop {
         let answer = client.settle_in_silence(&what, async |channel| {
@@ -74,11 +76,11 @@ pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
                     .map_err(|error| Failure::error(error.to_string()))?,
             );
         }
-        if client.remaining() < PAUSE * 10 {
+        if polling.is_over() {
             let next = "give it more time with --timeout, or declare a shorter timeout";
             return Err(Failure::error(format!("hook {} has not ended yet", args.hook)).next(next));
         }
-        tokio::time::sleep(PAUSE).await;
+        polling.pause().await;
     };
     let by = if answer.agent.is_empty() { String::new() } else { format!(" by {}", answer.agent) };
     let first = format!("{} of hook {}{by} {result}", args.action, args.hook);

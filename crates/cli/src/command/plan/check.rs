@@ -8,21 +8,19 @@ use holdfast_core::ResourceName;
 use holdfast_core::readiness::PlanConcern;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
-use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
 use crate::client::{Client, plans};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::polling::Polling;
 use crate::reading::{read, read_in_silence};
 use crate::session::{Outcome, Session};
 use crate::words;
 
 /// Longest wait for a check that is under way; a hook has two attempts of 10 s.
 const PATIENCE: Duration = Duration::from_secs(25);
-/// Pause between two looks meanwhile.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 /// Arguments of `plan check`.
 #[derive(Debug, clap::Args)]
@@ -46,11 +44,11 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         plans(channel).check_plans(client.request(message)).await
     };
     let mut answer = read(&client, "check plans", args.stale, &ask).await?;
-    let (changed, until) = (answer.changed_index, Instant::now() + PATIENCE);
+    let (changed, mut polling) = (answer.changed_index, Polling::within(PATIENCE));
     // Without a quorum no check ends.
     let mut is_stale = args.stale || client.as_of().get().is_some();
-    while !is_stale && !is_settled(&answer.checks, changed) && Instant::now() < until {
-        sleep(LOOK_EVERY).await;
+    while !is_stale && !is_settled(&answer.checks, changed) && !polling.is_over() {
+        polling.pause().await;
         client.begin_again();
         (answer, is_stale) = read_in_silence(&client, "check plans", false, &ask).await?;
     }

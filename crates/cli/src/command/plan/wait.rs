@@ -3,17 +3,14 @@
 use std::time::Duration;
 
 use holdfast_wire::pb::v1 as pb;
-use tokio::time::Instant;
 
 use super::pages;
 use crate::client::{Client, plans};
 use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::output::note;
+use crate::polling::Polling;
 use crate::session::{Outcome, Session};
 
-/// First and longest pause between two looks at a run.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 /// Time for which the cluster may give no answer before the command gives up.
 const LONGEST_SILENCE: Duration = Duration::from_secs(120);
 
@@ -26,42 +23,37 @@ pub(super) async fn follow(
     id: u64,
     wanted: pb::RunState,
 ) -> Outcome {
-    let (mut told, mut pause) = (Vec::new(), PAUSES.0);
-    loop {
-        let answer = look(session, client, id).await?;
-        news(&answer.steps, &mut told).iter().for_each(|line| note(line));
-        if let Some(exit) = answer.run.as_ref().and_then(|run| ending(run, wanted)) {
-            session.out.page(&pages::brief(&answer))?;
-            return Ok(exit);
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
-    }
-}
-
-/// Reads the agreed state of a run, and waits for a quorum meanwhile.
-async fn look(session: &Session, client: &Client, id: u64) -> Result<pb::GetRunResponse, Failure> {
-    let until = Instant::now() + session.options.timeout.unwrap_or(LONGEST_SILENCE);
-    let (what, mut is_told) = (format!("follow run {id}"), false);
+    let mut polling = Polling::within(session.options.timeout.unwrap_or(LONGEST_SILENCE));
+    let (what, mut told, mut is_silent) = (format!("follow run {id}"), Vec::new(), false);
     loop {
         client.begin_again();
-        let answer = client.call_harmless(&what, async |channel| {
+        let looked = client.call_harmless(&what, async |channel| {
             let message = pb::GetRunRequest { id, ..Default::default() };
             plans(channel).get_run(client.request(message)).await
         });
-        match answer.await {
-            Ok(answer) => return Ok(answer.value),
+        match looked.await.map(|answer| answer.value) {
+            Ok(answer) => {
+                news(&answer.steps, &mut told).iter().for_each(|line| note(line));
+                if let Some(exit) = answer.run.as_ref().and_then(|run| ending(run, wanted)) {
+                    session.out.page(&pages::brief(&answer))?;
+                    return Ok(exit);
+                }
+                is_silent = false;
+                polling.renew();
+            }
             Err(failure) if failure.exit() != Exit::Unavailable => return Err(failure),
-            Err(failure) if Instant::now() >= until => {
+            Err(failure) if polling.is_over() => {
                 let next =
                     format!("the run goes on with a quorum: holdfast plan status {id} --wait");
                 return Err(failure.instead(next));
             }
-            Err(failure) if !is_told => note(&format!("{}; trying on", failure.message())),
+            Err(failure) if !is_silent => {
+                note(&format!("{}; trying on", failure.message()));
+                is_silent = true;
+            }
             Err(_) => {}
         }
-        is_told = true;
-        tokio::time::sleep(PAUSES.1).await;
+        polling.pause().await;
     }
 }
 
