@@ -61,12 +61,15 @@ impl Courier {
     /// Sends a message to a method of a gRPC server; `read` reads the message of a success.
     pub async fn ask_hook(
         &self,
-        hook: &Hook,
+        (hook, call): (&Hook, &Call),
         (method, message): (&str, &[u8]),
         read: fn(&[u8]) -> CallResult,
         at: Timestamp,
     ) -> CallResult {
-        let asked = async { grpc::unary(&self.http, &bare(hook, method, at)?, message).await };
+        let asked = async {
+            let post = Post { limit: call.timeout, ..bare(hook, method, at)? };
+            grpc::unary(&self.http, &post, message).await
+        };
         hidden(hook, asked.await.map(|response| read(&response)))
     }
 

@@ -122,7 +122,7 @@ impl Caller {
             HookType::Grpc => {
                 let message = request.to_protobuf();
                 let sent = (HookRequest::METHOD, message.as_slice());
-                courier.ask_hook(&hook, sent, HookRequest::read_response, at).await
+                courier.ask_hook((&hook, call), sent, HookRequest::read_response, at).await
             }
         }
     }

@@ -1,8 +1,8 @@
 //! Runs the command of a hook once: a clean environment, JSON on its input, and bounded output.
 //!
 //! The command and what it starts are one process group, which is killed when the attempt is
-//! dropped. A shell in that group kills it too once the agent is gone. So a restarted agent can
-//! give its claims back at once.
+//! dropped or has failed. A shell in that group kills it too once the agent is gone. So a restarted
+//! agent can give its claims back at once.
 
 use std::io;
 use std::process::{ExitStatus, Stdio};
@@ -133,7 +133,12 @@ async fn outputs(declared: &HookCommand, request: &Value) -> io::Result<(ExitSta
             Some(status) => status,
             None => child.wait().await?,
         };
-        group.release();
+        // What a failed attempt left behind must not overlap with the next one.
+        if status.success() {
+            group.release();
+        } else {
+            drop(group);
+        }
         if exited.is_some() {
             let _ = timeout(LAST_WORDS, talk).await;
         }

@@ -158,6 +158,8 @@ async fn the_exit_status_says_whether_to_try_again_and_the_last_line_why() {
         ("seq 100000; echo old epoch >&2; exit 3", "refused: exit status 3: old epoch"),
         ("exit 75", "failed: exit status 75"),
         ("kill -s KILL $$", "failed: signal: 9 (SIGKILL)"),
+        (r"printf '\377\376\n\033x\n'; exit 1", "refused: exit status 1:  x"),
+        (r"printf '\377\0\n2\r\n'", "succeeded: 2"),
         ("seq 100000", "succeeded: 100000"),
         ("echo soon", "failed: the hook gave no number for lag"),
     ] {
@@ -174,6 +176,17 @@ async fn a_ping_runs_only_a_command_that_answers_pings() {
     {
         assert_eq!(Scene::new(hook, "exit 1").await.call("ping").await.status, status);
     }
+}
+
+#[tokio::test]
+async fn a_command_that_fails_leaves_no_child_behind() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let mut pipe = named_pipe(&folder.path().join("pipe"));
+    let script = format!("exec 3> {}/pipe; sleep 600 & exit 75", folder.path().display());
+    let result = Scene::new(command("1h"), &script).await.call("lag").await;
+    assert_eq!(result.status, CallStatus::Failed);
+    let ended = timeout(Duration::from_secs(60), pipe.read_to_end(&mut Vec::new())).await;
+    assert!(ended.is_ok(), "the child still runs");
 }
 
 #[tokio::test]
@@ -202,6 +215,20 @@ async fn an_agent_that_stops_kills_all_processes_of_a_command_and_the_next_has_t
     assert_eq!(scene.result(epoch).await.to_string(), "succeeded: 2");
     let keys = std::fs::read_to_string(folder.path().join("keys")).expect("it ran");
     assert!(matches!(keys.lines().collect::<Vec<_>>()[..], [one, other] if one == other), "{keys}");
+}
+
+#[tokio::test]
+async fn an_attempt_that_was_delayed_past_its_call_runs_nothing() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let runs = folder.path().join("runs");
+    let scene = Scene::new(command("1h"), &format!("echo 1 | tee -a {}", runs.display())).await;
+    let epoch = scene.open("lag").await;
+    let mut views = scene.group.view();
+    let old = views.wait_for(|view| !view.calls.open.is_empty()).await.expect("it runs").clone();
+    let call = old.calls.open.values().next().expect("it is open").clone();
+    assert!(scene.result(epoch).await.succeeded());
+    scene.caller.attempt(old, &call).await;
+    assert_eq!(std::fs::read_to_string(runs).expect("it ran"), "1\n");
 }
 
 #[tokio::test]

@@ -7,7 +7,9 @@ use holdfast_notify::{
     Alertmanager, Courier, Delivery, Notification, OpenReceiver, PagerDuty, Secret, SlackBot,
     SlackWebhook, Teams, Webhook,
 };
-use rcgen::{CertificateParams, KeyPair, date_time_ymd};
+use rcgen::{
+    BasicConstraints, Certificate, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd,
+};
 use rustls::ServerConfig;
 use rustls_pki_types::PrivateKeyDer;
 
@@ -90,11 +92,30 @@ pub(crate) fn word(delivery: &Delivery) -> &'static str {
 /// A certificate for `127.0.0.1` that is its own authority, in PEM, and a server that shows it.
 /// It is valid from the beginning of one year until that of another.
 pub(crate) fn certificate(from: i32, until: i32) -> (String, Arc<ServerConfig>) {
-    let mut params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("valid");
+    let (key, params) = subject("127.0.0.1", (from, until));
+    let own = params.self_signed(&key).expect("valid");
+    (own.pem(), showing(&own, &key))
+}
+
+/// A new authority in PEM, and a server with its certificate for a name and these years.
+pub(crate) fn issued(name: &str, years: (i32, i32)) -> (String, Arc<ServerConfig>) {
+    let (issuing, mut authority) = subject("authority.test", (2000, 2100));
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(DnType::CommonName, "authority");
+    let pem = authority.self_signed(&issuing).expect("valid").pem();
+    let (key, params) = subject(name, years);
+    let own = params.signed_by(&key, &Issuer::new(authority, issuing)).expect("valid");
+    (pem, showing(&own, &key))
+}
+
+fn subject(name: &str, (from, until): (i32, i32)) -> (KeyPair, CertificateParams) {
+    let mut params = CertificateParams::new(vec![name.to_owned()]).expect("valid");
     params.not_before = date_time_ymd(from, 1, 1);
     params.not_after = date_time_ymd(until, 1, 1);
-    let key = KeyPair::generate().expect("ring makes keys");
-    let own = params.self_signed(&key).expect("valid");
+    (KeyPair::generate().expect("ring makes keys"), params)
+}
+
+fn showing(own: &Certificate, key: &KeyPair) -> Arc<ServerConfig> {
     let private = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ServerConfig::builder_with_provider(provider)
@@ -103,5 +124,5 @@ pub(crate) fn certificate(from: i32, until: i32) -> (String, Arc<ServerConfig>) 
         .with_no_client_auth()
         .with_single_cert(vec![own.der().clone()], private)
         .expect("key and certificate fit");
-    (own.pem(), Arc::new(config))
+    Arc::new(config)
 }

@@ -3,6 +3,7 @@
 
 mod declared;
 mod fixture;
+mod hook;
 mod http;
 mod otlp;
 mod prometheus;

@@ -2,7 +2,7 @@
 //!
 //! Members store them sealed, so the cluster compares by a dry run, as for [checks](super::secrets).
 
-use holdfast_core::resource::Resource;
+use holdfast_core::resource::{Resource, ResourceKind};
 use holdfast_seal::is_sealed;
 
 use super::secrets::{CHANGED, NOT_COMPARED, SEALED_ANEW};
@@ -29,7 +29,13 @@ pub(super) async fn hidden(
             (true, false) | (false, true) => {
                 let mut changed = before.clone();
                 replace(&mut changed, |at| (at == place).then(|| text.clone()));
-                ask(changed).await?.map_or(NOT_COMPARED, |is| if is { CHANGED } else { SECRET })
+                let mut differs = ask(changed).await?;
+                // The other secrets of a hook are sealed for its URL, so the cluster refuses a new one.
+                if differs.is_none() && *field == "url" && before.spec.kind() == ResourceKind::Hook
+                {
+                    differs = ask(before.clone()).await?.map(|_| true);
+                }
+                differs.map_or(NOT_COMPARED, |is| if is { CHANGED } else { SECRET })
             }
         });
     }
@@ -58,7 +64,7 @@ fn replace(resource: &mut Resource, with: impl Fn(usize) -> Option<String>) {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::resource::{ResourceKind, ResourceSpec};
+    use holdfast_core::resource::ResourceSpec;
     use serde_json::{Value, json};
 
     use super::*;
@@ -86,6 +92,19 @@ mod tests {
         };
         assert_eq!(fields(&old), (json!(SECRET), json!([SECRET])));
         fields(&new)
+    }
+
+    #[tokio::test]
+    async fn a_url_that_the_sealed_secrets_of_a_hook_do_not_fit_is_a_changed_one() {
+        let hook = |url: &str| {
+            let spec = json!({ "type": "webhook", "url": url, "secrets": [STORED] });
+            let spec = ResourceSpec::read(ResourceKind::Hook, spec).expect("it is right");
+            Resource { name: "db".parse().expect("a name"), spec }
+        };
+        let (before, after) = (hook(STORED), hook("https://other.example"));
+        let ask = async |asked: Resource| Ok((asked == before).then_some(false));
+        let (_, new) = hidden((&before, &after), ask).await.expect("a member answers");
+        assert_eq!(texts(&new)[0], ("url", CHANGED.to_owned()));
     }
 
     #[tokio::test]
