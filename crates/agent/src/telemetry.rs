@@ -6,6 +6,7 @@ mod help;
 mod objectives;
 mod otlp;
 pub(crate) mod push;
+mod readiness;
 mod runs;
 mod samples;
 mod services;

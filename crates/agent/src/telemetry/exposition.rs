@@ -12,7 +12,7 @@ use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{drills, objectives, runs, samples, services};
+use super::{drills, objectives, readiness, runs, samples, services};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
@@ -54,6 +54,7 @@ impl Exposition {
             let services = services::page_of(&view, &self.limits);
             let now = self.clock.now().max(view.answers.at);
             let computed = objectives::page_of(&view, now)
+                + &readiness::page_of(&view)
                 + &runs::page_of(&view, now)
                 + &drills::page_of(&view, now);
             limited(&(self.handle.render() + &computed), &self.limits) + &services
