@@ -403,7 +403,7 @@ impl Cluster {
     }
 
     /// Waits until every agent decides by the newest rules that it knows: stories may stop agents, which hold them back.
-    fn await_newest_rules(&self) -> Result<()> {
+    pub fn await_newest_rules(&self) -> Result<()> {
         let newest = |place| {
             let upgrade = self.cluster_as_seen_by(place)?.upgrade;
             ensure!(upgrade.is_none(), "{upgrade:?}");

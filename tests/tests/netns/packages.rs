@@ -14,6 +14,8 @@ use holdfast_tests::scenario::NAME;
 use holdfast_tests::{binary, load, manifest, poll, workspace};
 
 const INSTALL: Guide = Guide(include_str!("../../../docs/guides/install.md"));
+const HOOKS: Guide = Guide(include_str!("../../../docs/guides/write-a-hook.md"));
+const ONE_WRITER: Guide = Guide(include_str!("../../../docs/guides/one-writer-at-a-time.md"));
 /// What the example's agent needs to answer, on a busy machine as well.
 const STARTING: Duration = Duration::from_secs(20);
 const ANSWER: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -65,6 +67,44 @@ fn upgrade_loses_no_answer(machine: &Booted, host: &Host) -> Result<()> {
     Ok(())
 }
 
+/// A server of PostgreSQL that asks for a password, and the file with that password.
+const DATABASE: &str = "echo '127.0.0.1:*:*:postgres:secret' > pgpass
+    cd /var/tmp && echo secret > password && programs=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1)
+    as_owner() { setpriv --reuid=postgres --regid=postgres --clear-groups $programs/\"$@\"; }
+    as_owner initdb --no-sync --locale=C --auth=scram-sha-256 --pwfile=password pg
+    as_owner pg_ctl start -D pg -l pg/log -o '-p 5432 -k /var/tmp -c holdfast.role=standby'";
+/// A command that needs a drop-in file.
+const ROUTES: &str = "[hooks.commands.routes]\n\
+    argv = ['/bin/sh', '-ec', 'ip route > /var/lib/routes/seen']\n";
+const DECLARED: &str = "apiVersion: holdfast/v1\nkind: Hook\nmetadata: { name: pg }\n\
+    spec: { type: command, command: postgresql, answers: [ping] }\n---\n\
+    apiVersion: holdfast/v1\nkind: Hook\nmetadata: { name: routes }\n\
+    spec: { type: command, command: routes, answers: [ping] }\n---\n\
+    apiVersion: holdfast/v1\nkind: Service\nmetadata: { name: db }\nspec:\n  \
+    dns: { name: db.hf.test }\n  checks: [{ name: port, type: tcp }]\n  \
+    pools: [{ name: eu, endpoints: [{ name: eu, address: \"127.0.0.1:5432\" }] }]\n";
+
+/// The hook for PostgreSQL works in the unit's sandbox, and another one with the guide's drop-in file.
+fn hooks_run_in_the_sandbox(machine: &Booted) -> Result<()> {
+    let shell = |script: &str| machine.run("bash", ["-euc", script]);
+    let holdfast = |words: &str| shell(&format!("holdfast {} {words}", API.join(" ")));
+    let [password, drop_in] = HOOKS.under("Under systemd")?;
+    shell(DATABASE)?;
+    shell(&password)?;
+    let (path, allowed) = ("/etc/holdfast/holdfast.toml", ONE_WRITER.block("1.", "toml")?);
+    let config = std::fs::read_to_string(machine.path(path))?;
+    std::fs::write(machine.path(path), format!("{config}\n{allowed}\n{ROUTES}"))?;
+    std::fs::write(machine.path("/root/hooks.yaml"), DECLARED)?;
+    shell("systemctl restart holdfast")?;
+    poll::until("declaring hooks", STARTING, || holdfast("apply -f hooks.yaml --yes"))?;
+    holdfast("hook test pg --service db --to eu")?;
+    shell("install -d -o holdfast /var/lib/routes")?;
+    let said = holdfast("hook test routes || true")?;
+    ensure!(said.contains("Read-only file system"), "{said}");
+    shell(&drop_in)?;
+    poll::until("the widened sandbox", STARTING, || holdfast("hook test routes")).map(drop)
+}
+
 fn removal_keeps_data_and_purging_does_not(machine: &Booted) -> Result<()> {
     let (data, config) = (machine.path("/var/lib/holdfast"), machine.path("/etc/holdfast"));
     machine.run("dpkg", ["--remove", "holdfast"])?;
@@ -96,6 +136,7 @@ fn packages_install_upgrade_without_a_lost_answer_and_leave_as_debian_expects() 
     machine.run("sh", ["-c", pages])?;
     example_answers(&machine)?;
     upgrade_loses_no_answer(&machine, &host)?;
+    hooks_run_in_the_sandbox(&machine)?;
     removal_keeps_data_and_purging_does_not(&machine)?;
 
     let [archive] = INSTALL.under("Archive")?;
