@@ -17,6 +17,7 @@ use tonic::{Request, Response, Status};
 pub(super) use self::shown::list;
 use super::overrides::{optional, reasoned, rule_names};
 use super::registry::inside;
+use super::slos::computed;
 use super::{named, service_id};
 use crate::context::{Context, at};
 use crate::refusal::Refusal;
@@ -93,7 +94,8 @@ impl PlanService for Runs {
         let call = self.0.call(request)?;
         let asked = request_of(call.body.terms.as_ref(), "dry run".to_owned())?;
         let view = self.0.view(call.body.consistency, call.within).await?;
-        let dry = self.0.deps.agreement.dry_run(&asked).map_err(Refusal::from)?;
+        let agreement = self.0.deps.agreement.clone();
+        let dry = computed(move || agreement.dry_run(&asked).map_err(Refusal::from)).await?;
         Ok(at(view.answers.index, shown::preview(&view, dry)))
     }
 

@@ -56,7 +56,7 @@ impl Slos {
 }
 
 /// Computes figures beside the threads that vote, because ledgers may be many and long.
-async fn computed<T: Send + 'static>(
+pub(super) async fn computed<T: Send + 'static>(
     compute: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
     spawn_blocking(compute).await.expect("nothing here panics")

@@ -230,7 +230,8 @@ impl StateMachine {
 
     /// What a run would do, as far as the log is applied.
     pub(crate) fn dry_run(&self, request: &RunRequest) -> std::result::Result<DryRun, Rejection> {
-        self.lock().state.dry_run(request)
+        let dry_run = self.lock().state.dry_runner();
+        dry_run(request)
     }
 
     /// The latest opinions on a service, as far as the log is applied.

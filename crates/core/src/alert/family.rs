@@ -85,6 +85,8 @@ pub enum AlertFamily {
     RedundancyLost,
     /// Almost every service has lost its endpoints in a region.
     RegionDown,
+    /// An evacuation keeps services away from a region.
+    RegionEvacuated,
     /// An incident is open for longer than its rule allows.
     ResolutionLate,
     /// Nobody has responded to an incident within the time of its rule.
@@ -107,7 +109,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditStoreFails,
@@ -137,6 +139,7 @@ impl AlertFamily {
         Self::ReceiverFails,
         Self::RedundancyLost,
         Self::RegionDown,
+        Self::RegionEvacuated,
         Self::ResolutionLate,
         Self::ResponseLate,
         Self::RunFailed,
@@ -218,6 +221,7 @@ impl AlertFamily {
             Self::ReceiverFails => "ReceiverFails",
             Self::RedundancyLost => "RedundancyLost",
             Self::RegionDown => "RegionDown",
+            Self::RegionEvacuated => "RegionEvacuated",
             Self::ResolutionLate => "ResolutionLate",
             Self::ResponseLate => "ResponseLate",
             Self::RunFailed => "RunFailed",
@@ -261,6 +265,7 @@ impl AlertFamily {
             Self::ReceiverFails => "docs/runbooks/receiver-fails.md",
             Self::RedundancyLost => "docs/runbooks/redundancy-lost.md",
             Self::RegionDown => "docs/runbooks/region-down.md",
+            Self::RegionEvacuated => "docs/runbooks/region-evacuated.md",
             Self::ResolutionLate | Self::ResponseLate => "docs/runbooks/incident-late.md",
             Self::RunFailed | Self::RunNotice | Self::RunWaits => "docs/runbooks/run-stopped.md",
             Self::ServiceDegraded => "docs/runbooks/service-degraded.md",
@@ -300,7 +305,7 @@ impl AlertFamily {
             | Self::ServiceDegraded
             | Self::ServiceDown => Scope::Service,
             Self::PlanNotReady => Scope::Plan,
-            Self::RegionDown => Scope::Region,
+            Self::RegionDown | Self::RegionEvacuated => Scope::Region,
             Self::SilenceEnds => Scope::Alert,
             Self::JourneyFails => Scope::Journey,
             Self::ZoneStale => Scope::Zone,
@@ -370,6 +375,7 @@ impl AlertFamily {
             | Self::ObserverSilent
             | Self::PauseEnds
             | Self::RegionDown
+            | Self::RegionEvacuated
             | Self::SilenceEnds => Severity::Warning,
         }
     }

@@ -25,6 +25,9 @@ use crate::safety::RuleRefusal;
 use crate::spec::{Address, Policy, Service};
 use crate::time::Timestamp;
 
+/// Name of the built-in plan that leaves a region.
+pub(crate) const EVACUATE: &str = "evacuate";
+
 /// Pools to which a plan leads the clients of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PoolLayout {
@@ -148,6 +151,11 @@ impl Guidance {
     /// Returns `true` if the placement drains this pool.
     pub fn drains(&self, pool: &PoolName) -> bool {
         self.placement.as_ref().is_some_and(|placed| placed.layout.drained.contains(pool))
+    }
+
+    /// Returns `true` if an evacuation drains this pool.
+    pub(crate) fn evacuates(&self, pool: &PoolName) -> bool {
+        self.drains(pool) && self.placement.iter().all(|placed| placed.plan.as_str() == EVACUATE)
     }
 
     /// Returns `true` if the fault counts this endpoint as down.

@@ -332,6 +332,16 @@ impl PlanRun {
         self.spec.steps.get(usize::from(record.step))
     }
 
+    /// Returns `true` if a person may let the run go on without a step.
+    ///
+    /// Steps behind a move rely on it. If only moves follow, one service must not stop a region.
+    pub fn may_override(&self, record: &StepRecord) -> bool {
+        let moves = |step: &PlanStep| step.r#type.places();
+        let mut rest = self.spec.steps.iter().skip(usize::from(record.step));
+        !self.declared(record).is_some_and(moves)
+            || self.spec.region.is_some() && !record.undo && rest.all(moves)
+    }
+
     /// Returns the services for which an open step waits for a look from outside.
     pub fn unverified(&self) -> impl Iterator<Item = &ServiceId> {
         let verifies = move |record: &&StepRecord| {

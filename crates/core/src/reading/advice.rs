@@ -147,6 +147,9 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ReceiverFails) => format!("receiver {subject} accepts no notifications"),
         Some(F::RedundancyLost) => what_is_left(view, key, service),
         Some(F::RegionDown) => format!("almost every endpoint in region {subject} is down"),
+        Some(F::RegionEvacuated) => {
+            format!("region {subject} is evacuated, until somebody ends that")
+        }
         Some(F::ResolutionLate) => format!("incident {subject} is open for too long"),
         Some(F::ResponseLate) => format!("nobody has responded to incident {subject} in time"),
         Some(F::RunFailed | F::RunNotice | F::RunWaits) => about_run(view, service, part),
@@ -296,6 +299,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
         },
         (Some(F::PlanNotReady), _) => format!("holdfast plan check {subject}"),
         (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
+        (Some(F::RegionEvacuated), _) => format!("holdfast region return {subject} --dry-run"),
         (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
         (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),
         (Some(F::RunFailed | F::RunNotice | F::RunWaits), _) => {

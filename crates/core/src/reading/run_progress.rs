@@ -49,8 +49,7 @@ pub fn next_step(view: &View, run: &PlanRun) -> String {
     let awaited = awaited(view, run);
     let run = awaited.unwrap_or(run);
     let mut blocked = run.open_steps().filter(|step| step.state == StepState::Blocked);
-    // Nobody can override a move.
-    let is_move = blocked.any(|step| run.declared(step).is_some_and(|step| step.r#type.places()));
+    let is_needed = blocked.any(|step| !run.may_override(step));
     let (id, resume) = (run.id, format!("holdfast plan resume {}", run.id));
     let remedy = if awaited.is_some() {
         format!("remove the cause, then {resume}")
@@ -60,7 +59,7 @@ pub fn next_step(view: &View, run: &PlanRun) -> String {
     match run.state {
         RunState::Paused => resume,
         RunState::Waiting => format!("holdfast plan approve {id}"),
-        RunState::Blocked if is_move => remedy,
+        RunState::Blocked if is_needed => remedy,
         RunState::Blocked => {
             format!("{remedy}; or holdfast plan approve {id} --override --reason TEXT")
         }

@@ -98,7 +98,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
         let holding = journey.map(|journey| of_journey(data, &regions, name, journey));
         all.extend(holding.unwrap_or_default());
     }
-    for region in regions.down().filter(|_| data.logic_version >= WARNS_EARLY) {
+    for region in regions.troubled().filter(|_| data.logic_version >= WARNS_EARLY) {
         let key = region_down(region.as_str());
         let below = all.values().filter(|condition| condition.causes.contains(&key));
         let worst = below.map(|condition| condition.severity).max().unwrap_or_default();

@@ -5,6 +5,7 @@
 //! ```
 //!
 //! `RegionDown` is as severe as the worst alert that it explains, so it hides all of them.
+//! `RegionEvacuated` reminds people of an evacuation, which does not expire.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -32,7 +33,7 @@ pub(super) fn region_of(key: &AlertKey) -> Option<RegionName> {
 
 /// Returns the conditions that hold for a region whose worst alert has this severity.
 ///
-/// If no route takes the alert, people hear of each service, and nobody misses it. So there is none
+/// If no route takes `RegionDown`, people hear of each service, and nobody misses it. So there is none
 /// then, unless nobody has declared a route.
 pub(super) fn of_region(
     regions: &RegionIndex,
@@ -47,13 +48,18 @@ pub(super) fn of_region(
     if regions.is_down(region) && is_heard {
         holding.insert(region_down(region.as_str()), condition);
     }
+    if regions.is_evacuated(region) {
+        let family = AlertFamily::RegionEvacuated;
+        let condition = Condition::new(family, family.severity(None), labels);
+        holding.insert(AlertKey::new(family.label(), region.as_str()), condition);
+    }
     holding
 }
 
 impl State {
-    /// Marks every region that is down for a comparison.
+    /// Marks every region that is down or evacuated for a comparison.
     pub(super) fn uncheck_regions(&mut self) {
-        self.unchecked.regions.extend(self.index.regions.down().cloned());
+        self.unchecked.regions.extend(self.index.regions.troubled().cloned());
     }
 
     /// Counts what changed services have in each region, and adds all services of regions that

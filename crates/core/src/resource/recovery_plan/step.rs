@@ -37,7 +37,7 @@ pub enum StepType {
     Lag,
     /// Waits until the target has enough headroom.
     Capacity,
-    /// Takes the pools that are left out of the answer.
+    /// Takes the pools that are left out of the answer, and may wait until their clients have gone.
     Drain,
     /// Calls a hook.
     Hook,
@@ -113,7 +113,8 @@ impl StepType {
             Self::Notify => (&["message"], &["once"]),
             Self::Approval => (&[], &["message", "by_other", "once"]),
             Self::Plan => (&["plan"], &[]),
-            Self::Drain | Self::Release | Self::WaitTtl | Self::Verify => (&[], &[]),
+            Self::Drain => (&[], &["hook", "duration"]),
+            Self::Release | Self::WaitTtl | Self::Verify => (&[], &[]),
         }
     }
 }
@@ -365,6 +366,11 @@ impl PlanStep {
                 "max_errors",
                 self.watches() && no_hook == self.max_errors.is_some(),
                 "goes with hook",
+            ),
+            (
+                "duration",
+                self.r#type == StepType::Drain && no_hook == self.duration.is_some(),
+                "goes with hook, which counts the clients that are left",
             ),
             ("services", is_whole && !self.services.is_empty(), "the step is for all services"),
         ];

@@ -31,8 +31,15 @@ impl Count {
     }
 }
 
-/// Endpoints of a service by region.
-type Counts = BTreeMap<RegionName, Count>;
+/// What a service has in a region.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Presence {
+    endpoints: Count,
+    is_evacuated: bool,
+}
+
+/// What a service has in each region.
+type Counts = BTreeMap<RegionName, Presence>;
 
 /// What services have in a region.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -41,6 +48,8 @@ struct Region {
     endpoints: usize,
     /// Number of services that have lost the region.
     lost: usize,
+    /// Number of services that an evacuation keeps away from the region.
+    evacuated: usize,
 }
 
 impl Region {
@@ -49,12 +58,19 @@ impl Region {
         services.all >= FEWEST_SERVICES && self.endpoints >= FEWEST_ENDPOINTS && services.is_lost()
     }
 
+    /// Returns what the alerts of the region are about: whether it is down, and evacuated.
+    fn troubles(&self) -> [bool; 2] {
+        [self.is_down(), self.evacuated > 0]
+    }
+
     /// Replaces what a service has in the region.
-    fn replace(&mut self, id: &ServiceId, before: Option<&Count>, after: Option<&Count>) {
-        let endpoints = |count: Option<&Count>| count.map_or(0, |count| count.all);
-        let lost = |count: Option<&Count>| usize::from(count.is_some_and(|one| one.is_lost()));
-        self.endpoints = self.endpoints + endpoints(after) - endpoints(before);
-        self.lost = self.lost + lost(after) - lost(before);
+    fn replace(&mut self, id: &ServiceId, before: Option<&Presence>, after: Option<&Presence>) {
+        let [old, new] = [before, after].map(|presence| presence.copied().unwrap_or_default());
+        let lost = |presence: Presence| usize::from(presence.endpoints.is_lost());
+        self.endpoints = self.endpoints + new.endpoints.all - old.endpoints.all;
+        self.lost = self.lost + lost(new) - lost(old);
+        self.evacuated =
+            self.evacuated + usize::from(new.is_evacuated) - usize::from(old.is_evacuated);
         if after.is_some() {
             self.services.insert(id.clone());
         } else {
@@ -85,9 +101,15 @@ impl RegionIndex {
         self.regions.get(region).is_some_and(Region::is_down)
     }
 
-    /// Returns the regions that are down.
-    pub(in crate::state) fn down(&self) -> impl Iterator<Item = &RegionName> {
-        self.regions.iter().filter(|(_, region)| region.is_down()).map(|(name, _)| name)
+    /// Returns `true` if an evacuation keeps a service away from a region.
+    pub(in crate::state) fn is_evacuated(&self, region: &RegionName) -> bool {
+        self.regions.get(region).is_some_and(|region| region.evacuated > 0)
+    }
+
+    /// Returns the regions that are down or evacuated.
+    pub(in crate::state) fn troubled(&self) -> impl Iterator<Item = &RegionName> {
+        let troubled = self.regions.iter().filter(|(_, region)| region.troubles().contains(&true));
+        troubled.map(|(name, _)| name)
     }
 
     /// Returns the services with endpoints in a region.
@@ -118,7 +140,7 @@ impl RegionIndex {
         regions.into_iter().min_by_key(|region| self.is_down(region))
     }
 
-    /// Counts the endpoints of a service again, and returns the regions that fail or recover by it.
+    /// Counts the endpoints of a service again, and returns the regions whose troubles change by it.
     pub(super) fn count(
         &mut self,
         id: &ServiceId,
@@ -133,9 +155,9 @@ impl RegionIndex {
         let names: BTreeSet<&RegionName> = before.keys().chain(after.keys()).collect();
         for name in names {
             let region = self.regions.entry(name.clone()).or_default();
-            let was_down = region.is_down();
+            let troubles = region.troubles();
             region.replace(id, before.get(name), after.get(name));
-            if region.is_down() != was_down {
+            if region.troubles() != troubles {
                 turned.push(name.clone());
             }
             if region.services.is_empty() {
@@ -158,9 +180,10 @@ fn counts(service: &ServiceState) -> Counts {
         let Some(region) = &pool.region else { continue };
         let state = service.endpoints.get(&endpoint.name);
         let is_down = state.is_some_and(|state| state.verdict == Verdict::Down);
-        let count = counts.entry(region.clone()).or_default();
-        count.all += 1;
-        count.down += usize::from(is_down);
+        let presence = counts.entry(region.clone()).or_default();
+        presence.endpoints.all += 1;
+        presence.endpoints.down += usize::from(is_down);
+        presence.is_evacuated |= service.guidance.evacuates(&pool.name);
     }
     counts
 }
@@ -175,7 +198,8 @@ mod tests {
         let mut region = Region::default();
         for (number, (all, down)) in services.iter().enumerate() {
             let id = ServiceId::new(&alloc::format!("s{number}")).expect("an id");
-            region.replace(&id, None, Some(&Count { all: *all, down: *down }));
+            let endpoints = Count { all: *all, down: *down };
+            region.replace(&id, None, Some(&Presence { endpoints, is_evacuated: false }));
         }
         region.is_down()
     }

@@ -205,6 +205,13 @@ impl State {
         }
     }
 
+    /// Returns a copy for reading, whose index has only the orders and the safety rules.
+    pub(in crate::state) fn with_orders_and_rules(&self) -> Self {
+        let (orders, rules) = (self.index.orders.clone(), self.index.rules.clone());
+        let index = Guarded(Index { orders, rules, ..Index::default() });
+        Self { data: self.data.clone(), index, ..Self::new(self.data.group) }
+    }
+
     /// Counts what a changed service has in each region, and returns those that fail or recover.
     pub(in crate::state) fn count_regions(&mut self, id: &ServiceId) -> Vec<RegionName> {
         let service = self.data.0.services.get(id);

@@ -106,8 +106,8 @@ fn steps(plan: &RecoveryPlan, last: Option<&PlanRun>, waves: usize) -> Duration 
     });
     let recovery = side_by_side(&plan.steps, |place, step| match place {
         _ if place > end => Duration::ZERO,
-        // All clients have moved when the watch of the last share begins.
-        _ if place == last_move && step.r#type == T::Ramp => step.length() - step.hold(),
+        // All clients have moved when the watch of the last share, or the wait of a drain, begins.
+        _ if place == last_move && moves(step) => step.length() - step.hold(),
         _ => length(place, step),
     });
     let earlier = u32::try_from(waves.saturating_sub(1)).unwrap_or(u32::MAX);

@@ -266,7 +266,7 @@ impl State {
             let next_step = format!("have somebody else run `holdfast plan approve {}`", run.id);
             return Err(Rejection::Denied { problem, next_step });
         }
-        if step.r#type.places() {
+        if !run.may_override(record) {
             let problem = format!("later steps rely on {name}, which is blocked: {}", record.note);
             let next_step = format!("remove the cause, then `holdfast plan resume {}`", run.id);
             return Err(refused(problem, next_step));

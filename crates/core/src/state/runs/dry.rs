@@ -27,6 +27,12 @@ impl State {
         Ok(DryRun { plan: run.plan, targets: run.targets, left_out: run.left_out, steps })
     }
 
+    /// Returns [`Self::dry_run`] on a cheap copy of the state, so no entry waits for a large plan.
+    pub fn dry_runner(&self) -> impl Fn(&RunRequest) -> Result<DryRun, Rejection> + use<> {
+        let copy = self.with_orders_and_rules();
+        move |request: &RunRequest| copy.dry_run(request)
+    }
+
     fn dry_steps(&self, run: &PlanRun, request: &RunRequest) -> Vec<DryStep> {
         let mut steps = Vec::new();
         for (wave, _, step) in run.course((0, 0)) {
@@ -103,7 +109,7 @@ impl State {
             StepType::Drain | StepType::Switch | StepType::Ramp => {
                 let share = step.shares.first().copied().or(step.share).unwrap_or(100);
                 let layout = self.layout_for((id, target), step, share);
-                layout.pool.as_ref().map_or(Ok(()), |pool| self.check_up(id, pool))?;
+                self.check_way(id, &layout)?;
                 let (plan, overriding) = (&run.plan, run.override_rules.as_slice());
                 let request = PlaceRequest { plan, run: run.id.0, layout, overriding };
                 self.may_place(id, &request).map_err(|refused| refused.to_string())
@@ -152,7 +158,12 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
             format!("wait for {} % of headroom in pool {to}{asking}", step.needs.unwrap_or(100))
         }
         StepType::Drain => {
-            format!("drain [{}]", listed(target.from.iter().map(ToString::to_string).collect()))
+            let pools = listed(target.from.iter().map(ToString::to_string).collect());
+            let counter = if target.ungraceful { &step.ungraceful_hook } else { &step.hook };
+            let waiting = counter
+                .as_ref()
+                .map(|_| format!(", and wait up to {hold} for its clients{asking}"));
+            format!("drain [{pools}]{}", waiting.unwrap_or_default())
         }
         StepType::Switch => format!("lead {} % to pool {to}", step.share.unwrap_or(100)),
         StepType::Ramp => {

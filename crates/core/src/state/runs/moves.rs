@@ -4,14 +4,16 @@
 //! also be authorized, so the old one has certainly stopped before the next step begins.
 
 use alloc::format;
-use alloc::string::ToString;
+use alloc::string::{String, ToString};
 
 use super::NEXT_ENTRY;
 use super::gates::enough;
 use super::tasks::{AGAIN_AFTER, Progress, Turn, done_if};
+use crate::call::QUERY;
 use crate::decision::Served;
 use crate::guidance::{PlaceRequest, PoolLayout, Unplaceable, pools_in};
 use crate::id::{PoolName, ResourceName, ServiceId};
+use crate::overrides::Order;
 use crate::resource::{PlanStep, StepType};
 use crate::run::{FormerPlace, PlanRun, RunTarget};
 use crate::state::{State, Work};
@@ -37,11 +39,42 @@ impl State {
         layout
     }
 
+    /// Drains the old pools. With a hook, waits until their clients have left, or for the deadline.
     pub(super) fn drain_sources(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
-        if turn.target().is_some_and(|target| target.from.is_empty()) {
+        let Some(target) = turn.target().filter(|target| !target.from.is_empty()) else {
+            return Progress::Done;
+        };
+        let (at, step) = (self.data.at, turn.step);
+        let counter = if target.ungraceful { &step.ungraceful_hook } else { &step.hook };
+        if turn.task.until.is_none() {
+            match self.switch_share(work, turn, 0) {
+                Progress::Done if counter.is_some() => {}
+                other => return other,
+            }
+        }
+        if *turn.task.until.get_or_insert(at + step.hold()) <= at {
             return Progress::Done;
         }
-        self.switch_share(work, turn, 0)
+        done_if(self.number(work, turn, QUERY).is_ok_and(|clients| clients.0 <= 0))
+    }
+
+    /// Checks that the answer can follow a layout. Errors: its pools are not up, or a pin holds it.
+    pub(super) fn check_way(&self, id: &ServiceId, layout: &PoolLayout) -> Result<(), String> {
+        let is_wanted = |pool: &PoolName| {
+            layout.pool.iter().all(|wanted| wanted == pool) && !layout.drained.contains(pool)
+        };
+        let pin =
+            self.orders_of(id).find(|it| matches!(&it.order, Order::Pin(to) if !is_wanted(to)));
+        if let Some(pin) = pin {
+            return Err(format!("override {} pins another pool", pin.id));
+        }
+        if let Some(pool) = &layout.pool {
+            return self.check_up(id, pool);
+        }
+        let mut pools = self.data.services.get(id).into_iter().flat_map(|it| &it.spec.pools);
+        let has_spare =
+            pools.any(|pool| is_wanted(&pool.name) && self.check_up(id, &pool.name).is_ok());
+        if has_spare { Ok(()) } else { Err("no other pool is up".into()) }
     }
 
     pub(super) fn switch_share(
@@ -68,6 +101,10 @@ impl State {
             return Progress::Done;
         };
         let present = self.placement_of(&id).filter(|it| it.run == run && it.layout == layout);
+        let is_open = present.is_none_or(|placed| !placed.reached);
+        if is_open && let Err(problem) = self.check_way(&id, &layout) {
+            return Progress::Held(problem);
+        }
         if let Some(placed) = present {
             // The old pool is authorized again if the new one fails during the withdrawal.
             let holder = self.data.authorizations.get(&id).and_then(|grant| grant.active());
@@ -78,9 +115,6 @@ impl State {
             return done_if(
                 placed.reached && self.is_authorized(&id) && holder.is_none_or(is_there),
             );
-        }
-        if let Some(Err(problem)) = layout.pool.as_ref().map(|pool| self.check_up(&id, pool)) {
-            return Progress::Held(problem);
         }
         let before = self.former_place(&id);
         let request = PlaceRequest { plan, run, layout, overriding: &turn.run.override_rules };
@@ -198,21 +232,9 @@ impl State {
             return done_if(turn.task.until.is_none_or(|until| until <= self.data.at));
         };
         let was_placed = placed.is_some();
-        let was_released = self.placement_of(&id).is_none_or(|it| it.run != turn.run.id.0);
-        let is_exclusive = self.service_of(turn).is_some_and(|it| it.spec.is_exclusive());
-        // The end of a placement moves neither an exclusive service back nor a released one.
-        let present = self.former_place(&id).active;
-        let must_lead = (is_exclusive || was_released) && active != present;
-        // Later undo steps rely on the clients being back.
-        if let Some(pool) = active.as_ref().filter(|_| !was_placed && active != present) {
-            if self.paused_until(&id).is_some() {
-                return Progress::Held(format!("automatic moves of {id} are paused"));
-            }
-            if let Err(problem) = self.check_up(&id, pool) {
-                return Progress::Held(problem);
-            }
-        }
-        let active = active.filter(|_| must_lead || turn.task.stage > 0);
+        // Later undo steps rely on the clients being back, so they are led before the placement ends.
+        let is_away = active != self.former_place(&id).active;
+        let active = active.filter(|_| is_away || turn.task.stage > 0);
         let active = active.map(|pool| (turn.run.plan.clone(), PoolLayout::to(pool, 100)));
         let is_led = active.is_some();
         if let Some((plan, layout)) = placed.or(active) {

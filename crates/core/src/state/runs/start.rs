@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::command::{Actor, Rejection};
 use crate::event::Event;
+use crate::guidance::EVACUATE;
 use crate::id::{PoolName, ResourceName, RunId, ServiceId};
 use crate::overrides::LONGEST_REASON;
 use crate::quorum::Verdict;
@@ -17,8 +18,6 @@ use crate::spec::{Mode, Service};
 use crate::state::apply::not_found;
 use crate::state::{ServiceState, State, Work};
 
-/// Name of the built-in plan that leaves a region.
-const EVACUATE: &str = "evacuate";
 /// Name of the built-in plan that ends an evacuation.
 const RETURN: &str = "return";
 /// Most safety rules that a run overrides.
@@ -225,7 +224,7 @@ impl State {
         for service in self.services_of(&spec) {
             let id = &service.spec.id;
             let stays = match of {
-                RunOf::Region { back: true, .. } if !self.is_evacuated(service, &spec) => continue,
+                RunOf::Region { back: true, .. } if !is_evacuated(service, &spec) => continue,
                 // Only a plan of its own knows how to move a writer.
                 RunOf::Region { .. } => service.spec.is_exclusive(),
                 RunOf::Plan(_) => run.is_triggered() && !self.follows_triggers(service),
@@ -256,16 +255,6 @@ impl State {
     /// Returns `true` if neither a pause nor observe mode keeps verdicts from moving a service.
     pub(super) fn follows_triggers(&self, service: &ServiceState) -> bool {
         service.spec.failover.mode != Mode::Observe && self.paused_until(&service.spec.id).is_none()
-    }
-
-    /// Returns `true` if an evacuation keeps a service away from the place that a plan returns to.
-    fn is_evacuated(&self, service: &ServiceState, plan: &RecoveryPlan) -> bool {
-        let placed = self.placement_of(&service.spec.id).filter(|it| it.plan.as_str() == EVACUATE);
-        placed.is_some_and(|placed| {
-            plan.destinations(&service.spec)
-                .iter()
-                .any(|pool| placed.layout.drained.contains(&pool.name))
-        })
     }
 
     /// Returns the pools that a service leaves and goes to; `None` if it lacks a declared one.
@@ -335,6 +324,11 @@ impl State {
         }
         Ok(())
     }
+}
+
+/// Returns `true` if an evacuation keeps a service away from the place that a plan returns to.
+fn is_evacuated(service: &ServiceState, plan: &RecoveryPlan) -> bool {
+    plan.destinations(&service.spec).iter().any(|pool| service.guidance.evacuates(&pool.name))
 }
 
 /// Returns a service that two runs have in common.

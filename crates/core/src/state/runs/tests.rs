@@ -1,5 +1,6 @@
 //! Runs of plans, in a group that is restored from its snapshot after every entry.
 
+mod boundaries;
 mod moves;
 mod people;
 mod regions;
@@ -94,14 +95,19 @@ impl Site {
             let (view, records) = (self.state.view(), &applied.records);
             let witness = Witness { node: AgentId(1), view: &view, records, hash: None };
             assert_eq!(checker.check(&witness), Ok(()));
-            let stored = crate::stored::encode(self.state.snapshot(), State::LOGIC_VERSION);
-            assert_eq!(stored.unlisted, None);
-            let snapshot = crate::stored::decode(&stored.bytes, stored.version).expect("readable");
-            let restored = State::restore(snapshot);
-            assert_eq!(restored.snapshot(), self.state.snapshot());
-            self.state = restored;
+            self.restore();
         }
         applied.outcome.result
+    }
+
+    /// Goes on with what a snapshot has stored.
+    fn restore(&mut self) {
+        let stored = crate::stored::encode(self.state.snapshot(), State::LOGIC_VERSION);
+        assert_eq!(stored.unlisted, None);
+        let snapshot = crate::stored::decode(&stored.bytes, stored.version).expect("readable");
+        let restored = State::restore(snapshot);
+        assert_eq!(restored.snapshot(), self.state.snapshot());
+        self.state = restored;
     }
 
     fn must(&mut self, command: Command) {
@@ -238,14 +244,25 @@ impl Site {
         served.join(" ")
     }
 
+    fn pin(&mut self, name: &str, pool: &str, lasting: Duration) {
+        let (service, order) = (named(name), crate::overrides::Order::Pin(named(pool)));
+        let (reason, ticket) = ("a test".into(), String::new());
+        self.must(Command::SetOverride { service, order, reason, lasting, ticket });
+    }
+
     fn share(&self) -> Option<u8> {
         self.service("db").guidance.placement.as_ref().map(|placed| placed.layout.share)
     }
 
     /// Returns the keys of the alerts about runs that fire.
     fn alerts(&self) -> Vec<String> {
+        self.alerts_of("Run")
+    }
+
+    /// Returns the keys of the firing alerts that begin with this text.
+    fn alerts_of(&self, prefix: &str) -> Vec<String> {
         let firing = self.state.data.alerts.iter().filter(|(_, alert)| alert.is_firing());
-        firing.map(|(key, _)| key.to_string()).filter(|key| key.starts_with("Run")).collect()
+        firing.map(|(key, _)| key.to_string()).filter(|key| key.starts_with(prefix)).collect()
     }
 }
 

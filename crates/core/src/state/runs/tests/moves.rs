@@ -156,3 +156,85 @@ fn a_rollback_waits_until_the_former_pool_is_up() {
     site.is(RunState::RolledBack, "");
     assert_eq!(site.serves("db"), "eu");
 }
+
+#[test]
+fn a_rollback_waits_for_the_end_of_a_pause() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "switch" }]));
+    site.must(Command::Pause { reason: "x".into(), lasting: MINUTE });
+    site.change(RunChange::Rollback);
+    assert_eq!((site.run(1).state, site.serves("db")), (RunState::Blocked, "us".into()));
+    site.pass(MINUTE + 3 * SECOND);
+    assert_eq!((site.run(1).state, site.serves("db")), (RunState::RolledBack, "eu".into()));
+}
+
+#[test]
+fn a_move_says_that_a_pin_holds_it() {
+    let mut site = Site::new();
+    site.pin("db", "eu", MINUTE);
+    site.go(json!([{ "type": "switch" }]));
+    site.is(RunState::Blocked, "pins another pool");
+    site.pass(MINUTE + SECOND);
+    assert_eq!((site.run(1).state, site.serves("db")), (RunState::Succeeded, "us".into()));
+}
+
+#[test]
+fn a_drain_waits_for_the_last_client_or_for_its_deadline() {
+    let steps = json!([{ "type": "drain", "hook": "pg", "duration": "5m" }]);
+    let mut site = Site::new();
+    site.go(steps.clone());
+    assert_eq!(site.serves("db"), "us");
+    site.answer("query", 12);
+    site.pass(2 * SECOND);
+    site.is(RunState::Running, "");
+    site.answer("query", 0);
+    site.is(RunState::Succeeded, "");
+
+    let mut site = Site::new();
+    site.go(steps.clone());
+    site.refuse("query");
+    site.pass(5 * MINUTE - SECOND);
+    site.is(RunState::Running, "");
+    site.pass(SECOND);
+    site.is(RunState::Succeeded, "");
+    assert!(site.calls().is_empty());
+
+    let mut site = Site::new();
+    site.see("db", &["eu"], ObserverState::Down);
+    site.go(steps);
+    site.is(RunState::Succeeded, "");
+}
+
+#[test]
+fn a_canary_share_comes_before_the_full_move_and_spares_the_rest_if_it_is_worse() {
+    for (errors, state, served) in [(1, RunState::Succeeded, "us"), (2, RunState::RolledBack, "eu")]
+    {
+        let mut site = Site::new();
+        site.go(json!([
+            { "type": "switch", "name": "canary", "share": 5 },
+            { "type": "bake", "duration": "1m", "hook": "pg", "max_errors": 1 },
+            { "type": "switch" },
+        ]));
+        site.pass(MINUTE);
+        assert_eq!((site.share(), site.serves("db")), (Some(5), "eu us".into()));
+        site.answer("query", errors);
+        assert_eq!((site.run(1).state, site.serves("db")), (state, served.into()));
+    }
+}
+
+#[test]
+fn a_side_that_is_worse_than_the_old_one_is_left_while_it_bakes() {
+    let mut site = Site::new();
+    site.go(json!([
+        { "type": "check", "hook": "pg" },
+        { "type": "switch" },
+        { "type": "bake", "duration": "10m", "hook": "pg", "max_errors": 1 },
+    ]));
+    site.answer("query", 5);
+    site.answer("query", 6);
+    site.pass(MINUTE);
+    assert_eq!(site.serves("db"), "us");
+    site.answer("query", 7);
+    site.is(RunState::RolledBack, "errors are at 7, above 6");
+    assert_eq!((site.share(), site.serves("db")), (None, "eu".into()));
+}

@@ -204,3 +204,18 @@ fn a_dry_run_says_what_each_step_would_do_now() {
     ];
     assert_eq!(told, expected);
 }
+
+#[test]
+fn a_dry_run_on_a_copy_knows_the_orders_and_the_rules() {
+    let mut site = Site::new();
+    site.plan("away", json!({ "services": ["db"], "steps": [{ "type": "drain" }] }));
+    site.pin("db", "eu", MINUTE);
+    let pinned = site.state.dry_runner();
+    site.pass(2 * MINUTE);
+    let rule = json!({ "matchers": ["service=db"], "min_regions": 2 });
+    site.declare(ResourceKind::SafetyRule, "careful", rule).expect("possible");
+    for (dry_run, wanted) in [(pinned, "pins another pool"), (site.state.dry_runner(), "careful")] {
+        let dry = dry_run(&request(RunOf::Plan(named("away")))).expect("possible");
+        assert!(dry.steps[0].problem.as_ref().is_some_and(|it| it.contains(wanted)), "{dry:?}");
+    }
+}

@@ -106,3 +106,32 @@ fn a_return_ends_the_evacuation_of_its_own_region_only() {
     site.start(of("us", None, true)).expect("possible");
     assert_eq!(site.share(), None);
 }
+
+#[test]
+fn people_are_reminded_of_an_evacuation_until_its_last_service_has_returned() {
+    let mut site = Site::with([declared("db"), needing("shop", "db")].into());
+    site.start(evacuation(false, None)).expect("possible");
+    site.pass(3 * 24 * 60 * MINUTE);
+    assert_eq!(site.alerts_of("Region"), ["RegionEvacuated/eu"]);
+    site.see("shop", &["eu"], ObserverState::Down);
+    site.start(evacuation(true, None)).expect("possible");
+    assert_eq!(site.run(2).state, RunState::Blocked, "nobody returns to a pool that is down");
+    assert_eq!(site.alerts_of("Region"), ["RegionEvacuated/eu"]);
+    site.see("shop", &["eu"], ObserverState::Up);
+    assert_eq!((site.run(2).state, site.alerts_of("Region").len()), (RunState::Succeeded, 0));
+}
+
+#[test]
+fn a_person_lets_an_evacuation_go_on_without_a_service_that_has_nowhere_to_go() {
+    let mut site = Site::with([declared("cart"), declared("db"), needing("shop", "db")].into());
+    site.see("cart", &["us"], ObserverState::Down);
+    site.start(evacuation(false, None)).expect("possible");
+    site.change(RunChange::Override);
+    site.is(RunState::Blocked, "step drain of wave 1 is blocked: cart: no other pool is up");
+    assert_eq!(["cart", "db", "shop"].map(|name| site.serves(name)), ["eu", "us", "eu"]);
+    site.change(RunChange::Override);
+    site.is(RunState::Succeeded, "");
+    site.see("cart", &["us"], ObserverState::Up);
+    site.pass(10 * MINUTE);
+    assert_eq!(["cart", "db", "shop"].map(|name| site.serves(name)), ["eu", "us", "us"]);
+}

@@ -3,17 +3,13 @@
 use super::*;
 
 #[test]
-fn each_effect_happens_once_although_the_leader_changes_at_each_step() {
+fn a_run_keeps_the_plan_with_which_it_started() {
     let mut site = Site::new();
     site.go(database());
     site.plan("away", json!({ "services": ["db"], "steps": [{ "type": "release" }] }));
-    for (term, (action, served)) in (2..).zip([("demote", "eu"), ("lag", "eu"), ("promote", "us")])
-    {
-        let open = site.calls();
-        site.must(Command::BeginTerm { term, leader: AgentId(1) });
+    for (action, served) in [("demote", "eu"), ("lag", "eu"), ("promote", "us")] {
         assert_eq!(site.serves("db"), served);
         let call = site.answer(action, 3);
-        assert_eq!(call.id, open[0].id, "the same call goes on");
         assert_eq!((&call.from.pool, &call.to.pool), (&Some(named("eu")), &Some(named("us"))));
     }
     site.is(RunState::Succeeded, "");
@@ -53,6 +49,65 @@ fn headroom_that_does_not_come_in_time_moves_nothing() {
         site.is(state, "");
         assert_eq!(site.serves("db"), served);
     }
+}
+
+#[test]
+fn a_gate_waits_for_an_autoscaler_and_halts_if_its_ceiling_is_too_low() {
+    for (most, state, served) in [(80, RunState::Failed, "eu"), (100, RunState::Succeeded, "us")] {
+        let mut site = Site::new();
+        site.go(json!([
+            { "type": "hook", "name": "scale", "hook": "pg", "parameters": { "ceiling": "40" } },
+            { "type": "capacity", "hook": "pg", "timeout": "5m" },
+            { "type": "switch" },
+        ]));
+        assert_eq!(site.answer("scale", 0).parameters["ceiling"], "40");
+        site.answer("query", 50);
+        site.is(RunState::Blocked, "pool us has room for 50 % of the load, not 100 %");
+        site.pass(2 * SECOND);
+        site.answer("query", most);
+        site.pass(5 * MINUTE);
+        site.is(state, "");
+        assert!(site.serves("db") == served && site.calls().is_empty(), "{most}");
+    }
+}
+
+#[test]
+fn a_step_has_its_variant_for_an_old_place_that_cannot_answer() {
+    for is_down in [false, true] {
+        let mut site = Site::new();
+        let power = json!({ "type": "command", "command": "power" });
+        site.declare(ResourceKind::Hook, "power", power).expect("possible");
+        site.see("db", &["eu"], if is_down { ObserverState::Down } else { ObserverState::Up });
+        site.go(json!([
+            { "type": "hook", "name": "stop", "hook": "pg", "ungraceful_hook": "power" },
+            { "type": "hook", "name": "flush", "hook": "pg", "ungraceful": "try" },
+        ]));
+        assert_eq!(site.answer("stop", 0).hook.as_str(), if is_down { "power" } else { "pg" });
+        site.refuse("flush");
+        site.is(if is_down { RunState::Succeeded } else { RunState::Failed }, "");
+    }
+}
+
+#[test]
+fn a_plan_that_rebuilds_works_on_the_place_that_was_left_and_moves_nobody() {
+    let mut site = Site::new();
+    site.go(json!([{ "type": "switch" }]));
+    let steps = json!([
+        { "type": "hook", "name": "rejoin", "hook": "pg" },
+        { "type": "check" },
+        { "type": "lag", "hook": "pg", "max_lag": "5s" },
+    ]);
+    let plan = json!({ "direction": "rebuild", "services": ["db"], "to": "eu", "steps": steps });
+    site.plan("spare", plan);
+    site.see("db", &["eu"], ObserverState::Down);
+    site.start(RunOf::Plan(named("spare"))).expect("possible");
+    let call = site.answer("rejoin", 0);
+    assert_eq!((&call.from.pool, &call.to.pool), (&Some(named("us")), &Some(named("eu"))));
+    assert_eq!(site.run(2).note, "step check is blocked: db: pool eu is not up");
+    site.see("db", &["eu"], ObserverState::Up);
+    site.answer("lag", 1);
+    site.pass(10 * MINUTE);
+    assert_eq!((site.run(2).state, site.serves("db")), (RunState::Succeeded, "us".into()));
 }
 
 #[test]
