@@ -29,6 +29,8 @@ const SILENCE: Duration = Duration::from_secs(60);
 pub enum Answer {
     /// It accepts the notification.
     Accept,
+    /// It accepts the notification, and answers with this body.
+    Say(&'static str),
     /// It refuses the notification with this status code.
     Refuse(u16),
     /// It answers 429, and asks for a pause of so many seconds.
@@ -186,7 +188,7 @@ fn hear(stream: TcpStream, from: IpAddr, memory: &Mutex<Memory>) -> Result<()> {
         memory.answers.pop_front().unwrap_or(usual)
     };
     let (status, header) = match answer {
-        Answer::Accept => (200, String::new()),
+        Answer::Accept | Answer::Say(_) => (200, String::new()),
         Answer::Refuse(status) => (status, String::new()),
         Answer::Pause(seconds) => (429, format!("retry-after: {seconds}\r\n")),
         Answer::Hold => {
@@ -196,8 +198,9 @@ fn hear(stream: TcpStream, from: IpAddr, memory: &Mutex<Memory>) -> Result<()> {
         Answer::Cut => return Ok(()),
     };
     // Slack's word for a message that it took.
-    let head = format!("HTTP/1.1 {status} -\r\n{header}content-length: 2\r\nconnection: close");
-    stream.get_mut().write_all(format!("{head}\r\n\r\nok").as_bytes())?;
+    let body = if let Answer::Say(body) = answer { body } else { "ok" };
+    let head = format!("HTTP/1.1 {status} -\r\n{header}content-length: {}", body.len());
+    stream.get_mut().write_all(format!("{head}\r\nconnection: close\r\n\r\n{body}").as_bytes())?;
     Ok(())
 }
 

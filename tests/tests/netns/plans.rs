@@ -1,5 +1,8 @@
 //! Recovery plans by their guide: the leader dies at each step that waits, and then a region is left in waves.
 
+mod cut;
+mod leaders;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -37,6 +40,17 @@ fn manners(heard: &Heard) -> Answer {
 
 fn does(scene: &Scene, command: &str) -> Result<String> {
     Reader { host: scene.cluster.client.clone(), dir: scene.dir() }.does(command)
+}
+
+/// Starts an ear, and declares it as the hook `site`.
+fn hook(scene: &mut Scene) -> Result<Ear> {
+    let ear = Ear::start(&mut scene.lab, EAR)?;
+    scene.cluster.apply(&format!(
+        "apiVersion: holdfast/v1\nkind: Hook\nmetadata: {{ name: site }}\n\
+         spec: {{ type: webhook, url: \"{}\", secrets: [\"{SECRET}\"] }}\n",
+        ear.url()
+    ))?;
+    Ok(ear)
 }
 
 fn calls(ear: &Ear, action: &str) -> Vec<Heard> {
@@ -118,11 +132,13 @@ fn outlive_leaders(scene: &mut Scene, ear: &Ear) -> Result<()> {
     scene.await_everywhere(&scene.answer_eu())
 }
 
+/// Returns a pool in the region of its name.
+fn pool(name: &str, address: Ipv4Addr) -> String {
+    let endpoint = format!("{{ name: {name}, address: \"{address}:{HTTP}\" }}");
+    format!("{{ name: {name}, region: {name}, endpoints: [{endpoint}] }}")
+}
+
 fn region(scene: &Scene) -> String {
-    let pool = |name: &str, address: Ipv4Addr| {
-        let endpoint = format!("{{ name: {name}, address: \"{address}:{HTTP}\" }}");
-        format!("{{ name: {name}, region: {name}, endpoints: [{endpoint}] }}")
-    };
     let (eu, us) = (pool("eu", scene.eu.address()), pool("us", scene.us.address()));
     let mut text = LEAVE.to_owned();
     for number in 0..SERVICES {
@@ -182,13 +198,8 @@ fn leave_in_waves(scene: &Scene, ear: &Ear) -> Result<()> {
 fn a_run_outlives_its_leaders_and_two_hundred_services_move_in_waves() -> Result<()> {
     bare_scenario(|scene| {
         scene.declare_shop()?;
-        let ear = Ear::start(&mut scene.lab, EAR)?;
+        let ear = hook(scene)?;
         ear.answer_by(manners);
-        scene.cluster.apply(&format!(
-            "apiVersion: holdfast/v1\nkind: Hook\nmetadata: {{ name: site }}\n\
-             spec: {{ type: webhook, url: \"{}\", secrets: [\"{SECRET}\"] }}\n",
-            ear.url()
-        ))?;
         outlive_leaders(scene, &ear)?;
         leave_in_waves(scene, &ear)?;
         Ok(ear)

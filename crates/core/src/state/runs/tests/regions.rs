@@ -54,6 +54,23 @@ fn a_step_for_all_is_taken_before_the_first_wave_or_behind_the_last() {
 }
 
 #[test]
+fn a_canary_name_that_fails_keeps_the_real_one_where_it_is() {
+    let mut site = Site::with([declared("canary"), declared("db")].into());
+    let steps = json!([
+        { "type": "switch", "name": "first", "services": ["canary"] },
+        { "type": "bake", "duration": "1m", "services": ["canary"] },
+        { "type": "switch" },
+    ]);
+    site.plan("away", json!({ "services": ["canary", "db"], "steps": steps }));
+    site.start(RunOf::Plan(named("away"))).expect("possible");
+    assert_eq!(["canary", "db"].map(|name| site.serves(name)), ["us", "eu"]);
+    site.see("canary", &["us"], ObserverState::Down);
+    site.pass(2 * MINUTE);
+    site.is(RunState::RolledBack, "canary: pool us is down");
+    assert_eq!(["canary", "db"].map(|name| site.serves(name)), ["eu", "eu"]);
+}
+
+#[test]
 fn a_region_that_is_down_starts_its_plan_once() {
     let mut site = Site::with((0..9).map(|number| declared(&format!("s{number}"))).collect());
     let steps = json!([{ "type": "drain" }]);

@@ -52,6 +52,18 @@ fn headroom_that_does_not_come_in_time_moves_nothing() {
 }
 
 #[test]
+fn a_gate_that_asks_lets_a_person_decide_after_its_timeout() {
+    let mut site = Site::new();
+    let gate = json!({ "type": "capacity", "headroom": 60, "timeout": "1m", "on_failure": "ask" });
+    site.go(json!([gate, { "type": "switch" }]));
+    site.pass(60 * MINUTE);
+    site.is(RunState::Blocked, "not done after 1m: db: pool us has room for 60 %");
+    assert_eq!((site.serves("db"), site.alerts()), ("eu".into(), ["RunWaits/1".into()].into()));
+    site.change(RunChange::Override);
+    assert_eq!((site.run(1).state, site.serves("db")), (RunState::Succeeded, "us".into()));
+}
+
+#[test]
 fn a_gate_waits_for_an_autoscaler_and_halts_if_its_ceiling_is_too_low() {
     for (most, state, served) in [(80, RunState::Failed, "eu"), (100, RunState::Succeeded, "us")] {
         let mut site = Site::new();
