@@ -385,10 +385,12 @@ impl ServiceState {
         let (share, is_whole) = (placed.layout.share, placed.is_whole());
         let (preferred, share) = match self.spec.policy {
             Policy::Failover if is_whole => (Some(pool), None),
+            // The service was declared anew during a ramp, and takes no share any more.
+            _ if !is_whole && placed.layout.check(&self.spec).is_err() => {
+                (placed.from.as_ref(), None)
+            }
             // During a ramp, the rest stays where it was.
             Policy::Failover => (placed.from.as_ref(), Some((pool, share))),
-            // The service was declared anew during a ramp.
-            Policy::Steered(_) if !is_whole => (None, None),
             _ => (None, Some((pool, share))),
         };
         Guide { preferred, share, ..Guide::default() }

@@ -112,6 +112,26 @@ fn a_sticky_client_moves_once_during_a_ramp() {
 }
 
 #[test]
+fn a_service_that_is_declared_anew_during_a_ramp_gets_no_share_that_it_would_refuse() {
+    let changes: [fn(&mut Service); 2] = [
+        |service| service.pools[1].endpoints[0].address = Address::Name(named("us.example.net")),
+        |service| {
+            service.failover.exclusive = Some(crate::spec::Exclusive::default());
+            service.failover.failback = crate::spec::Failback::Manual;
+        },
+    ];
+    for change in changes {
+        let mut shop = Shop::new(|_| {});
+        shop.place(to("us", 50)).expect("possible");
+        let mut service = Service::clone(&shop.service().spec);
+        change(&mut service);
+        shop.apply(Command::ApplyService { service, if_revision: None }).expect("possible");
+        shop.up("us");
+        assert_eq!(shop.serves(), "eu");
+    }
+}
+
+#[test]
 fn each_side_of_a_split_takes_over_from_the_other() {
     let mut shop = Shop::new(|_| {});
     shop.down("ap");
