@@ -464,6 +464,7 @@ impl State {
     /// Carries out everything that is due.
     fn expire(&mut self, work: &mut Work<'_>) {
         let at = self.data.at;
+        self.notice_standstill();
         self.expire_orders(work, at);
         self.expire_resources(work, at);
         self.turn_windows(work);

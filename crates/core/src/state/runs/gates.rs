@@ -1,6 +1,7 @@
 //! Gates and watches: judge the target by fresh verdicts, its replication lag, headroom and errors.
 //!
-//! Silence opens no gate, and it is no reason to return.
+//! Silence opens no gate, and it is no reason to return. Neither does a verdict from before an
+//! election or a standstill open one: observers report first, and a watch goes on for a while.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,10 +13,18 @@ use crate::id::{EndpointName, PoolName, ServiceId};
 use crate::overrides::Order;
 use crate::quorum::Verdict;
 use crate::resource::{HookNumber, Period, PlanStep};
-use crate::run::Headroom;
+use crate::run::{Headroom, StepTask};
 use crate::spec::{Endpoint, Pool};
 use crate::state::judge::{Observers, is_heartbeat};
 use crate::state::{ServiceState, State, Work};
+use crate::time::Timestamp;
+
+/// Delay of a run's deadline from which the group counts as having stood still.
+const STANDSTILL: Duration = Duration::from_secs(2);
+/// Longest part of a warm-up for which gates and moves wait.
+const LONGEST_WARM_UP: Duration = Duration::from_secs(5);
+/// Longest time for which a watch goes on after a warm-up.
+const WATCHED_AGAIN: Duration = Duration::from_secs(60);
 
 /// Returns the longest lag that a gate lets pass. Errors: none is declared.
 pub(super) fn lag_limit(step: &PlanStep, service: &ServiceState) -> Result<Duration, String> {
@@ -33,6 +42,29 @@ pub(super) fn enough(pool: &PoolName, has: Option<HookNumber>, needs: u16) -> Re
 }
 
 impl State {
+    /// Begins a warm-up if an open run is long overdue: its entry may come before `BeginTerm`, or without it.
+    pub(in crate::state) fn notice_standstill(&mut self) {
+        let at = self.data.at;
+        let mut dues =
+            self.data.runs.values().filter(|run| run.is_open()).filter_map(|run| run.due);
+        if dues.any(|due| at.since(due) > STANDSTILL) {
+            let data = self.data.unindexed();
+            *data.warm_up_until = (at + data.settings.warm_up).max(*data.warm_up_until);
+        }
+    }
+
+    /// Returns the time from which runs trust verdicts again after the last warm-up began.
+    fn trusted_from(&self) -> Timestamp {
+        self.data.warm_up_until.before(self.data.settings.warm_up.saturating_sub(LONGEST_WARM_UP))
+    }
+
+    /// Returns `true` if verdicts may still be old, and has the task look again afterwards.
+    pub(super) fn awaits_observers(&self, task: &mut StepTask) -> bool {
+        let trusted = Some(self.trusted_from()).filter(|from| *from > self.data.at);
+        task.retry_at = task.retry_at.max(trusted);
+        trusted.is_some()
+    }
+
     /// Returns the verdict that an order forces, or else the fresh one.
     fn sure_verdict(&self, service: &ServiceState, pool: &Pool, name: &EndpointName) -> Verdict {
         let forced = self.orders_of(&service.spec.id).filter_map(|order| match &order.order {
@@ -116,6 +148,9 @@ impl State {
         if let Err(problem) = self.check_up(&id, &to) {
             return Progress::Held(problem);
         }
+        if self.awaits_observers(turn.task) {
+            return Progress::Open;
+        }
         if turn.hook().is_none() {
             return Progress::Done;
         }
@@ -163,8 +198,10 @@ impl State {
     /// Watches the target for the step's time. With a hook, only a good answer ends the watch.
     pub(super) fn watch_target(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
         let Some((id, to)) = turn.destination() else { return Progress::Done };
-        let at = self.data.at;
-        let is_over = *turn.task.until.get_or_insert(at + turn.step.hold()) <= at;
+        let (at, hold) = (self.data.at, turn.step.hold());
+        let watched_again = self.trusted_from() + hold.min(WATCHED_AGAIN);
+        let until = turn.task.until.unwrap_or(at + hold).max(watched_again);
+        turn.task.until = Some(until);
         if self.are_down(&id, core::slice::from_ref(&to)) {
             return Progress::Failed(format!("pool {to} is down"));
         }
@@ -179,7 +216,7 @@ impl State {
                 Err(progress) => return progress,
             }
         }
-        self.check_up(&id, &to).map_or_else(Progress::Held, |()| done_if(is_over))
+        self.check_up(&id, &to).map_or_else(Progress::Held, |()| done_if(until <= at))
     }
 }
 

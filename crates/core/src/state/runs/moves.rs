@@ -116,6 +116,9 @@ impl State {
                 placed.reached && self.is_authorized(&id) && holder.is_none_or(is_there),
             );
         }
+        if self.awaits_observers(turn.task) {
+            return Progress::Open;
+        }
         let before = self.former_place(&id);
         let request = PlaceRequest { plan, run, layout, overriding: &turn.run.override_rules };
         match self.place(work, &id, &request) {

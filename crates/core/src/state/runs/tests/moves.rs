@@ -238,3 +238,32 @@ fn a_side_that_is_worse_than_the_old_one_is_left_while_it_bakes() {
     site.is(RunState::RolledBack, "errors are at 7, above 6");
     assert_eq!((site.share(), site.serves("db")), (None, "eu".into()));
 }
+
+#[test]
+fn a_verdict_from_before_a_standstill_ends_no_watch_and_opens_no_gate() {
+    let last = json!({ "type": "hook", "name": "shrink", "hook": "pg" });
+    let wait = json!({ "type": "wait", "duration": "8s" });
+    // The verdict follows the first entry at once, or after the observers have probed anew.
+    for (steps, found_after) in [
+        (json!([{ "type": "switch" }, { "type": "bake", "duration": "8s" }, last]), 5 * SECOND),
+        (json!([{ "type": "ramp", "shares": [100], "every": "8s" }, last]), 5 * SECOND),
+        (json!([wait, { "type": "check" }, last]), SECOND / 2),
+        (json!([wait, { "type": "switch" }, last]), SECOND / 2),
+    ] {
+        let elected = Command::BeginTerm { term: 2, leader: AgentId(1) };
+        for first in [elected, Command::AdvanceTime] {
+            let mut site = Site::new();
+            site.go(steps.clone());
+            site.now = site.now + 12 * SECOND;
+            site.must(first);
+            site.pass(found_after);
+            site.see("db", &["us"], ObserverState::Down);
+            site.pass(MINUTE);
+            assert!(site.calls().is_empty() && site.serves("db") == "eu", "{steps}");
+            assert!(
+                !site.events.iter().any(|it| matches!(it, Event::CallOpened { .. })),
+                "{steps}"
+            );
+        }
+    }
+}
