@@ -45,9 +45,8 @@ impl State {
     /// Begins a warm-up if an open run is long overdue: its entry may come before `BeginTerm`, or without it.
     pub(in crate::state) fn notice_standstill(&mut self) {
         let at = self.data.at;
-        let mut dues =
-            self.data.runs.values().filter(|run| run.is_open()).filter_map(|run| run.due);
-        if dues.any(|due| at.since(due) > STANDSTILL) {
+        let is_overdue = |due: Timestamp| at.since(due) > STANDSTILL;
+        if self.data.runs.values().any(|run| run.is_open() && run.due.is_some_and(is_overdue)) {
             let data = self.data.unindexed();
             *data.warm_up_until = (at + data.settings.warm_up).max(*data.warm_up_until);
         }
