@@ -265,6 +265,13 @@ pub struct StepRecord {
     pub spared: Vec<ServiceId>,
 }
 
+impl StepRecord {
+    /// Returns a safety rule that holds the step until somebody acts.
+    pub fn rule(&self) -> Option<&ResourceName> {
+        self.tasks.iter().find_map(|task| task.rule.as_ref())
+    }
+}
+
 /// What a step has to do for one service, or for all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepTask {
@@ -282,6 +289,8 @@ pub struct StepTask {
     pub problem: String,
     /// `true` if the task failed.
     pub failed: bool,
+    /// Safety rule that holds the task, and whose refusal does not end by itself.
+    pub rule: Option<ResourceName>,
 }
 
 impl PlanRun {

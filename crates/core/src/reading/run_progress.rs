@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::String;
 use core::time::Duration;
 
-use crate::run::{PlanRun, RunState, StepState};
+use crate::run::{PlanRun, RunState, StepRecord, StepState};
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -30,12 +30,12 @@ pub fn objective(view: &View, run: &PlanRun) -> Option<Duration> {
 
 /// Returns the run that goes on only after a person's order: this one, or one that it started.
 ///
-/// A gate with a deadline asks again by itself, so it does not count.
+/// A gate with a deadline asks again by itself, so it does not count. A safety rule without an end does.
 pub fn awaited<'a>(view: &'a View, run: &'a PlanRun) -> Option<&'a PlanRun> {
     let stands = |run: &&PlanRun| {
         let asks = run.open_steps().any(|step| match step.state {
             StepState::Waiting => true,
-            StepState::Blocked => step.deadline.is_none(),
+            StepState::Blocked => step.deadline.is_none() || step.rule().is_some(),
             _ => false,
         });
         run.is_open() && (run.state == RunState::Paused || asks)
@@ -56,6 +56,9 @@ pub fn next_step(view: &View, run: &PlanRun) -> String {
     } else {
         "remove the cause".into()
     };
+    if let Some(rule) = run.open_steps().find_map(StepRecord::rule) {
+        return format!("{remedy}; or {resume} --override-rule {rule}");
+    }
     match run.state {
         RunState::Paused => resume,
         RunState::Waiting => format!("holdfast plan approve {id}"),
@@ -65,7 +68,9 @@ pub fn next_step(view: &View, run: &PlanRun) -> String {
         }
         RunState::Running | RunState::RollingBack => format!("holdfast plan status {id} --wait"),
         RunState::Failed | RunState::Aborted => {
-            format!("finished steps stay in force; holdfast plan rollback {id} undoes them")
+            format!(
+                "remove the cause and start anew, or undo what was done: holdfast plan rollback {id}"
+            )
         }
         RunState::Succeeded | RunState::RolledBack => String::new(),
     }

@@ -78,10 +78,10 @@ pub(super) fn of_safety_rule<'de, D: Deserializer<'de>>(
 }
 
 /// Reads a list that people wrote. Errors: the key has no value.
-fn given<'de, D: Deserializer<'de>>(
+pub(super) fn given<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
     deserializer: D,
     missing: &str,
-) -> Result<Vec<String>, D::Error> {
+) -> Result<Vec<T>, D::Error> {
     if !deserializer.is_human_readable() {
         return Vec::deserialize(deserializer);
     }

@@ -296,6 +296,8 @@ impl State {
             _ if is_tried || run.heading.is_some() => OnFailure::Continue,
             // A watch that nobody answers is no reason to move clients.
             OnFailure::Rollback if is_late && step.watches() => OnFailure::Ask,
+            // Whoever overrides the rule can go on then.
+            _ if step.on_failure.is_none() && record.rule().is_some() => OnFailure::Ask,
             policy => policy,
         };
         let heading = match policy {

@@ -385,6 +385,7 @@ impl Convert for StepTask {
             retry_at_ms: stamp(self.retry_at),
             problem: self.problem.clone(),
             failed: self.failed,
+            rule: self.rule.as_ref().map(ToString::to_string),
         }
     }
 
@@ -397,6 +398,7 @@ impl Convert for StepTask {
             retry_at: proto.retry_at_ms.map(Timestamp),
             problem: proto.problem,
             failed: proto.failed,
+            rule: parse_option("rule", proto.rule.as_ref())?,
         })
     }
 }

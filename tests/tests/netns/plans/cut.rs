@@ -80,8 +80,8 @@ fn leave_what_is_cut_off(scene: &Scene, ear: &Ear) -> Result<()> {
     let [start] = GUIDE.under("Run it")?;
     does(scene, &start)?;
     stands(scene, "waiting")?;
-    let said = does(scene, GUIDE.command_to("give an approval")?)?;
-    ensure!(said.contains("BLOCKED") && said.contains("careful"), "{said}");
+    does(scene, GUIDE.command_to("give an approval")?)?;
+    stands(scene, "blocked")?;
     does(scene, "holdfast plan resume shop-away --override-rule careful")?;
     ends_ungracefully(scene, ear)?;
     let evacuate = "holdfast region evacuate eu --to ap --override-rule careful \

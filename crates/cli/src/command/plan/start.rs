@@ -3,12 +3,12 @@
 use holdfast_core::overrides::with_ticket;
 use holdfast_wire::pb::v1 as pb;
 
-use super::{afterwards, pages};
+use super::{afterwards, check, pages};
 use crate::client::{Client, plans};
 use crate::command::safety::Overriding;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::note;
+use crate::output::{Page, note, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 
@@ -44,13 +44,12 @@ pub(crate) async fn start(
     let override_rules = args.overriding.names();
     let terms = pb::RunTerms { of: Some(of), ungraceful: args.ungraceful, override_rules };
     if args.dry_run {
-        let answer = preview(&client, what, &terms).await?;
-        session.out.page(&pages::preview(&answer))?;
+        session.out.page(&preview(&client, what, &terms).await?)?;
         return Ok(Exit::Success);
     }
     // With `--yes` nobody reads a preview. It would also refuse a repeated request, whose run is open.
     if !session.options.yes {
-        session.out.aside(&pages::preview(&preview(&client, what, &terms).await?));
+        session.out.aside(&preview(&client, what, &terms).await?);
     }
     session.confirm(what)?;
     let message = pb::StartRunRequest {
@@ -70,15 +69,19 @@ pub(crate) async fn start(
     afterwards(session, &client, id, args.wait.then_some(pb::RunState::Succeeded)).await
 }
 
-async fn preview(
-    client: &Client,
-    what: &str,
-    terms: &pb::RunTerms,
-) -> Result<pb::PreviewRunResponse, Failure> {
-    read(client, what, false, async |channel, consistency| {
+/// Returns the dry run. It calls no hook, so it warns of what the last check of the plan has found.
+async fn preview(client: &Client, what: &str, terms: &pb::RunTerms) -> Result<Page, Failure> {
+    let answer = read(client, what, false, async |channel, consistency| {
         let terms = Some(terms.clone());
         let message = pb::PreviewRunRequest { consistency, terms, ..Default::default() };
         plans(channel).preview_run(client.request(message)).await
-    })
-    .await
+    });
+    let answer = answer.await?;
+    // A run must not fail for the lack of a warning.
+    let checks = check::fetch(client, true).await.unwrap_or_default();
+    let findings =
+        checks.iter().filter(|one| one.plan == answer.plan).flat_map(|one| &one.findings);
+    let warnings =
+        findings.map(|one| format!("the plan's last check found: {}", shown(&one.problem)));
+    Ok(pages::preview(&answer).warnings(warnings))
 }

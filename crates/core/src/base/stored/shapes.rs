@@ -480,7 +480,7 @@ const SHAPES: &[Shape] = shapes! {
         AllDown { policy } Blocked { reason until } Kept Moved { cause } ]
     StepRecord { wave step undo state began_at ended_at deadline note child tasks spared }
     StepState [ Running Waiting Blocked Done Skipped Overridden Failed Cancelled ]
-    StepTask { service call stage until retry_at problem failed }
+    StepTask { service call stage until retry_at problem failed rule }
     StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan ]
     Target { service endpoint check }
     TcpCheck { port send expect }

@@ -6,11 +6,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::id::{ResourceName, ServiceId};
 use crate::resource::brief::serialize_briefly;
-use crate::resource::{Hook, HookNumber, Period};
+use crate::resource::{Hook, HookNumber, Period, matchers};
 use crate::spec::{SpecError, spec_error};
 
 /// Longest time in a step.
@@ -162,7 +162,7 @@ pub struct PlanStep {
     #[serde(default)]
     pub once: bool,
     /// Services that take the step; all of the plan if empty.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "takers")]
     pub services: Vec<ServiceId>,
     /// Time after which the step fails.
     #[serde(default)]
@@ -224,6 +224,12 @@ pub struct PlanStep {
     /// Plan that the step runs.
     #[serde(default)]
     pub plan: Option<ResourceName>,
+}
+
+/// Reads the services of a step. A key without a value is an error, because a canary would be all.
+fn takers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<ServiceId>, D::Error> {
+    let missing = "`services` has no value; name some, or leave the key out for all of the plan";
+    matchers::given(deserializer, missing)
 }
 
 serialize_briefly! { PlanStep {

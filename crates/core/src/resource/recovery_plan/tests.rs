@@ -24,6 +24,7 @@ fn a_wrong_step_is_refused_with_its_place_and_key() {
         (json!([{ "type": "switch", "on_failure": "continue" }]), "steps[0].on_failure"),
         (json!([{ "type": "switch", "ungraceful": "skip" }]), "steps[0].ungraceful"),
         (json!([{ "type": "switch", "services": ["other"] }]), "steps[0].services"),
+        (json!([{ "type": "drain", "duration": "1m" }]), "steps[0].duration"),
         (json!([{ "type": "ramp", "shares": [50, 10] }]), "steps[0].shares"),
         (json!([{ "type": "bake", "duration": "1m", "hook": "x" }]), "steps[0].max_errors"),
         (json!([{ "type": "wait", "duration": "1m", "timeout": "1m" }]), "steps[0].timeout"),
@@ -36,6 +37,13 @@ fn a_wrong_step_is_refused_with_its_place_and_key() {
         let refused = plan(json!({ "services": ["shop"], "steps": steps })).validate().err();
         assert_eq!(refused.map(|error| error.field).unwrap_or_default(), wrong, "{steps}");
     }
+}
+
+#[test]
+fn services_of_a_step_without_a_value_do_not_mean_all() {
+    let written = json!({ "region": "eu", "steps": [{ "type": "switch", "services": null }] });
+    let refused = spec(ResourceKind::Plan, written).expect_err("it is no list");
+    assert!(format!("{refused:?}").contains("`services` has no value"), "{refused:?}");
 }
 
 #[test]

@@ -16,6 +16,7 @@ use crate::id::{PoolName, ResourceName, ServiceId};
 use crate::overrides::Order;
 use crate::resource::{PlanStep, StepType};
 use crate::run::{FormerPlace, PlanRun, RunTarget};
+use crate::safety::RuleRefusal;
 use crate::state::{State, Work};
 
 impl State {
@@ -128,6 +129,9 @@ impl State {
             }
             Err(Unplaceable::Impossible(problem)) => Progress::Failed(problem),
             Err(refused) => {
+                if let Unplaceable::Rule(RuleRefusal { rule, until: None, .. }) = &refused {
+                    turn.task.rule = Some(rule.clone());
+                }
                 turn.task.retry_at.get_or_insert(self.data.at + AGAIN_AFTER);
                 Progress::Held(refused.to_string())
             }

@@ -243,11 +243,7 @@ impl State {
             }
         }
         if moved.is_empty() && spec.has_services() {
-            let place = spec.region.as_ref().map(|region| format!(" in region {region}"));
-            let place = place.unwrap_or_default();
-            let problem = format!("plan {} has no service to move{place}", run.plan);
-            let next_step = "look at the regions of pools; an exclusive service needs its own plan";
-            return Err(refused(problem, next_step));
+            return Err(nothing_to_move(run, of));
         }
         Ok(moved)
     }
@@ -324,6 +320,21 @@ impl State {
         }
         Ok(())
     }
+}
+
+/// Returns the refusal of a run that would have no service.
+fn nothing_to_move(run: &PlanRun, of: &RunOf) -> Rejection {
+    if let RunOf::Region { region, back: true, .. } = of {
+        let problem = format!("region {region} is not evacuated");
+        return refused(problem, "`holdfast plan history` shows the evacuations and returns");
+    }
+    let region = run.spec.region.as_ref().map(|region| format!(" of region {region}"));
+    let to = run.spec.destination().map(|place| format!(" to {place}"));
+    let (region, to) = (region.unwrap_or_default(), to.unwrap_or_default());
+    let problem = format!("plan {} can move no service{region}{to}", run.plan);
+    let next_step = "compare these places with the regions and names of pools; an exclusive \
+                     service needs its own plan";
+    refused(problem, next_step)
 }
 
 /// Returns `true` if an evacuation keeps a service away from the place that a plan returns to.

@@ -88,6 +88,7 @@ impl State {
         if turn.result.is_some() {
             turn.task.call = None;
         }
+        turn.task.rule = None;
         turn.task.retry_at.take_if(|retry_at| *retry_at <= self.data.at);
         let is_gone = |id: &ServiceId| !self.data.services.contains_key(id);
         let progress = match turn.task.service.as_ref().is_some_and(is_gone) {

@@ -35,9 +35,9 @@ fn step_state() -> impl Strategy<Value = StepState> {
 prop_compose! {
     fn step_task()(
         service in of(service_id()), call: Option<u64>, stage: u8, until in of(stamp()),
-        retry_at in of(stamp()), problem in text(), failed: bool,
+        retry_at in of(stamp()), problem in text(), failed: bool, rule in of(resource_name()),
     ) -> StepTask {
-        StepTask { service, call: call.map(CallId), stage, until, retry_at, problem, failed }
+        StepTask { service, call: call.map(CallId), stage, until, retry_at, problem, failed, rule }
     }
 }
 

@@ -219,3 +219,22 @@ fn a_dry_run_on_a_copy_knows_the_orders_and_the_rules() {
         assert!(dry.steps[0].problem.as_ref().is_some_and(|it| it.contains(wanted)), "{dry:?}");
     }
 }
+
+#[test]
+fn a_rule_without_an_end_asks_for_a_person_at_once_and_beyond_the_timeout() {
+    let mut site = Site::new();
+    site.declare(ResourceKind::SafetyRule, "careful", json!({ "min_regions": 2 }))
+        .expect("possible");
+    site.go(json!([{ "type": "drain" }]));
+    for time in [SECOND, 20 * MINUTE] {
+        site.pass(time);
+        let view = site.state.view();
+        assert!(crate::run_progress::awaited(&view, site.run(1)).is_some());
+        let next = crate::run_progress::next_step(&view, site.run(1));
+        assert!(next.ends_with("holdfast plan resume 1 --override-rule careful"), "{next}");
+    }
+    let (change, override_rules) = (RunChange::Resume, [named("careful")].into());
+    site.must(Command::ChangeRun { id: RunId(1), change, reason: "go".into(), override_rules });
+    site.settle();
+    assert_eq!((site.run(1).state, site.serves("db")), (RunState::Succeeded, "us".into()));
+}

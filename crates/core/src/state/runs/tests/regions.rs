@@ -95,7 +95,8 @@ fn a_thousand_services_leave_a_region_with_one_entry_for_each_wave() {
         let most = if back { 9 } else { 5 };
         assert!(site.state.index() - before <= most, "{}", site.state.index() - before);
     }
-    site.start(evacuation(true, None)).expect_err("nothing is evacuated");
+    let refused = site.start(evacuation(true, None)).expect_err("all are back");
+    assert_eq!(refused.to_string(), "region eu is not evacuated");
 }
 
 #[test]
