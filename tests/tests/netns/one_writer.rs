@@ -25,8 +25,8 @@ const NAME: &str = "db.hf.test";
 const WRITE_EVERY: Duration = Duration::from_millis(150);
 /// The time in microseconds. Both servers have the clock of one kernel.
 const NOW: &str = "(extract(epoch from clock_timestamp()) * 1000000)::bigint";
-/// How far the standby may be behind before the cut, in microseconds: much less than the guide's RPO.
-const BEHIND: i64 = 2_000_000;
+/// The guide's RPO in microseconds.
+const RPO: i64 = 30_000_000;
 
 /// A transaction that a server has acknowledged.
 #[derive(Debug, Clone, Copy)]
@@ -100,6 +100,9 @@ fn set_up(scene: &mut Scene, postgres: &Postgres) -> Result<[Process; 2]> {
     for endpoint in ["eu-1", "us-1"] {
         scene.cluster.await_verdict(0, ("db", endpoint), pb::Verdict::Up)?;
     }
+    // Nothing was committed since the copy, and the gate needs a number all the same.
+    let lag = ["hook", "test", "pg", "--action", "lag", "--service", "db", "--to", "us"];
+    poll::until("a synchronous standby", LIMIT, || scene.cluster.cli(&lag)?.ok())?;
     declare(scene, "4.")?;
     Ok([primary, standby])
 }
@@ -108,13 +111,12 @@ fn seconds(microseconds: i64) -> f64 {
     Duration::from_micros(microseconds.unsigned_abs()).as_secs_f64()
 }
 
-/// Cuts `eu` off, lets it rejoin, and moves back. Returns the times of the cut and of the first transaction at `us`.
-fn away_and_back(scene: &mut Scene, clients: &Clients<'_>) -> Result<(i64, i64)> {
+/// Cuts `eu` off, lets it rejoin, and moves back. Returns the time of the cut.
+fn away_and_back(scene: &mut Scene, clients: &Clients<'_>) -> Result<i64> {
     let (postgres, client) = (clients.postgres, scene.cluster.client.clone());
     let now =
         || Ok::<i64, anyhow::Error>(postgres.sql(&client, US, &format!("select {NOW}"))?.parse()?);
-    let first = clients.await_write(EU, 0)?;
-    clients.await_write(EU, first + BEHIND)?;
+    clients.await_write(EU, 0)?;
 
     let (agents, cut) = (scene.cluster.addresses(), now()?);
     scene.lab.part(&[agents[0], EU], &[agents[1], agents[2], US, client.address])?;
@@ -126,31 +128,38 @@ fn away_and_back(scene: &mut Scene, clients: &Clients<'_>) -> Result<(i64, i64)>
     scene.cluster.await_verdict(1, ("db", "eu-1"), pb::Verdict::Up)?;
     scene.cluster.cli(&["plan", "status", "db-away", "--wait"])?.ok()?;
     let reader = Reader { host: client.clone(), dir: scene.dir() };
+    let stranded =
+        poll::until("eu", LIMIT, || postgres.sql(&client, EU, "select max(at) from orders"))?;
+    let copies = format!("select count(*) from orders where at = {stranded}");
+    ensure!(postgres.sql(&client, US, &copies)? == "0", "no client reached eu behind the cut");
     let [rejoin, back] = GUIDE.steps(5)?;
     reader.does(&rejoin)?;
     let follows = format!("select pg_is_in_recovery() and max(at) >= {again} from orders");
     let expected = "t".to_owned();
     poll::until_equal("eu as a standby", LIMIT, &expected, || postgres.sql(&client, EU, &follows))?;
 
+    let mode = postgres.sql(&client, US, "select sync_state from pg_stat_replication")?;
+    ensure!(mode == "sync", "after the rebuild, the replication is {mode:?}");
+
     let asked = now()?;
     reader.does(&back)?;
     let returned = clients.await_write(EU, again)?;
     println!("the client writes at eu {:.1} s after `plan run db-back`", seconds(returned - asked));
-    Ok((cut, again))
+    Ok(cut)
 }
 
-/// Errors: the servers wrote at the same time, or a transaction is lost that the standby must have had.
-fn judge(mut written: Vec<Written>, kept: &BTreeSet<i64>, (cut, again): (i64, i64)) -> Result<()> {
+/// Errors: the servers wrote at the same time, or a transaction is lost that is not from the last RPO before the cut.
+fn judge(mut written: Vec<Written>, kept: &BTreeSet<i64>, cut: i64) -> Result<()> {
     written.sort_by_key(|one| one.at);
     let mut writers: Vec<Ipv4Addr> = written.iter().map(|one| one.server).collect();
     writers.dedup();
     ensure!(writers == [EU, US, EU], "the servers wrote in turn: {writers:?}");
     let lost: Vec<&Written> = written.iter().filter(|one| !kept.contains(&one.at)).collect();
-    let may_be_lost = |one: &&Written| one.server == EU && (cut - BEHIND..again).contains(&one.at);
+    let may_be_lost = |one: &&Written| (cut - RPO..cut).contains(&one.at);
     ensure!(lost.iter().all(may_be_lost), "the cut was at {cut}, and these are lost: {lost:?}");
-    let last = lost.last().context("the client beside eu never wrote behind the cut")?;
-    let (before, span) = (lost.iter().filter(|one| one.at < cut).count(), seconds(last.at - cut));
-    println!("eu wrote for {span:.1} s after the cut; lost from before it: {before}");
+    // The guide promises more than the RPO does.
+    ensure!(lost.is_empty(), "synchronous replication has lost {lost:?}");
+    println!("{} transactions were acknowledged, and none is lost", written.len());
     Ok(())
 }
 
@@ -176,39 +185,66 @@ fn the_hook_minds_epochs(client: &Host, postgres: &Postgres) -> Result<()> {
     Ok(())
 }
 
-fn story(scene: &mut Scene, postgres: &Postgres) -> Result<[Process; 2]> {
-    let guards = set_up(scene, postgres)?;
+/// Lets the clients write during a move away and back, which returns the time of its cut. Then judges what they wrote.
+fn under_clients(
+    scene: &mut Scene,
+    postgres: &Postgres,
+    moves: fn(&mut Scene, &Clients<'_>) -> Result<i64>,
+) -> Result<()> {
     let clients = Clients { postgres, written: Mutex::default(), over: AtomicBool::new(false) };
     let (client, agent) = (scene.cluster.client.clone(), scene.cluster.addresses()[1]);
     let (eu, us) = (scene.eu.host.clone(), scene.us.host.clone());
     let by_name = || dns::ask(&client, agent, NAME).ok()?.addresses.first().copied();
-    let times = std::thread::scope(|scope| {
+    let cut = std::thread::scope(|scope| {
         scope.spawn(|| clients.write(&client, true, by_name));
         scope.spawn(|| clients.write(&eu, false, || Some(EU)));
         scope.spawn(|| clients.write(&us, false, || Some(US)));
-        let times = away_and_back(scene, &clients);
+        let cut = moves(scene, &clients);
         clients.over.store(true, Ordering::Relaxed);
-        times
+        cut
     })?;
     let rows = postgres.sql(&client, EU, "select at from orders")?;
     let kept = rows.lines().map(str::parse).collect::<Result<BTreeSet<i64>, _>>()?;
-    judge(clients.written(), &kept, times)?;
-    // A fence restarts the primary, which must not start a failover.
-    scene.cluster.cli(&["delete", "plan", "db-away", "--yes"])?.ok()?;
-    the_hook_minds_epochs(&client, postgres)?;
-    scene.cluster.await_verdict(0, ("db", "eu-1"), pb::Verdict::Up)?;
-    Ok(guards)
+    judge(clients.written(), &kept, cut)
 }
 
-#[test]
-fn postgresql_has_one_writer_while_its_region_is_cut_off_and_returns() -> Result<()> {
+/// Runs the guide's drill with a short hold. It cuts nothing.
+fn drilled(scene: &mut Scene, clients: &Clients<'_>) -> Result<i64> {
+    scene.cluster.apply(&GUIDE.block("6.", "yaml")?.replace("hold: 1m", "hold: 5s"))?;
+    clients.await_write(EU, 0)?;
+    let [drill] = GUIDE.steps(6)?;
+    Reader { host: scene.cluster.client.clone(), dir: scene.dir() }.does(&drill)?;
+    clients.await_write(EU, clients.await_write(US, 0)?)?;
+    Ok(0)
+}
+
+/// Tells a story of the guide's database, and adds the logs to its error.
+fn with_database(story: fn(&mut Scene, &Postgres) -> Result<()>) -> Result<()> {
     bare_scenario_in(&["eu", "us", "ap"], |scene| {
         let postgres = Postgres::prepare(scene.dir())?;
-        story(scene, &postgres).map_err(|error| {
+        let told =
+            set_up(scene, &postgres).and_then(|guards| story(scene, &postgres).map(|()| guards));
+        told.map_err(|error| {
             let [eu, us] = ["eu-1", "us-1"].map(|name| tail(&postgres.log(name)));
             let events = scene.cluster.cli_at(1, &["events"]).map(|said| said.stdout);
             let events = events.unwrap_or_default();
             anyhow!("{error:#}\n--- events ---\n{events}\n--- eu ---\n{eu}\n--- us ---\n{us}")
         })
     })
+}
+
+#[test]
+fn postgresql_has_one_writer_while_its_region_is_cut_off_and_returns() -> Result<()> {
+    with_database(|scene, postgres| {
+        under_clients(scene, postgres, away_and_back)?;
+        // A fence restarts the primary, which must not start a failover.
+        scene.cluster.cli(&["delete", "plan", "db-away", "--yes"])?.ok()?;
+        the_hook_minds_epochs(&scene.cluster.client, postgres)?;
+        scene.cluster.await_verdict(0, ("db", "eu-1"), pb::Verdict::Up).map(drop)
+    })
+}
+
+#[test]
+fn a_drill_moves_the_primary_away_and_back_and_loses_nothing_long() -> Result<()> {
+    with_database(|scene, postgres| under_clients(scene, postgres, drilled))
 }
