@@ -27,7 +27,7 @@ use crate::wall::Anchor;
 use crate::{Setup, port, site};
 
 /// The lease; a failover that waits for it is far beyond the goal.
-const LEASE: Duration = Duration::from_secs(3);
+const LEASE: Duration = Duration::from_secs(5);
 /// How the writers are probed.
 const PROBING: Probing = Probing {
     interval: Duration::from_millis(500),

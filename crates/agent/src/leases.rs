@@ -79,6 +79,7 @@ impl Leasing {
             let shortest = known.values().map(|grant| grant.lease).min().unwrap_or_default();
             let due = Instant::now() + renew_every(shortest);
             if timeout(shortest / 2, self.read()).await != Ok(Some(())) {
+                metrics::counter!("holdfast_lease_renewal_failures_total").increment(1);
                 sleep(RETRY).await;
                 continue;
             }

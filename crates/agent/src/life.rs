@@ -611,6 +611,7 @@ fn serve_api(
         gate: agent.gate.clone(),
         clock: parts.clock,
         sealer: parts.sealer,
+        election_timeout: facts.config().raft.election_max,
         possible: |check, endpoints| possible(check, endpoints.iter().copied()),
     };
     let common_names = matches!(facts.config().tls, Tls::Mutual { common_names: true, .. });

@@ -10,6 +10,7 @@ mod readiness;
 mod runs;
 mod samples;
 mod services;
+mod writers;
 
 use std::cell::Cell;
 use std::io::IsTerminal as _;

@@ -48,7 +48,8 @@ const NEEDS: [(&str, Need); 92] = {
         ("AuditService/GetOpinionHistory", May(Audit)),
         ("AuthorizationService/RenewAuthorization", May(Report)),
         ("AuthorizationService/WatchAuthorization", May(Read)),
-        ("AuthorizationService/ReleaseAuthorization", Change(Report, "service", &[2])),
+        // The endpoint needs `report`, and a person `order`.
+        ("AuthorizationService/ReleaseAuthorization", Change(Read, "service", &[2])),
         // Clients find the leader by it.
         ("ClusterService/GetCluster", Judged),
         ("ClusterService/AddMember", On(Administer, "cluster/members")),

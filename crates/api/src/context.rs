@@ -48,6 +48,8 @@ pub struct Deps {
     pub clock: Arc<dyn Clock>,
     /// What secrets are sealed with before they are proposed.
     pub sealer: Sealer,
+    /// The node's longest election timeout, which leases must outlast.
+    pub election_timeout: Duration,
     /// Says whether an endpoint, and each of these, could pass a check. Errors: why none could, or why not one of these.
     pub possible: fn(&Check, &[&Endpoint]) -> Result<(), SpecError>,
 }

@@ -164,8 +164,8 @@ impl Writers {
                 let (service, endpoint) = (self.vault.id.clone(), me.clone());
                 let command =
                     Command::ReleaseAuthorization { service, endpoint, epoch: grant.epoch };
-                let told =
-                    live.group.propose(None, Actor::new(ActorKind::Workload, "guard"), command);
+                let guard = Actor::new(ActorKind::Workload, me.as_str());
+                let told = live.group.propose(None, guard, command);
                 // If it is lost, the lease runs out.
                 let _ = timeout(lease, live.gone.run_until_cancelled(told)).await;
             }

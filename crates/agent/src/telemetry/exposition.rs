@@ -12,7 +12,7 @@ use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{drills, objectives, readiness, runs, samples, services};
+use super::{drills, objectives, readiness, runs, samples, services, writers};
 use crate::config::SeriesLimits;
 
 /// Series that a scrape lacked, by metric.
@@ -56,7 +56,8 @@ impl Exposition {
             let computed = objectives::page_of(&view, now)
                 + &readiness::page_of(&view)
                 + &runs::page_of(&view, now)
-                + &drills::page_of(&view, now);
+                + &drills::page_of(&view, now)
+                + &writers::page_of(&view, now);
             limited(&(self.handle.render() + &computed), &self.limits) + &services
         })
     }

@@ -30,6 +30,7 @@ pub(super) fn describe() {
     describe_counter!("holdfast_reports_failed_total", "Reports that did not reach the leader");
     describe_counter!("holdfast_suspicions_total", "First failures that made all observers look");
     describe_counter!("holdfast_task_restarts_total", "Background tasks that began again");
+    describe_counter!("holdfast_lease_renewal_failures_total", "Renewals that no quorum confirmed");
     describe_counter!(UNSETTLED, "Decisions whose rules did not settle");
     describe_counter!(SERIES_DROPPED, "Series that scrapes lacked because of metrics.max_series");
     describe_histogram!(CONVERGED, "Time until all name servers or resolvers had a new answer");

@@ -9,10 +9,11 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_core::access::Ask;
-use holdfast_core::authorization::{held_for, renew_every};
+use holdfast_core::authorization::{held_for, renew_every, shortest_lease};
 use holdfast_core::resource::Verb;
-use holdfast_core::time::millis;
-use holdfast_core::{Command, EndpointName, Epoch, ServiceId, View};
+use holdfast_core::spec::{Service, SpecError};
+use holdfast_core::time::{millis, spelled};
+use holdfast_core::{Command, EndpointName, Epoch, Rejection, ServiceId, View};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationService;
 use tokio::sync::watch;
@@ -27,6 +28,22 @@ use crate::refusal::Refusal;
 /// AuthorizationService.
 #[derive(Debug)]
 pub(crate) struct Leases(pub(crate) Context);
+
+/// Checks that a lease outlasts a change of the leader, by this agent's timings. Errors: each election would stop the writer.
+pub(super) fn check_lease(context: &Context, service: &Service) -> Result<(), Refusal> {
+    let election = context.deps.election_timeout;
+    let (least, rules) = (shortest_lease(election), service.failover.exclusive.as_ref());
+    let Some(rules) = rules.filter(|rules| rules.lease < least) else { return Ok(()) };
+    let problem = format!(
+        "with {}, an election of the agents would stop the writer; declare at least {}, or lower \
+         raft.election_timeout_max, which is {}",
+        spelled(rules.lease),
+        spelled(least),
+        spelled(election)
+    );
+    let field = "failover.exclusive.lease".into();
+    Err(Rejection::InvalidSpec(SpecError { field, problem }).into())
+}
 
 /// An endpoint that asks.
 struct Asker {
@@ -122,8 +139,13 @@ impl AuthorizationService for Leases {
         let call = Call::of(request)?;
         let asker = Asker::named(&call.body.service, &call.body.endpoint)?;
         let view = self.0.agreed(call.within).await?;
-        let ask = Ask::new(Verb::Report, "service", &asker.service);
-        view.rights.check(&call.caller.actor, &ask).map_err(Refusal::from)?;
+        let actor = &call.caller.actor;
+        // Whoever holds a lease must be able to give it back.
+        let release = Ask::to_release(actor, &asker.service, &asker.endpoint);
+        let report = Ask::new(Verb::Report, "service", &asker.service);
+        for ask in [report, release.map_err(Refusal::from)?] {
+            view.rights.check(actor, &ask).map_err(Refusal::from)?;
+        }
         let (lease, grant) = (asker.lease(&view)?, asker.grant(&view));
         let is_active = grant.state() == pb::GrantState::Active;
         let answer = pb::RenewAuthorizationResponse {

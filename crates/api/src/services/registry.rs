@@ -13,6 +13,7 @@ use holdfast_wire::pb::v1::registry_service_server::RegistryService;
 use holdfast_wire::{Convert as _, DecodeError};
 use tonic::{Request, Response, Status, Streaming};
 
+use super::authorization::check_lease;
 use super::{check_secrets, entry, in_namespace, named, page_size, recovery_time, service_id};
 use crate::caller::Call;
 use crate::context::{Context, at};
@@ -40,6 +41,7 @@ impl Registry {
     ) -> Result<pb::ApplyServiceResponse, Status> {
         let service = declared(call.body.service.clone())
             .and_then(|service| self.passable(&service).map(|()| service))
+            .and_then(|service| check_lease(&self.0, &service).map(|()| service))
             .and_then(|service| recovery_time::check(&self.0, &service).map(|()| service))
             .and_then(|service| self.with_sealed_secrets(service));
         let arithmetic = |service: &Service| recovery_time::arithmetic(&self.0, service);

@@ -123,7 +123,7 @@ AuditService/ExportLog              .      .         .        .        .        
 AuditService/GetOpinionHistory      .      .         .        .        .          x       x       x     .        .
 AuthorizationService/RenewAuthorization   .      x         x        .        x          .       x       x     .        .
 AuthorizationService/WatchAuthorization   x      x         x        x        x          x       x       x     x        x
-AuthorizationService/ReleaseAuthorization .      x         x        .        x          .       x       x     .        .
+AuthorizationService/ReleaseAuthorization x      x         x        x        x          x       x       x     x        x
 ClusterService/GetCluster           x      x         x        x        x          x       x       x     x        x
 ClusterService/AddMember            .      .         .        .        .          .       .       x     .        .
 ClusterService/PromoteMember        .      .         .        .        .          .       .       x     .        .

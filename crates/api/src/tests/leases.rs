@@ -11,16 +11,20 @@ use super::fixture::{Node, apply, id, registry, service};
 use super::refusals::check;
 use crate::agreement::{AgreementError, AgreementErrorKind};
 
+fn db(lease_ms: u64) -> pb::Service {
+    let mut db = service("db");
+    let rules = db.failover.as_mut().expect("it has rules");
+    rules.failback = pb::Failback::Manual.into();
+    rules.exclusive = Some(pb::Exclusive { lease_ms, guarded: true, fence: None });
+    db
+}
+
 /// A node with the exclusive service `db`, whose writer is `blue-1`, and the shared service `shop`.
 async fn node() -> Node {
     let node = Node::start().await;
     begin(&node);
-    let mut db = service("db");
-    let rules = db.failover.as_mut().expect("it has rules");
-    rules.failback = pb::Failback::Manual.into();
-    rules.exclusive = Some(pb::Exclusive { lease_ms: 10_000, guarded: true, fence: None });
     let mut registry = registry(&node).await;
-    for service in [db, service("shop")] {
+    for service in [db(10_000), service("shop")] {
         registry.apply_service(apply(service)).await.expect("it is possible");
     }
     node
@@ -87,4 +91,14 @@ async fn a_withdrawal_reaches_the_watch_ends_the_lease_and_is_acknowledged() {
     let answer = client.renew_authorization(renew("db", "blue-1")).await.expect("it may ask");
     assert_eq!((answer.get_ref().grant, answer.get_ref().hold_ms), (Some(withdrawn), 0));
     client.release_authorization(release()).await.expect("it is withdrawn");
+}
+
+#[tokio::test]
+async fn a_lease_must_outlast_an_election() {
+    let node = node().await;
+    let mut registry = registry(&node).await;
+    let status = registry.apply_service(apply(db(4000))).await.expect_err("too short");
+    assert_eq!(status.code(), Code::InvalidArgument);
+    assert!(status.message().contains("declare at least 5.0s"), "{status}");
+    registry.apply_service(apply(db(5000))).await.expect("it is long enough");
 }

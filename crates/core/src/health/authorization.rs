@@ -51,6 +51,15 @@ pub fn renew_every(lease: Duration) -> Duration {
     lease / 4
 }
 
+/// Returns the shortest lease that outlasts a change of the leader, in whole seconds.
+///
+/// A holder may have renewed a quarter ago, and a guard stops with a tenth and the drift left. The
+/// other 64 % must cover two election timeouts: the old leader's lease, and the election.
+pub fn shortest_lease(election_timeout: Duration) -> Duration {
+    let least = election_timeout.saturating_mul(200) / 64;
+    Duration::from_secs(least.as_secs() + u64::from(least.subsec_nanos() > 0))
+}
+
 /// The right of one endpoint to write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Authorization {

@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{Actor, ActorKind, Command, Rejection};
 use crate::drill::DrillChange;
-use crate::id::{ResourceName, ServiceId};
+use crate::id::{EndpointName, ResourceName, ServiceId};
 use crate::incident::ChangeReport;
 use crate::pauses::PausedPart;
 use crate::resource::{
@@ -117,6 +117,27 @@ impl Ask {
         Self::new(verb, "service", id)
     }
 
+    /// Creates the right to say that an endpoint has stopped writing: a workload reports that of
+    /// itself, and a person orders it. Errors: the actor is another workload.
+    pub fn to_release(
+        actor: &Actor,
+        service: &ServiceId,
+        endpoint: &EndpointName,
+    ) -> Result<Self, Rejection> {
+        match actor.kind {
+            ActorKind::Workload if actor.name == endpoint.as_str() => {
+                Ok(Self::of_service(Verb::Report, service))
+            }
+            ActorKind::Workload => Err(Rejection::Denied {
+                problem: format!("workload:{} cannot speak for endpoint {endpoint}", actor.name),
+                next_step: format!(
+                    "use the endpoint's own certificate (`holdfast ca issue workload {endpoint}`)"
+                ),
+            }),
+            _ => Ok(Self::of_service(Verb::Order, service)),
+        }
+    }
+
     fn of_drill(change: &DrillChange) -> Self {
         match change {
             DrillChange::Start { drill, .. } => Self::new(Verb::Order, "drill", drill),
@@ -153,7 +174,7 @@ impl Ask {
             C::SetOverride { service, .. } | C::Steer { service, .. } => {
                 Self::of_service(Order, service)
             }
-            C::ReleaseAuthorization { service, .. } => Self::of_service(Report, service),
+            C::ReleaseAuthorization { service, .. } => Self::of_service(Order, service),
             C::ClearOverride { id, .. } => Self::of_service(Order, &service_of(*id)?),
             C::SetPause { part: Some(PausedPart::Service(id)), .. }
             | C::EndPause { part: PausedPart::Service(id), .. } => Self::of_service(Order, id),

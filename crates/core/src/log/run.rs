@@ -351,6 +351,26 @@ impl PlanRun {
             || self.spec.region.is_some() && !record.undo && rest.all(moves)
     }
 
+    /// Returns the first hook or plan behind the move of a service that the run ended without.
+    pub fn left_undone(&self, service: &ServiceId) -> Option<&PlanStep> {
+        use StepState::{Done, Overridden, Skipped};
+        let has_stopped = matches!(self.state, RunState::Failed | RunState::Aborted);
+        let wave = self.targets.get(service).filter(|_| has_stopped)?.wave;
+        let is_taken = |place: u16, step: &PlanStep| {
+            let mut records = self.steps.iter().filter(|it| !it.undo && it.step == place);
+            records.any(|it| {
+                (it.wave == wave || step.is_once())
+                    && matches!(it.state, Done | Overridden | Skipped)
+            })
+        };
+        let own = |step: &PlanStep| step.services.is_empty() || step.services.contains(service);
+        let steps = (0..).zip(&self.spec.steps).filter(|(_, step)| own(step));
+        let behind = steps.skip_while(|(_, step)| !step.r#type.places());
+        let mut acts =
+            behind.filter(|(_, it)| matches!(it.r#type, StepType::Hook | StepType::Plan));
+        acts.find(|(place, step)| !is_taken(*place, step)).map(|(_, step)| step)
+    }
+
     /// Returns the services for which an open step waits for a look from outside.
     pub fn unverified(&self) -> impl Iterator<Item = &ServiceId> {
         let verifies = move |record: &&StepRecord| {

@@ -36,6 +36,18 @@ impl Service {
     pub fn fence(&self) -> Option<&ResourceName> {
         self.failover.exclusive.as_ref()?.fence.as_ref()
     }
+
+    /// Checks that endpoints may come and go without a declaration. Errors: it is exclusive.
+    ///
+    /// Otherwise one endpoint could oust the writer, or aim fences and hooks at any address.
+    pub(crate) fn check_takes_registrations(&self) -> Result<(), SpecError> {
+        if !self.is_exclusive() {
+            return Ok(());
+        }
+        let problem =
+            format!("service {} is exclusive; change its endpoints with `holdfast apply`", self.id);
+        Err(spec_error("endpoints", problem))
+    }
 }
 
 impl Exclusive {

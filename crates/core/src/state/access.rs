@@ -62,7 +62,12 @@ impl State {
         let Some(ask) = Ask::of(command, service_of) else { return Ok(None) };
         let ask =
             self.ask_to_waive(command).or_else(|| self.ask_to_approve(command)).unwrap_or(ask);
-        let ask = self.ask_to_count(command).unwrap_or(ask);
+        let ask = match command.change() {
+            Command::ReleaseAuthorization { service, endpoint, .. } => {
+                Ask::to_release(actor, service, endpoint)?
+            }
+            _ => self.ask_to_count(command).unwrap_or(ask),
+        };
         let binding = self.index.rights.check(actor, &ask)?.cloned();
         let binding = self.may_run(actor, command)?.or(binding);
         let after = match command.change() {

@@ -41,11 +41,6 @@ impl State {
             }
             Command::ApplyService { service, .. } => self.ask_to_swap(&service.id, Some(service)),
             Command::DeleteService { id, .. } => self.ask_to_swap(id, None),
-            Command::RegisterEndpoint { service, endpoint, .. } => {
-                let fenced = self.stored_spec(service).filter(|spec| spec.fence().is_some());
-                let is_new = |spec: &Service| spec.endpoints().all(|(_, one)| one != endpoint);
-                fenced.is_some_and(is_new).then(to_aim)
-            }
             Command::SettleChange { id, .. } => {
                 let changes = self.data.pending.get(id).into_iter().flat_map(|run| &run.changes);
                 return changes.filter_map(|undo| self.ask_to_settle(undo)).collect();

@@ -257,7 +257,8 @@ impl State {
         }
     }
 
-    fn withdrawal(&self, id: &ServiceId) -> Option<&Withdrawal> {
+    /// Returns the withdrawal that goes on in a service.
+    pub(super) fn withdrawal(&self, id: &ServiceId) -> Option<&Withdrawal> {
         self.data.authorizations.get(id)?.withdrawal.as_ref()
     }
 

@@ -24,7 +24,7 @@ use crate::alert::{
 };
 use crate::copied::Problem;
 use crate::decision::{Basis, BlockReason};
-use crate::id::{AgentId, EndpointName, IncidentId, RegionName, ResourceName, ServiceId};
+use crate::id::{AgentId, EndpointName, IncidentId, RegionName, ResourceName, RunId, ServiceId};
 use crate::incident::Incident;
 use crate::outages::Outage;
 use crate::overrides::{Order, Override, Pause};
@@ -183,7 +183,10 @@ pub(super) fn of_service<'a>(
         about.holds(family, "", &[]);
     }
     let grant = data.authorizations.get(&service.spec.id);
-    if grant.and_then(|grant| grant.withdrawal.as_ref()).is_some_and(|open| open.overdue) {
+    let is_unfenced = grant.and_then(|it| it.withdrawal.as_ref()).is_some_and(|open| open.overdue);
+    let placed = grant.and(service.guidance.placement.as_ref());
+    let run = placed.and_then(|placed| data.runs.get(&RunId(placed.run)));
+    if is_unfenced || run.is_some_and(|run| run.left_undone(&service.spec.id).is_some()) {
         about.holds(AlertFamily::FailoverBlocked, "", &[]);
     }
     if super::drills::lacks_drill(data, &service.spec) {

@@ -166,6 +166,10 @@ impl State {
         }
         (run.state, run.ended_at, run.heading, run.paused) = (state, Some(at), None, false);
         tell(work, run, Event::RunEnded(run.summary()));
+        for id in run.targets.keys().filter(|id| self.data.authorizations.contains_key(*id)) {
+            // Its writer may be half moved, which is an alert.
+            self.unchecked.add_service(id);
+        }
         let runs = self.data.unindexed().runs;
         if let Some(parent) = run.parent.and_then(|id| runs.get_mut(&id)) {
             Arc::make_mut(parent).due = Some(at);
@@ -248,7 +252,9 @@ impl State {
             let turn = Turn { run: &mut *run, place, wave, undo, step, task, result };
             !self.work_task(work, turn)
         });
-        let is_late = deadline <= self.data.at && !(run.paused && step.r#type == StepType::Ramp);
+        let is_late = deadline <= self.data.at
+            && !(run.paused && step.r#type == StepType::Ramp)
+            && !self.awaits_former_writer(step, &tasks);
         let record = &mut run.steps[place];
         let has_failed = match step.r#type {
             // The other services get their calls all the same.

@@ -45,6 +45,19 @@ fn addresses_at_the_name_of_a_service_are_its_endpoints() {
 }
 
 #[test]
+fn no_update_replaces_the_writer_of_an_exclusive_service() {
+    use holdfast_core::spec::{Exclusive, Failback};
+
+    let (mut group, mut shop) = (group(), service("shop"));
+    group.done(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+    shop.failover.failback = Failback::Manual;
+    shop.failover.exclusive = Some(Exclusive::default());
+    group.done(Command::ApplyService { service: shop, if_revision: None });
+    assert_eq!(group.update("- shop; + shop 60 A 192.0.2.82"), Err(UpdateCode::Refused));
+    assert_eq!(endpoints(&group), [DECLARED]);
+}
+
+#[test]
 fn no_update_takes_the_last_endpoint_of_a_region_that_a_safety_rule_needs() {
     use holdfast_core::resource::{Resource, ResourceSpec, SafetyRule};
 

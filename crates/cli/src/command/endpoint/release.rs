@@ -24,9 +24,12 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let what = format!("release endpoint {name} of {service}");
     let message =
-        pb::RenewAuthorizationRequest { service: service.to_string(), endpoint: name.to_string() };
+        pb::WatchAuthorizationRequest { service: service.to_string(), endpoint: name.to_string() };
     let answer = client.call_harmless(&what, async |channel| {
-        authorizations(channel).renew_authorization(client.request(message.clone())).await
+        let request = client.request(message.clone());
+        let mut watch = authorizations(channel).watch_authorization(request).await?;
+        let first = watch.get_mut().message().await?;
+        Ok(watch.map(|_| first.unwrap_or_default()))
     });
     let grant = match answer.await {
         Err(failure) if failure.reason() == Some("NOT_GUARDED") => pb::EndpointGrant::default(),

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::{Reason, ago};
 use crate::authorization::{Authorization, Withdrawal, over_after};
-use crate::id::AgentId;
+use crate::id::{AgentId, RunId};
 use crate::time::{Timestamp, spelled};
 use crate::view::{ServiceStatus, View};
 
@@ -32,7 +32,17 @@ pub(super) fn reason(view: &View, status: &ServiceStatus, now: Timestamp) -> Opt
             Reason::new("authorization", "withdrawn", text).with(awaited(view, grant, open))
         }
     };
-    Some(reason.fact("endpoint", holder).fact("epoch", epoch))
+    Some(reason.with(half_moved(view, status)).fact("endpoint", holder).fact("epoch", epoch))
+}
+
+/// Explains that a run has moved the writer, and ended before a hook such as its promotion.
+fn half_moved(view: &View, status: &ServiceStatus) -> Option<Reason> {
+    let run = view.runs.get(&RunId(status.guidance.placement.as_ref()?.run))?;
+    let (id, plan, step) = (run.id, &run.plan, run.left_undone(&status.spec.id)?.name());
+    let text = format!(
+        "run {id} moved the writer, and ended without its step {step}; finish with: holdfast plan run {plan}"
+    );
+    Some(Reason::new("authorization", "half_moved", text))
 }
 
 fn awaited(view: &View, grant: &Authorization, open: &Withdrawal) -> Vec<Reason> {

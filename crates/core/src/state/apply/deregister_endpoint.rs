@@ -19,6 +19,7 @@ impl State {
         if spec.endpoint(endpoint).is_none() {
             return Err(not_found("endpoint", format!("{endpoint} of service {id}")));
         }
+        spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         for pool in &mut spec.pools {
             pool.endpoints.retain(|known| known.name != *endpoint);
         }

@@ -34,6 +34,7 @@ impl State {
                 return Ok(Reply::Stored { revision: state.revision, changed: false });
             }
         }
+        spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         let Some(target) = spec.pools.iter_mut().find(|candidate| candidate.name == *pool) else {
             return Err(not_found("pool", format!("{pool} of service {id}")));
         };

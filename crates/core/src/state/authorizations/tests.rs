@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::answer::{Code, Kind, all_records, answer};
 use crate::authorization::Authorization;
 use crate::call::{CallResult, CallStatus};
-use crate::command::{Actor, Command, Entry, Rejection};
+use crate::command::{Actor, ActorKind, Command, Entry, Rejection};
 use crate::event::Event;
 use crate::explain::explain;
 use crate::id::{AgentId, Epoch, GroupId};
@@ -268,6 +268,43 @@ fn no_change_of_the_declaration_gets_around_the_wait() {
         assert_eq!(group.must(change), ["e1 withdrawn"]);
         assert!(group.declare(exclusive(Exclusive::default())).is_empty());
         assert_eq!(group.expire(group.grant().epoch), ["e1 expired", "e1 granted"]);
+    }
+}
+
+#[test]
+fn only_the_endpoint_or_a_person_who_may_order_says_that_it_has_stopped() {
+    let mut group = Group::with(Exclusive::default());
+    for (name, role, subject) in [
+        ("people", "admin", "user:ada"),
+        ("programs", "maintainer", "workload:e2"),
+        ("guards", "registrar", "workload:e1"),
+        ("reporters", "registrar", "user:e1"),
+        ("on-call", "operator", "user:bob"),
+    ] {
+        let written = json!({ "role": role, "subjects": [subject] });
+        let spec = ResourceSpec::read(ResourceKind::Binding, written).expect("it can be read");
+        let resource = Resource { name: name.parse().expect("a name"), spec };
+        group.must(Command::ApplyResource { resource, if_revision: None });
+    }
+    let (service, endpoint) = (service().id, "e1".parse().expect("a name"));
+    let release = Command::ReleaseAuthorization { service, endpoint, epoch: group.grant().epoch };
+    let may = |kind, name: &str| group.state.may(&Actor::new(kind, name), &release).is_ok();
+    assert!(may(ActorKind::Workload, "e1") && may(ActorKind::Person, "bob"));
+    assert!(!may(ActorKind::Workload, "e2") && !may(ActorKind::Person, "e1"));
+}
+
+#[test]
+fn no_registration_changes_a_writer() {
+    let (mut group, service) = (Group::with(Exclusive::default()), service());
+    let (id, pool) = (service.id.clone(), service.pools[0].name.clone());
+    let known = service.pools[0].endpoints[0].clone();
+    let register =
+        |endpoint| Command::RegisterEndpoint { service: id.clone(), pool: pool.clone(), endpoint };
+    assert!(group.must(register(known.clone())).is_empty(), "nothing changes");
+    let leave = Command::DeregisterEndpoint { service: id.clone(), endpoint: known.name.clone() };
+    for change in [leave, register(crate::spec::Endpoint { port: 1, ..known })] {
+        let why = group.apply(change).expect_err("refused").to_string();
+        assert!(why.contains("is exclusive"), "{why}");
     }
 }
 

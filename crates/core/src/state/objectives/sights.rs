@@ -22,7 +22,10 @@ pub(super) fn of_service<'a>(
     (slo, trails): (&Slo, &Trails),
 ) -> BTreeMap<&'a str, Sight<'a>> {
     let selection = &service.selection;
-    let served = selection.served.iter().filter(|_| !selection.refused);
+    // Clients get SERVFAIL during a withdrawal.
+    let withdrawal = || data.authorizations.get(&service.spec.id)?.withdrawal.as_ref();
+    let refused = selection.refused || service.spec.is_exclusive() && withdrawal().is_some();
+    let served = selection.served.iter().filter(|_| !refused);
     let mut served: BTreeMap<_, _> = served.map(|one| (&one.endpoint, one.weight)).collect();
     let mut sights = BTreeMap::new();
     for (pool, endpoint) in service.spec.endpoints() {
@@ -36,7 +39,7 @@ pub(super) fn of_service<'a>(
         }
     }
     // A fallback is none of the endpoints. It tells clients that the service is down.
-    if selection.refused || selection.basis == Basis::AllDown && !served.is_empty() {
+    if refused || selection.basis == Basis::AllDown && !served.is_empty() {
         let turn = TrailTurn { at: data.at, weight: Some(1), fitness: Fitness::Bad };
         sights.insert("", Sight { place: "", turn });
     }

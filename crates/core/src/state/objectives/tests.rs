@@ -179,6 +179,20 @@ fn a_failover_is_downtime_from_the_first_failed_probe() {
 }
 
 #[test]
+fn the_wait_for_a_former_writer_is_downtime() {
+    let mut writer = service();
+    writer.failover.failback = crate::spec::Failback::Manual;
+    writer.failover.exclusive = Some(crate::spec::Exclusive::default());
+    let mut group = Group::with(writer, json!({}));
+    group.see("shop/e1", ObserverState::Down, 2000);
+    group.pass(10_000);
+    let epoch = group.state.data.authorizations.get(&service().id).expect("granted").epoch;
+    group.must(Command::ExpireLeases { grants: vec![(service().id, epoch)] });
+    group.pass(60_000);
+    assert_eq!(group.bad(), 12_000);
+}
+
+#[test]
 fn an_observer_that_failed_alone_for_long_adds_no_downtime() {
     let mut group = Group::with(service(), json!({}));
     group.say(1, "shop/e1", (ObserverState::Down, FAST), 2000);

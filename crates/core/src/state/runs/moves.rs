@@ -15,7 +15,7 @@ use crate::guidance::{PlaceRequest, PoolLayout, Unplaceable, pools_in};
 use crate::id::{PoolName, ResourceName, ServiceId};
 use crate::overrides::Order;
 use crate::resource::{PlanStep, StepType};
-use crate::run::{FormerPlace, PlanRun, RunTarget};
+use crate::run::{FormerPlace, PlanRun, RunTarget, StepTask};
 use crate::safety::RuleRefusal;
 use crate::state::{State, Work};
 
@@ -107,6 +107,11 @@ impl State {
             return Progress::Held(problem);
         }
         if let Some(placed) = present {
+            if self.withdrawal(&id).is_some_and(|open| open.overdue) {
+                return Progress::Held(format!(
+                    "the former writer is not fenced; see `holdfast explain {id}`"
+                ));
+            }
             // The old pool is authorized again if the new one fails during the withdrawal.
             let holder = self.data.authorizations.get(&id).and_then(|grant| grant.active());
             let is_there = |holder: &Served| {
@@ -136,6 +141,14 @@ impl State {
                 Progress::Held(refused.to_string())
             }
         }
+    }
+
+    /// Returns `true` if a move waits for a withdrawal.
+    ///
+    /// That is never taken back, so the step must not time out and leave the next writer unpromoted.
+    pub(super) fn awaits_former_writer(&self, step: &PlanStep, tasks: &[StepTask]) -> bool {
+        let mut services = tasks.iter().filter_map(|task| task.service.as_ref());
+        step.r#type.places() && services.any(|id| self.withdrawal(id).is_some())
     }
 
     /// Takes back a placement of a run that the answer has not followed yet.

@@ -187,7 +187,8 @@ impl State {
             );
             return refuse(UpdateCode::Refused, problem);
         }
-        service.validate().or_else(|error| refuse(UpdateCode::Refused, format!("{error}")))?;
+        let checked = service.check_takes_registrations().and_then(|()| service.validate());
+        checked.or_else(|error| refuse(UpdateCode::Refused, format!("{error}")))?;
         self.ask_rules_of_endpoints(service)
             .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))?;
         let owner = Owner::Service(service.id.clone());

@@ -106,10 +106,16 @@ fn a_plan_back_leaves_no_placement() {
 
 /// Starts a run that switches an exclusive service, and then promotes its target.
 fn moving_a_writer() -> Site {
+    moving_under(Exclusive::default())
+}
+
+fn moving_under(rules: Exclusive) -> Site {
     let mut service = declared("db");
-    service.failover.exclusive = Some(Exclusive::default());
+    service.failover.exclusive = Some(rules);
     service.failover.failback = Failback::Manual;
-    let mut site = Site::with([service].into());
+    let mut site = Site::with(Vec::new());
+    site.must(Command::ApplyService { service, if_revision: None });
+    site.see("db", &POOLS, ObserverState::Up);
     site.go(json!([{ "type": "switch" }, { "type": "hook", "name": "promote", "hook": "pg" }]));
     site
 }
@@ -132,6 +138,45 @@ fn the_step_behind_a_switch_waits_until_the_old_writer_has_stopped() {
     expire(&mut site);
     site.is(RunState::RolledBack, "");
     assert_eq!((site.serves("db"), site.share()), ("eu".into(), None));
+}
+
+fn is_blocked(site: &Site) -> bool {
+    let mut alerts = site.state.data.alerts.iter();
+    alerts.any(|(key, alert)| alert.is_firing() && key.to_string() == "FailoverBlocked/db")
+}
+
+#[test]
+fn a_switch_outlasts_its_timeout_while_the_fence_does_and_then_promotes() {
+    let fence = Some(named("pg"));
+    let mut site = moving_under(Exclusive { guarded: false, fence, ..Exclusive::default() });
+    expire(&mut site);
+    site.pass(30 * MINUTE);
+    site.is(RunState::Blocked, "the former writer is not fenced");
+    assert_eq!(site.alerts(), ["RunWaits/1"]);
+    let (service, endpoint) = (named("db"), named("eu"));
+    let epoch = site.state.data.authorizations.get(&service).expect("withdrawn").epoch;
+    site.must(Command::ReleaseAuthorization { service, endpoint, epoch });
+    site.settle();
+    site.answer("promote", 0);
+    site.is(RunState::Succeeded, "");
+    assert!(!is_blocked(&site));
+}
+
+#[test]
+fn a_writer_that_an_abort_left_unpromoted_is_an_alert_until_the_plan_has_run_again() {
+    let mut site = moving_a_writer();
+    assert!(!is_blocked(&site));
+    site.change(RunChange::Abort);
+    assert!(is_blocked(&site));
+    expire(&mut site);
+    site.pass(120 * MINUTE);
+    assert!(site.calls().is_empty() && is_blocked(&site));
+    let tree = crate::explain::explain(&site.state.view(), &named("db"), site.now);
+    let told = format!("{tree:?}");
+    assert!(told.contains("step promote; finish with: holdfast plan run away"), "{told}");
+    site.start(RunOf::Plan(named("away"))).expect("possible");
+    assert_eq!(site.answer("promote", 0).to.pool, Some(named("us")));
+    assert!(site.run(2).state == RunState::Succeeded && !is_blocked(&site));
 }
 
 #[test]
