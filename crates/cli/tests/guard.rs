@@ -138,6 +138,7 @@ fn the_next_writer_starts_only_after_all_processes_of_the_last_have_ended() {
     for (line, code, text) in [
         (stage.line("e1", "--standby"), 3, "another guard runs on this machine"),
         (stage.line("e3", "--grace 1s"), 1, "e3"),
+        (format!("guard {service} e2 -- ./nothing"), 1, "no executable file"),
         ("guard shop e1 -- true".to_owned(), 3, "it is not exclusive"),
         (format!("endpoint release {service} e1 --yes"), 3, "no withdrawal waits for it"),
     ] {
@@ -170,6 +171,7 @@ fn the_writer_ends_if_its_guard_or_its_keeper_is_killed_or_stopped() {
     let mut guard = stage.guard("e1", "--heartbeat beat");
     let mut pids = stage.started("e1", &[]);
 
+    signal(guard.pid(), Signal::HUP);
     signal(guard.pid(), Signal::STOP);
     await_end(&pids);
     signal(guard.pid(), Signal::CONT);

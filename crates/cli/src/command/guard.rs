@@ -19,7 +19,9 @@ mod tree;
 use std::ffi::OsString;
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::path::Path;
 use std::time::Duration;
 
 use holdfast_agent::SystemClock;
@@ -76,6 +78,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if SystemClock.uptime().is_none() {
         return Err(Failure::error("cannot guard: this system does not tell its uptime"));
     }
+    args.command.first().map_or(Ok(()), |program| check_program(Path::new(program)))?;
     tree::adopt_orphans()?;
     let _lock = lock(args)?;
     let lease = Lease::default();
@@ -94,6 +97,22 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     tree::kill_all().await;
     outcome
+}
+
+/// Checks that the program exists. Errors: it does not, which only a failover would show otherwise.
+fn check_program(program: &Path) -> Result<(), Failure> {
+    let runs = |file: &Path| {
+        file.metadata()
+            .is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+    };
+    let is_found = if program.components().count() > 1 {
+        runs(program)
+    } else {
+        let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+        std::env::split_paths(&path).any(|dir| runs(&dir.join(program)))
+    };
+    let problem = || format!("cannot guard {}: it is no executable file", program.display());
+    if is_found { Ok(()) } else { Err(Failure::error(problem())) }
 }
 
 /// The time since the machine started, suspends included. Without it, every lease is over.

@@ -57,6 +57,11 @@ struct News {
 
 impl News {
     fn of(lease: &Lease) -> io::Result<Self> {
+        // A reload or a closed terminal must not kill the writer. The handlers outlive their streams.
+        for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()]
+        {
+            drop(signal(kind)?);
+        }
         let (term, interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         Ok(Self { standing: lease.standing.subscribe(), term, interrupt })

@@ -40,7 +40,8 @@ fn half_moved(view: &View, status: &ServiceStatus) -> Option<Reason> {
     let run = view.runs.get(&RunId(status.guidance.placement.as_ref()?.run))?;
     let (id, plan, step) = (run.id, &run.plan, run.left_undone(&status.spec.id)?.name());
     let text = format!(
-        "run {id} moved the writer, and ended without its step {step}; finish with: holdfast plan run {plan}"
+        "run {id} moved the writer, and ended without its step {step}; \
+         finish with: holdfast plan run {plan}; or return with: holdfast plan rollback {id}"
     );
     Some(Reason::new("authorization", "half_moved", text))
 }

@@ -118,9 +118,17 @@ impl State {
                 layout.pool.iter().all(|pool| *pool == holder.pool)
                     && !layout.drained.contains(&holder.pool)
             };
-            return done_if(
-                placed.reached && self.is_authorized(&id) && holder.is_none_or(is_there),
-            );
+            if self.is_authorized(&id) && holder.is_none_or(is_there) {
+                return done_if(placed.reached);
+            }
+            // Nobody may be writing, so people hear of it before the timeout.
+            return match self.check_way(&id, &layout) {
+                Ok(()) => Progress::Open,
+                Err(problem) if turn.undo => Progress::Held(problem),
+                Err(problem) => Progress::Held(format!(
+                    "{problem}; wait for that, or `holdfast plan rollback {run}`"
+                )),
+            };
         }
         if self.awaits_observers(turn.task) {
             return Progress::Open;

@@ -186,6 +186,7 @@ fn a_target_that_dies_during_the_withdrawal_is_not_promoted() {
     expire(&mut site);
     assert_eq!(site.serves("db"), "eu");
     assert!(site.calls().is_empty());
+    site.is(RunState::Blocked, "pool us is not up; wait for that, or `holdfast plan rollback 1`");
 }
 
 #[test]
