@@ -29,6 +29,13 @@ fn others(of: u64) -> Vec<u64> {
     (1..=3).filter(|id| *id != of).collect()
 }
 
+/// A command of a person under a number of its own, with this patience.
+async fn propose(cluster: &Cluster, at: u64, patience: Duration) -> Result<Outcome, ProposeError> {
+    let proposal =
+        Proposal { request_id: Some(RequestId(77)), actor: person(), command: declaration(77) };
+    cluster.group(at).propose_within(proposal, patience).await
+}
+
 #[tokio::test(start_paused = true)]
 async fn members_with_slow_disks_keep_a_leader() {
     let slow = SyncPolicy::After(Duration::from_millis(700));

@@ -16,13 +16,6 @@ async fn a_replay_after_a_leader_change_gets_the_first_answer() {
     assert_eq!(cluster.view(second).zones.len(), 1);
 }
 
-/// A command of a person under a number of its own, with this patience.
-async fn propose(cluster: &Cluster, at: u64, patience: Duration) -> Result<Outcome, ProposeError> {
-    let proposal =
-        Proposal { request_id: Some(RequestId(77)), actor: person(), command: declaration(77) };
-    cluster.group(at).propose_within(proposal, patience).await
-}
-
 #[tokio::test(start_paused = true)]
 async fn who_misses_the_leader_says_that_nothing_happened() {
     let cluster = Cluster::formed(3).await;
