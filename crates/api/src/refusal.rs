@@ -247,6 +247,7 @@ fn room_for(what: &str) -> &'static str {
         "overrides" => "end those that are not needed any more with `holdfast override clear`",
         "pauses of regions and services" => "end those that are over with `holdfast resume`",
         "alerts of one report" => "report them in smaller parts",
+        "open tests of hooks" => "wait until one has ended",
         "notices that wait" => "send it again once receivers have taken what waits for them",
         _ if what.starts_with("deleted zones") => "wait until caches have forgotten them",
         _ => "delete what is not needed any more",

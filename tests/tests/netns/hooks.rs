@@ -56,7 +56,7 @@ fn prometheus_holds_a_plan_until_its_target_has_headroom() -> Result<()> {
         says("alert list", "PlanNotReady")?;
         reader.does("holdfast plan run away --reason test --yes")?;
         says("plan status away", "60 %")?;
-        let active = scene.cluster.ask(0, holdfast_tests::scenario::NAME)?;
+        let active = scene.cluster.ask(0, scenario::NAME)?;
         ensure!(active == scene.answer_eu(), "the gate let it pass: {active:?}");
         declare(scene, "vector(120)")?;
         reader.does("holdfast plan status away --wait")?;

@@ -24,6 +24,8 @@ const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 const TRY_AGAIN: i32 = 75;
 /// Bytes that are kept of the end of each output.
 const TAIL: usize = 900;
+/// Bytes of a script in which Linux looks for its interpreter.
+const FIRST_LINE: usize = 256;
 /// Time for the rest of the output after a command has ended; a daemon may keep it open.
 const LAST_WORDS: Duration = Duration::from_millis(50);
 /// Waits until its input ends, which the agent never writes to, and kills its own process group.
@@ -41,10 +43,31 @@ pub(super) fn check(command: &HookCommand) -> Result<(), String> {
     let program = command.argv.first().map_or("", String::as_str);
     let checked = access(program, Access::EXEC_OK).map_err(io::Error::from);
     match checked.and_then(|()| std::fs::metadata(program)) {
-        Ok(found) if found.is_file() => Ok(()),
+        Ok(found) if found.is_file() => check_script(program),
         Ok(_) => Err(format!("{program} is no file; name a program")),
         Err(error) => Err(format!("cannot run {program}: {error}; install it, with mode 0755")),
     }
+}
+
+/// Checks the first line of a script. Errors: why the kernel would not run it.
+fn check_script(program: &str) -> Result<(), String> {
+    let mut head = [0; FIRST_LINE];
+    // A program need not be readable.
+    let read =
+        std::fs::File::open(program).and_then(|mut file| io::Read::read(&mut file, &mut head));
+    let Ok(length) = read else { return Ok(()) };
+    let text = String::from_utf8_lossy(&head[..length]);
+    let line = text.split('\n').next().unwrap_or_default();
+    let why = match line.strip_prefix("#!").map(|rest| rest.split_whitespace().next()) {
+        None if text.contains('\0') => return Ok(()),
+        None | Some(None) => "it names no interpreter; begin it with a line like #!/bin/sh".into(),
+        Some(_) if line.ends_with('\r') => "its lines end with CR LF; save it with LF".into(),
+        Some(Some(interpreter)) => match access(interpreter, Access::EXEC_OK) {
+            Ok(()) => return Ok(()),
+            Err(_) => format!("its interpreter {interpreter:?} is missing; install that"),
+        },
+    };
+    Err(format!("cannot run {program}: {why}"))
 }
 
 /// A process group, which is killed when this is dropped.
@@ -212,6 +235,28 @@ mod tests {
     use std::os::unix::process::ExitStatusExt as _;
 
     use super::*;
+
+    #[test]
+    fn a_script_that_the_kernel_would_not_run_fails_the_check() {
+        use std::os::unix::fs::PermissionsExt as _;
+
+        let folder = tempfile::tempdir().expect("a directory");
+        let path = folder.path().join("hook");
+        let command = HookCommand { argv: vec![path.display().to_string()], env: [].into() };
+        for (text, said) in [
+            ("#! /bin/sh -e\nexit\n", "fine"),
+            ("\x7fELF\0", "fine"),
+            ("#!/bin/sh\r\nexit\r\n", "save it with LF"),
+            ("exit\n", "names no interpreter"),
+            ("\u{feff}#!/bin/sh\n", "names no interpreter"),
+            ("#!/no/python\n", "\"/no/python\" is missing"),
+        ] {
+            std::fs::write(&path, text).expect("the directory is ours");
+            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).expect("ours");
+            let told = check(&command).err().unwrap_or("fine".into());
+            assert!(told.contains(said), "{text:?}: {told}");
+        }
+    }
 
     #[tokio::test]
     async fn a_command_ends_when_the_pipes_of_its_agent_close() {

@@ -88,7 +88,8 @@ pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
     let rest = result.output.lines().skip(usize::from(result.value.is_none()));
     let number = result.value.map(|value| value.to_string());
     let rest = rest.filter(|line| Some(*line) != number.as_deref());
-    let page = rest.fold(Page::line(data::of(&answer), first), |page, line| page.text(line));
+    let page = rest
+        .fold(Page::line(data::of(&answer), first), |page, line| page.text(format!("  {line}")));
     session.out.page(&page)?;
     Ok(if result.succeeded() { Exit::Success } else { Exit::Error })
 }

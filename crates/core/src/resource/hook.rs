@@ -233,7 +233,8 @@ impl Hook {
             let begins_well = name.starts_with(|sign: char| sign.is_ascii_lowercase());
             if !begins_well || name.len() > longest_name || !name.bytes().all(is_sign) {
                 let problem = format!(
-                    "a name begins with a letter, and has at most {longest_name} of a-z, 0-9 and _"
+                    "{:?} is no name, which begins with a letter and has at most {longest_name} of a-z, 0-9 and _",
+                    &name[..name.floor_char_boundary(longest_name)]
                 );
                 return Err(spec_error(field, problem));
             }
@@ -347,6 +348,14 @@ impl Hook {
         if self.r#type == HookType::Grpc && server.contains(['/', '?', '#']) {
             return Err(spec_error("url", "gRPC has its own path; write only https://HOST:PORT"));
         }
+        // Only the URL of a webhook is sealed, so no other may carry a key.
+        let is_odd = server.contains(['?', '#'])
+            || ["/api/v1", "/api/v1/query"].iter().any(|end| server.ends_with(end));
+        if self.r#type == HookType::Prometheus && is_odd {
+            let problem =
+                "write it up to /api/v1, without that and without ?; a key goes into token";
+            return Err(spec_error("url", problem));
+        }
         if !self.secrets.iter().all(|secret| is_sealed(secret) || is_signing_secret(secret)) {
             return Err(spec_error("secrets", format!("one is not valid; write {NEW_SECRET}")));
         }
@@ -430,6 +439,11 @@ mod tests {
             (prometheus("sum(up{pool=\"{{.to}}\"})"), ""),
             (prometheus("sum(up{pool=\"{{.too}}\"})"), "query"),
             (prometheus(" "), "query"),
+            (
+                json!({ "type": "prometheus", "url": "http://p/?key=T0AB12CD", "query": "up" }),
+                "url",
+            ),
+            (json!({ "type": "prometheus", "url": "http://p/api/v1/query", "query": "up" }), "url"),
         ] {
             let refused = hook(&written).validate().err();
             let field = refused.as_ref().map_or("", |error| error.field.as_str());
