@@ -279,6 +279,9 @@ fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
         "incident" => "check the number with `holdfast incident list --all`",
         "change" => "check the number with `holdfast change list`",
         "pause" => "nothing is to be resumed; `holdfast status` shows a pause that is in force",
+        "placement" => {
+            "nothing is to be ended; `holdfast explain SERVICE` shows what leads its answer"
+        }
         "waiting change" => "see the changes that wait with `holdfast confirm`",
         _ => "look at the members with `holdfast cluster members`",
     };

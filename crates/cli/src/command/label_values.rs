@@ -123,6 +123,7 @@ pub(crate) fn matchers_of(spec: &ResourceSpec) -> Vec<Matcher> {
         ResourceSpec::AlertRoute(route) => add_route(route, &mut written),
         ResourceSpec::Silence(silence) => written.push(&silence.matchers),
         ResourceSpec::IncidentRule(rule) => written.push(&rule.matchers),
+        ResourceSpec::SafetyRule(rule) => written.push(&rule.matchers),
         ResourceSpec::Maintenance(window) => written.push(&window.matchers),
         ResourceSpec::Freeze(freeze) => {
             written.push(&freeze.matchers);

@@ -1,14 +1,19 @@
 //! `holdfast service approve|unplace` and `holdfast switch …`: what people do about moves that are held.
 
-use holdfast_core::resource::{Resource, ResourceSpec, SafetySwitch};
+use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec, SafetySwitch};
 use holdfast_core::{PoolName, ResourceName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{overrides, resources};
+use crate::client::{Client, overrides, resources};
 use crate::exit::Exit;
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
+
+/// Most switches that are read for a warning.
+const MOST_SWITCHES: u32 = 1000;
+/// Most switches that get a warning.
+const MOST_NAMED: usize = 5;
 
 /// The safety rules that a command overrides.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -53,7 +58,7 @@ pub(crate) struct UnplaceArgs {
 /// Commands of `switch`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum SwitchArgs {
-    /// Turn a switch on, and create it if there is none.
+    /// Turn a switch on, so that its safety rules allow moves again.
     On(TurnArgs),
     /// Turn a switch off, so that its safety rules refuse every move.
     Off(TurnArgs),
@@ -117,10 +122,8 @@ pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
     };
     let resource = Resource { name, spec: ResourceSpec::Switch(SafetySwitch { enabled, reason }) };
     let (key, client) = (resource.key(), session.client()?);
-    if !enabled {
-        // A misspelt name would turn a new switch off, and leave the meant one on.
-        super::resources::stored(&client, &key, false).await?;
-    }
+    // A misspelt name would create a switch, and leave the meant one as it is.
+    super::resources::stored(&client, &key, false).await?;
     let message = pb::ApplyResourceRequest {
         request_id: client.request_id(),
         resource: Some(resource.to_proto()),
@@ -133,4 +136,44 @@ pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
     let data = serde_json::json!({ "name": key.name.as_str(), "enabled": enabled, "index": index });
     session.out.page(&Page::line(data, format!("{key} is {position} (index {index})")))?;
     Ok(Exit::Success)
+}
+
+/// A warning for each switch that is off, with the command that turns it on; none if the agent does not tell.
+pub(crate) async fn switches_off(client: &Client) -> Vec<(String, String)> {
+    let message = pb::ListResourcesRequest {
+        kind: ResourceKind::Switch.to_string(),
+        consistency: pb::Consistency::Stale.into(),
+        page_size: MOST_SWITCHES,
+        ..Default::default()
+    };
+    let answer = client.call("list switches", async |channel| {
+        resources(channel).list_resources(client.request(message.clone())).await
+    });
+    let entries = answer.await.map(|answer| answer.value.entries).unwrap_or_default();
+    let stored = entries.iter().filter_map(|entry| super::resources::resource(entry).ok());
+    stored.filter_map(|resource| warning(&resource)).take(MOST_NAMED).collect()
+}
+
+fn warning(Resource { name, spec }: &Resource) -> Option<(String, String)> {
+    let ResourceSpec::Switch(SafetySwitch { enabled: false, reason }) = spec else { return None };
+    let why = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
+    let text = format!("switch {name} is OFF{why}: no service under its safety rules fails over");
+    Some((text, format!("holdfast switch on {name} --reason …")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_switch_that_is_off_gets_a_warning() {
+        let told = |enabled| {
+            let spec = ResourceSpec::Switch(SafetySwitch { enabled, reason: "migration".into() });
+            warning(&Resource { name: "moves".parse().expect("a name"), spec })
+        };
+        assert_eq!(told(true), None);
+        let (text, next) = told(false).expect("it is off");
+        assert!(text.starts_with("switch moves is OFF (migration): "), "{text}");
+        assert!(next.starts_with("holdfast switch on moves "), "{next}");
+    }
 }

@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1 as pb;
 use crate::client::{Client, status};
 use crate::clock;
 use crate::command::alert::unheard;
-use crate::command::{history, incident, plan};
+use crate::command::{history, incident, plan, safety};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
@@ -76,6 +76,8 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return Err(Failure::error("no service matches").next("holdfast service owners"));
     }
     let page = page(&answer, cluster.as_ref(), Seen { now, stale });
+    let off = safety::switches_off(&client).await.into_iter();
+    let page = page.warnings(off.map(|(text, next)| format!("{text}: {next}")));
     session.out.page(&page.warnings(pending.iter().map(|one| waiting(one, now))))?;
     Ok(if args.exit_code && !is_healthy(&answer) { Exit::Differs } else { Exit::Success })
 }

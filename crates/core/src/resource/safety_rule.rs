@@ -10,7 +10,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{DeclarationKey, Period, Plain, ResourceKey, ResourceKind, matchers};
-use crate::alert::Matchers;
+use crate::alert::{Comparison, Labels, Matchers};
 use crate::id::ResourceName;
 use crate::spec::{Service, SpecError, spec_error};
 
@@ -48,7 +48,9 @@ impl SafetyRule {
 
 impl Plain for SafetyRule {
     fn validate(&self) -> Result<(), SpecError> {
-        matchers::check_labels(&self.covers()?, COVERED)?;
+        let covers = self.covers()?;
+        matchers::check_labels(&covers, COVERED)?;
+        check_agreement(&covers)?;
         if self.min_regions.is_none() && self.switch.is_none() && self.wait.is_none() {
             return Err(spec_error("min_regions", "a rule needs min_regions, switch or wait"));
         }
@@ -69,6 +71,24 @@ impl Plain for SafetyRule {
             |name: &ResourceName| ResourceKey { kind: ResourceKind::Switch, name: name.clone() };
         self.switch.iter().map(|name| ("switch", DeclarationKey::Resource(key(name)))).collect()
     }
+}
+
+/// Checks that no matcher rules out the one value that another asks for. Errors: both of them.
+///
+/// Such a rule would protect nothing, and look like one for several services.
+fn check_agreement(covers: &Matchers) -> Result<(), SpecError> {
+    for one in covers.iter().filter(|one| one.comparison() == Comparison::Equal) {
+        let (label, value) = (one.name(), one.value());
+        let labels = Labels::fitting([(label, value)]);
+        if let Some(other) = covers.iter().find(|it| it.name() == label && !it.matches(&labels)) {
+            let problem = alloc::format!(
+                "all matchers must fit, and no service has both {one} and {other}; for either of \
+                 two values, write {label}=~\"a|b\""
+            );
+            return Err(spec_error("matchers", problem));
+        }
+    }
+    Ok(())
 }
 
 /// A switch, as people set it.

@@ -24,7 +24,7 @@ use holdfast_core::resource::Verb;
 use serde_json::{Value, json};
 
 use crate::clock;
-use crate::command::zone;
+use crate::command::{safety, zone};
 use crate::context::Security;
 use crate::exit::Exit;
 use crate::output::{Cell, Column, Page, Table, Tone};
@@ -126,6 +126,8 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         }
         Err(finding) => findings.push(finding),
     }
+    let off = safety::switches_off(&source.apart()).await.into_iter();
+    findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(plans::judge(&source.apart()).await);
     let listed = zone::list(&client, true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();

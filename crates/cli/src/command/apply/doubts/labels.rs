@@ -121,6 +121,13 @@ mod tests {
     }
 
     #[test]
+    fn a_mistyped_value_in_a_safety_rule_is_told() {
+        let rule = json!({ "matchers": ["tier=tier-0"], "min_regions": 1 });
+        let expected = "safetyrule one: no tier is called \"tier-0\"; there are 0, 1, 2, 3, 4";
+        assert_eq!(told(ResourceKind::SafetyRule, rule), [expected]);
+    }
+
+    #[test]
     fn a_service_that_the_same_run_declares_is_known() {
         let service = sample::service(sample::SERVICE);
         let known = declared_by(&[Manifest::Service(service)]);

@@ -172,6 +172,7 @@ fn a_rule_that_asks_for_nothing_or_too_much_is_refused() {
         (json!({ "min_regions": 0 }), "min_regions"),
         (json!({ "wait": "2d" }), "wait"),
         (json!({ "min_regions": 1, "matchers": ["pool=eu"] }), "matchers"),
+        (json!({ "min_regions": 1, "matchers": ["service=shop", "service=cart"] }), "matchers"),
     ] {
         let spec = ResourceSpec::read(ResourceKind::SafetyRule, written).expect("it can be read");
         let refused = Resource { name: named("careful"), spec }.validate().expect_err(field);
