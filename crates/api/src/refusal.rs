@@ -277,6 +277,7 @@ fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
         "override" => "check the number with `holdfast override list`",
         "alert" => "check the key with `holdfast alert list --all`",
         "incident" => "check the number with `holdfast incident list --all`",
+        "run" => "`holdfast plan history` lists the runs that the group keeps",
         "change" => "check the number with `holdfast change list`",
         "pause" => "nothing is to be resumed; `holdfast status` shows a pause that is in force",
         "placement" => {

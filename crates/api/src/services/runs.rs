@@ -105,10 +105,8 @@ impl PlanService for Runs {
     ) -> Result<Response<pb::GetRunResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
-        let run = view.runs.get(&RunId(call.body.id)).ok_or_else(|| {
-            let next = "`holdfast plan history` lists the runs that the group keeps";
-            Refusal::not_found("run", &call.body.id.to_string()).instead(next.to_owned())
-        })?;
+        let missing = || Refusal::not_found("run", &call.body.id.to_string());
+        let run = view.runs.get(&RunId(call.body.id)).ok_or_else(missing)?;
         let now = self.0.deps.agreement.time();
         Ok(at(view.answers.index, shown::whole(&view, run, now)))
     }

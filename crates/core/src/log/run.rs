@@ -326,6 +326,12 @@ impl PlanRun {
         self.steps.last().map_or(0, |record| record.wave)
     }
 
+    /// Returns the wave and place behind the furthest step that began; a gate may begin again.
+    pub fn position(&self) -> (u16, u16) {
+        let wave = self.steps.iter().rev().take_while(|record| record.wave == self.wave());
+        (self.wave(), wave.map(|record| record.step + 1).max().unwrap_or(0))
+    }
+
     /// Returns the steps that have not ended.
     pub fn open_steps(&self) -> impl Iterator<Item = &StepRecord> {
         self.steps[self.recent()..].iter().filter(|record| record.state.is_open())
@@ -378,7 +384,9 @@ impl PlanRun {
             step.is_some_and(|step| step.r#type == StepType::Verify)
         };
         let tasks = self.open_steps().filter(verifies).flat_map(|record| &record.tasks);
-        tasks.filter(|task| task.stage == 0).filter_map(|task| task.service.as_ref())
+        tasks
+            .filter(|task| task.stage == 0 && task.problem.is_empty())
+            .filter_map(|task| task.service.as_ref())
     }
 
     /// Returns the achieved RPO: the longest lag that a gate measured last.

@@ -17,6 +17,7 @@ mod change;
 mod dry;
 mod gates;
 mod moves;
+mod premises;
 mod start;
 mod tasks;
 #[cfg(test)]
@@ -121,29 +122,47 @@ impl State {
             return;
         }
         let ends = !run.is_open() && stored.is_none_or(|stored| stored.is_open());
-        let runs = self.data.unindexed().runs;
-        runs.insert(run.id, Arc::new(run));
-        if !ends {
-            return;
+        self.data.unindexed().runs.insert(run.id, Arc::new(run));
+        if ends {
+            self.drop_old_runs();
         }
+    }
+
+    /// Drops ended runs beyond the limit. Among the older half, those that are in force go last.
+    fn drop_old_runs(&mut self) {
+        let runs = &self.data.runs;
         let has_open_parent = |run: &PlanRun| {
             run.parent.and_then(|id| runs.get(&id)).is_some_and(|parent| parent.is_open())
         };
-        let ended = runs.values().filter(|run| !run.is_open() && !has_open_parent(run));
-        let mut ended: Vec<_> = ended.map(|run| (run.ended_at, run.id)).collect();
-        ended.sort_unstable();
-        ended.truncate(ended.len().saturating_sub(PlanRun::MOST_ENDED));
+        let mut ended: Vec<_> =
+            runs.values().filter(|run| !run.is_open() && !has_open_parent(run)).collect();
+        let excess = ended.len().saturating_sub(PlanRun::MOST_ENDED);
+        ended.sort_unstable_by_key(|run| (run.ended_at, run.id));
+        ended.truncate(excess + PlanRun::MOST_ENDED / 2);
         // The newest run stays, because the next id follows from it.
         let newest = runs.keys().last().copied();
-        for (_, id) in ended.into_iter().filter(|(_, id)| Some(*id) != newest) {
-            runs.remove(&id);
+        let older = || ended.iter().filter(|run| Some(run.id) != newest);
+        let idle = older().filter(|run| !self.is_in_force(run));
+        let order = idle.chain(older().filter(|run| self.is_in_force(run)));
+        for id in order.take(excess).map(|run| run.id).collect::<Vec<_>>() {
+            self.data.unindexed().runs.remove(&id);
         }
+    }
+
+    /// Returns `true` if a placement of a run, or of its family, is in force: a rollback needs it.
+    fn is_in_force(&self, run: &PlanRun) -> bool {
+        let of = |id: Option<RunId>| id.and_then(|id| self.data.runs.get(&id)).map(|run| &**run);
+        let root = of(run.parent).unwrap_or(run);
+        let mut family = root.steps.iter().filter_map(|record| of(record.child)).chain([root]);
+        family.any(|run| {
+            run.targets.keys().any(|id| self.placement_of(id).is_some_and(|it| it.run == run.id.0))
+        })
     }
 
     /// Begins the next steps of a run without open ones, or ends it. Returns `false` if it pauses.
     fn go_on(&mut self, work: &mut Work<'_>, run: &mut PlanRun) -> bool {
         let next = match run.heading {
-            None => next_steps(run),
+            None => next_steps(run, self.data.at),
             Some(RunState::RolledBack) => next_undo(run).into_iter().collect(),
             Some(_) => Vec::new(),
         };
@@ -391,14 +410,15 @@ fn moves_clients(step: &PlanStep) -> bool {
 }
 
 /// Returns the waves and places of the steps that begin next, side by side.
-fn next_steps(run: &PlanRun) -> Vec<(u16, u16)> {
-    let start = run.steps.last().map_or((0, 0), |last| (last.wave, last.step + 1));
-    let mut course = run.course(start).map(|(wave, place, _)| (wave, place));
+fn next_steps(run: &PlanRun, at: Timestamp) -> Vec<(u16, u16)> {
+    let mut course = run.course(run.position()).map(|(wave, place, _)| (wave, place));
     let Some(first) = course.next() else { return Vec::new() };
     let behind = run.spec.steps.iter().skip(usize::from(first.1) + 1);
     let last = usize::from(first.1) + behind.take_while(|step| step.with_previous).count();
     let beside = course.take_while(|(wave, place)| *wave == first.0 && usize::from(*place) <= last);
-    [first].into_iter().chain(beside).collect()
+    let next: Vec<_> = [first].into_iter().chain(beside).collect();
+    let stale = premises::stale_gates(run, &next, at);
+    if stale.is_empty() { next } else { stale }
 }
 
 /// Returns the wave and place of the last step with an effect that is not undone yet.

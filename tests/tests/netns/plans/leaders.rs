@@ -8,7 +8,6 @@ use super::*;
 /// Name, keys and action of each step; the action is empty if the step calls no hook.
 const STEPS: [(&str, &str, &str); 14] = [
     ("check", "type: check, hook: site", "query"),
-    ("lag", "type: lag, hook: site, max_lag: 5s", "lag"),
     ("capacity", "type: capacity, hook: site, needs: 1", "query"),
     ("grow", "type: hook, hook: site, undo: restore", "grow"),
     ("ramp", "type: ramp, shares: [10, 50], every: 2s, hook: site, max_errors: 1", "query"),
@@ -20,6 +19,8 @@ const STEPS: [(&str, &str, &str); 14] = [
     ("wait", "type: wait, duration: 3s", ""),
     ("notify", "type: notify, message: moved", ""),
     ("plan", "type: plan, plan: child", "ticket"),
+    // No effect follows it, so no slow election has it taken again.
+    ("lag", "type: lag, hook: site, max_lag: 5s", "lag"),
     ("release", "type: release", ""),
 ];
 

@@ -109,7 +109,7 @@ fn coming(run: &PlanRun) -> Vec<String> {
     if !run.is_open() || run.heading.is_some() {
         return Vec::new();
     }
-    let next = run.steps.last().map_or((0, 0), |last| (last.wave, last.step + 1));
+    let next = run.position();
     let of_wave = run.course(next).take_while(|(wave, ..)| *wave == next.0);
     of_wave.map(|(.., step)| step.name().to_owned()).collect()
 }

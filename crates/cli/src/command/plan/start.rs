@@ -8,7 +8,7 @@ use crate::client::{Client, plans};
 use crate::command::safety::Overriding;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Page, note, shown};
+use crate::output::{Page, note};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 
@@ -81,7 +81,6 @@ async fn preview(client: &Client, what: &str, terms: &pb::RunTerms) -> Result<Pa
     let checks = check::fetch(client, true).await.unwrap_or_default();
     let findings =
         checks.iter().filter(|one| one.plan == answer.plan).flat_map(|one| &one.findings);
-    let warnings =
-        findings.map(|one| format!("the plan's last check found: {}", shown(&one.problem)));
+    let warnings = findings.map(|one| format!("the plan's last check found: {}", one.problem));
     Ok(pages::preview(&answer).warnings(warnings))
 }

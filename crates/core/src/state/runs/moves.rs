@@ -181,7 +181,7 @@ impl State {
         }
     }
 
-    fn former_place(&self, id: &ServiceId) -> FormerPlace {
+    pub(super) fn former_place(&self, id: &ServiceId) -> FormerPlace {
         let active = self.data.services.get(id).and_then(|it| it.selection.active.clone());
         let placed = self.placement_of(id).map(|it| (it.plan.clone(), it.layout.clone()));
         FormerPlace { active, placed }
@@ -191,6 +191,9 @@ impl State {
     pub(super) fn ramp(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
         let (Some((id, to)), step) = (turn.destination(), turn.step) else { return Progress::Done };
         while let Some(&share) = step.shares.get(usize::from(turn.task.stage)) {
+            if turn.task.stage > 0 && self.are_down(&id, core::slice::from_ref(&to)) {
+                return Progress::Failed(format!("pool {to} is down"));
+            }
             if turn.task.until.is_none() {
                 let there =
                     self.placement_of(&id).filter(|it| it.layout.pool.as_ref() == Some(&to));

@@ -120,6 +120,9 @@ impl State {
         if turn.run.heading.is_some() && !turn.undo && !has_answered {
             return Progress::Same;
         }
+        if let Some(progress) = self.lacking_premise(turn) {
+            return progress;
+        }
         let (at, is_back) = (self.data.at, turn.run.spec.direction == Direction::Back);
         match turn.step.r#type {
             kind if kind.places() && self.is_recalled(turn.run, turn.task.service.as_ref()) => {

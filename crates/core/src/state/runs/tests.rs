@@ -3,6 +3,7 @@
 mod boundaries;
 mod moves;
 mod people;
+mod premises;
 mod regions;
 mod steps;
 

@@ -194,12 +194,13 @@ fn a_child_plan_runs_inside_its_step_and_is_undone_with_it() {
 }
 
 #[test]
-fn the_state_keeps_the_last_runs_and_never_uses_an_id_again() {
+fn the_state_keeps_the_last_runs_and_those_in_force_and_never_uses_an_id_again() {
     let mut site = Site { checker: None, ..Site::new() };
+    site.go(json!([{ "type": "switch" }]));
     site.plan("look", json!({ "services": ["db"], "steps": [{ "type": "check" }] }));
     for _ in 0..PlanRun::MOST_ENDED + 5 {
         site.start(RunOf::Plan(named("look"))).expect("possible");
     }
     let ids: Vec<u64> = site.state.data.runs.keys().map(|id| id.0).collect();
-    assert_eq!(ids, (6..=205).collect::<Vec<_>>());
+    assert_eq!(ids, [1].into_iter().chain(8..=206).collect::<Vec<_>>());
 }
