@@ -125,6 +125,7 @@ pub(crate) fn matchers_of(spec: &ResourceSpec) -> Vec<Matcher> {
         ResourceSpec::IncidentRule(rule) => written.push(&rule.matchers),
         ResourceSpec::SafetyRule(rule) => written.push(&rule.matchers),
         ResourceSpec::Maintenance(window) => written.push(&window.matchers),
+        ResourceSpec::Drill(drill) => written.extend([&drill.blocked_by[..], &drill.abort_on[..]]),
         ResourceSpec::Freeze(freeze) => {
             written.push(&freeze.matchers);
             written.extend(freeze.waivers.iter().map(|waiver| waiver.matchers.as_slice()));

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::slice;
 use core::time::Duration;
 
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::brief::serialize_briefly;
 use super::{
@@ -32,7 +32,7 @@ pub struct DrillFault {
     #[serde(default)]
     pub pool: Option<PoolName>,
     /// Further endpoints that count as down.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "listed")]
     pub endpoints: Vec<EndpointName>,
     /// Agent that is cut off from the other agents.
     #[serde(default)]
@@ -62,6 +62,26 @@ impl DrillFault {
         self.agent.is_some() || self.leader
     }
 
+    /// Checks that the services have all that the fault names. Errors: the first that they lack.
+    pub fn check_names(&self, services: &[&Service]) -> Result<(), SpecError> {
+        let all = || services.iter().flat_map(|service| service.endpoints());
+        let lacks = |field: &str, what: &str, name: &str| {
+            Err(spec_error(field, format!("no service of the drill has {what} {name}")))
+        };
+        if let Some(region) = &self.region
+            && all().all(|(pool, _)| pool.region != self.region)
+        {
+            return lacks("fault.region", "an endpoint in region", region.as_str());
+        }
+        if let Some(name) = &self.pool
+            && all().all(|(pool, _)| pool.name != *name)
+        {
+            return lacks("fault.pool", "an endpoint in pool", name.as_str());
+        }
+        let odd = self.endpoints.iter().find(|name| all().all(|(_, one)| one.name != **name));
+        odd.map_or(Ok(()), |name| lacks("fault.endpoints", "the endpoint", name.as_str()))
+    }
+
     /// Returns the endpoints of a service that count as down.
     pub fn endpoints_of(&self, service: &Service) -> BTreeSet<EndpointName> {
         let hit = service.endpoints().filter(|(pool, endpoint)| {
@@ -81,7 +101,7 @@ pub struct Drill {
     #[serde(default = "usual_duration")]
     pub duration: Period,
     /// Services that the fault hits; if empty, those of the plan, or else of the fault's region.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "listed")]
     pub services: Vec<ServiceId>,
     /// Plan that the drill runs.
     #[serde(default)]
@@ -105,13 +125,13 @@ pub struct Drill {
     #[serde(default)]
     pub repeat: Option<String>,
     /// Dates on which the drill does not start by itself.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "listed")]
     pub except: Vec<String>,
     /// Alerts that forbid a start, and interrupt the drill; each text has matchers of its own.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "listed")]
     pub blocked_by: Vec<String>,
     /// Alerts that forbid a start, and make the drill fail; likewise.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "listed")]
     pub abort_on: Vec<String>,
 }
 
@@ -129,6 +149,16 @@ serialize_briefly! { Drill {
     "blocked_by": blocked_by,
     "abort_on": abort_on
 } }
+
+/// Reads a list. A key without a value is an error, because it would mean no signal, or all services.
+fn listed<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    deserializer: D,
+) -> Result<Vec<T>, D::Error> {
+    matchers::given(
+        deserializer,
+        "a list of the drill has no value; write its items, or leave the key out",
+    )
+}
 
 fn usual_duration() -> Period {
     Period(Duration::from_secs(600))
@@ -325,6 +355,14 @@ mod tests {
             let mut written = right.clone();
             written[key] = wrong;
             assert_eq!(drill(written.clone()).validate().expect_err(key).field, field, "{written}");
+        }
+    }
+
+    #[test]
+    fn a_list_without_a_value_is_refused() {
+        for key in ["services", "except", "blocked_by", "abort_on"] {
+            let read = serde_json::from_value::<Drill>(json!({ "plan": "away", key: null }));
+            assert!(read.expect_err(key).to_string().contains("has no value"), "{key}");
         }
     }
 

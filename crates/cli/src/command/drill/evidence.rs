@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{BufRead, BufReader, Seek, Write as _};
+use std::io::{Read, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use holdfast_audit::{Contiguity, record_from_json, verify_export};
 use holdfast_core::audit::{Content, Head, Record};
@@ -26,6 +27,7 @@ use crate::events::detail_of;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json};
+use crate::polling::Polling;
 use crate::session::{Outcome, Session};
 use crate::{durable, words};
 
@@ -33,6 +35,8 @@ use crate::{durable, words};
 const MOST_SHOWN: usize = 200;
 /// Most records about drills among which those of one run are searched.
 const MOST_SEARCHED: u32 = 10_000;
+/// Time in which the audit log of an agent has to get the last records of a run.
+const CATCHING_UP: Duration = Duration::from_secs(10);
 
 /// What a file of evidence proves.
 #[derive(Debug)]
@@ -54,17 +58,24 @@ struct Evidence {
 }
 
 /// Reads a file of evidence, whose last hash must be `trusted`. Errors: what is wrong with it.
-fn read(mut input: impl BufRead + Seek, trusted: Option<&str>) -> Result<Evidence, String> {
-    let checked = verify_export(&mut input, Contiguity::Chain, None).map_err(|e| e.to_string())?;
+fn read(mut input: impl Read, trusted: Option<&str>) -> Result<Evidence, String> {
+    let mut text = String::new();
+    input
+        .read_to_string(&mut text)
+        .map_err(|error| format!("{error}; is it packed, or converted?"))?;
+    // Mail and Windows change the ends of lines, which no hash covers.
+    let lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.is_empty());
+    let text: String = lines.flat_map(|line| [line, "\n"]).collect();
+    let checked =
+        verify_export(&mut text.as_bytes(), Contiguity::Chain, None).map_err(|e| e.to_string())?;
     if let Some(finding) = checked.finding {
-        return Err(finding.to_string());
+        return Err(format!("it was edited or reformatted: {finding}"));
     }
     let last = checked.head.hash.to_string();
     if trusted.is_some_and(|trusted| !trusted.eq_ignore_ascii_case(&last)) {
         return Err(format!("its head is {last}, and not the one of --head"));
     }
-    input.rewind().map_err(|error| error.to_string())?;
-    let mut records = input.lines().map(|line| record_from_json(&line.map_err(|e| e.to_string())?));
+    let mut records = text.lines().map(record_from_json);
     let first = records.next().ok_or("it is empty")??;
     let Event::DrillStarted { run: id, .. } = first.content.event else {
         return Err("it does not begin with the start of a drill".into());
@@ -117,7 +128,7 @@ fn open(path: &Path, trusted: Option<&str>) -> Result<Evidence, Failure> {
         Failure::error(format!("cannot read {}: {error}", path.display()))
             .next("name a file that `holdfast drill evidence` wrote")
     })?;
-    read(BufReader::new(file), trusted).map_err(|problem| {
+    read(file, trusted).map_err(|problem| {
         Failure::error(format!("{} is no intact evidence: {problem}", path.display()))
             .next("write it again: holdfast drill evidence RUN --out FILE")
     })
@@ -172,9 +183,19 @@ pub(super) fn verify(path: &Path, trusted: Option<&str>, session: &Session) -> O
     Ok(Exit::Success)
 }
 
+/// Returns `true` if a record is the start, the end or a sign-off of a run.
+fn is_about(record: &pb::AuditRecord, run: u64) -> bool {
+    use pb::event::Event as Told;
+    match record.event.as_ref().and_then(|event| event.event.as_ref()) {
+        Some(Told::DrillStarted(event)) => event.run == run,
+        Some(Told::DrillEnded(event)) => event.id == run,
+        Some(Told::DrillSigned(event)) => event.run == run,
+        _ => false,
+    }
+}
+
 /// Returns the filter of the records from the start of a run to its end or its last sign-off.
 async fn range_of(client: &mut Client, run: &DrillRun) -> Result<pb::AuditFilter, Failure> {
-    use pb::event::Event as Told;
     let Some(ended_at) = run.times.ended_at else {
         let problem = format!("run {} of drill {} has not ended", run.id, run.drill);
         let next = format!("holdfast drill report {} --wait", run.id);
@@ -184,22 +205,22 @@ async fn range_of(client: &mut Client, run: &DrillRun) -> Result<pb::AuditFilter
     let (from_ms, until_ms) = (Some(run.times.started_at.0), Some(last_at.0 + 1));
     let filter =
         pb::AuditFilter { kind: "drill.*".into(), from_ms, until_ms, ..Default::default() };
-    let found = list(client, filter, false, MOST_SEARCHED).await?.records;
-    let ours = found.iter().filter(|record| {
-        match record.event.as_ref().and_then(|event| event.event.as_ref()) {
-            Some(Told::DrillStarted(event)) => event.run == run.id,
-            Some(Told::DrillEnded(event)) => event.id == run.id,
-            Some(Told::DrillSigned(event)) => event.run == run.id,
-            _ => false,
+    let mut polling = Polling::within(CATCHING_UP);
+    let ours = loop {
+        let found = list(client, filter.clone(), false, MOST_SEARCHED).await?.records;
+        let ours = found.iter().filter(|record| is_about(record, run.id));
+        let ours: Vec<u64> = ours.map(|record| record.sequence).collect();
+        if ours.len() >= 2 + run.sign_offs.len() {
+            break ours;
         }
-    });
-    let ours: Vec<u64> = ours.map(|record| record.sequence).collect();
-    if ours.len() < 2 + run.sign_offs.len() {
-        let problem = format!("{} lacks audit records of run {}", client.last_asked(), run.id);
-        return Err(
-            Failure::new(Exit::Unavailable, problem).next("try again, or ask another agent")
-        );
-    }
+        if polling.is_over() {
+            let problem = format!("{} lacks audit records of run {}", client.last_asked(), run.id);
+            return Err(
+                Failure::new(Exit::Unavailable, problem).next("try again, or ask another agent")
+            );
+        }
+        polling.pause().await;
+    };
     let (first_sequence, last_sequence) = (ours.first().copied(), ours.last().copied());
     Ok(pb::AuditFilter { first_sequence, last_sequence, ..Default::default() })
 }
@@ -233,7 +254,6 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
 #[cfg(test)]
 mod tests {
     use std::io::Cursor;
-    use std::time::Duration;
 
     use holdfast_audit::record_to_json;
     use holdfast_core::drill::{DrillOutcome, DrillStage, DrillTimes};
@@ -319,6 +339,12 @@ mod tests {
             assert!(shown(lines, None).expect("its hashes fit").contains("NOT ANCHORED"));
             assert!(shown(lines, Some(&head)).expect_err("it is changed").contains("its head is"));
         }
+    }
+
+    #[test]
+    fn evidence_that_went_through_windows_is_intact() {
+        let mailed = format!("\u{feff}{}\r\n", lines(ended()).concat().replace('\n', "\r\n"));
+        assert_eq!(read(Cursor::new(mailed), None).map(|evidence| evidence.records), Ok(5));
     }
 
     #[test]

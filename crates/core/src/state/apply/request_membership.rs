@@ -22,6 +22,7 @@ impl State {
         if !open {
             return Ok(Reply::Done);
         }
+        self.check_no_drill(change)?;
         let requested = Requested {
             index: work.index,
             request_id: work.entry.request_id,

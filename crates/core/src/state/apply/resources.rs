@@ -82,6 +82,7 @@ impl State {
             return Err(Rejection::LimitReached { what, limit: limit as u64 });
         }
         self.check_depth(resource)?;
+        self.check_fault(&resource.spec)?;
         self.keep_an_admin(&key, Some(&state))?;
         Ok(Declared { revision, changed: true })
     }

@@ -13,10 +13,11 @@ use crate::drill::{DrillOutcome, DrillRun, DrillStage, DrillTimes, DrilledServic
 use crate::event::Event;
 use crate::guidance::InjectedFault;
 use crate::id::{AgentId, EndpointName, ResourceName, ServiceId};
+use crate::membership::MembershipChange;
 use crate::outages::Outage;
 use crate::quorum::Verdict;
 use crate::recovery::{GroupTimes, predict};
-use crate::resource::{Drill, DrillSignals, RecoveryPlan, StepType};
+use crate::resource::{Drill, DrillSignals, RecoveryPlan, ResourceSpec, StepType};
 use crate::run::{RunOf, RunRequest};
 use crate::spec::Service;
 use crate::state::apply::not_found;
@@ -91,8 +92,7 @@ impl State {
 
     fn new_drill_run(&self, name: &ResourceName, spec: &Drill, by: &Actor) -> DrillRun {
         let plans = RecoveryPlan::with_children(&self.data.resources, spec.plan.as_ref());
-        let all = self.data.services.values().map(|service| &**service);
-        let services: Vec<&ServiceState> = all.filter(|it| spec.covers(&plans, &it.spec)).collect();
+        let services = self.services_of_drill(spec);
         let specs: Vec<&Service> = services.iter().map(|service| &*service.spec).collect();
         let drilled = |service: &&Service| {
             let left = spec.fault.endpoints_of(service);
@@ -136,6 +136,36 @@ impl State {
         }
     }
 
+    fn services_of_drill(&self, spec: &Drill) -> Vec<&ServiceState> {
+        let plans = RecoveryPlan::with_children(&self.data.resources, spec.plan.as_ref());
+        let all = self.data.services.values().map(|service| &**service);
+        all.filter(|service| spec.covers(&plans, &service.spec)).collect()
+    }
+
+    /// Checks the fault of a new drill against its services, if it has any yet. Errors: a wrong name.
+    pub(in crate::state) fn check_fault(&self, declared: &ResourceSpec) -> Result<(), Rejection> {
+        let ResourceSpec::Drill(drill) = declared else { return Ok(()) };
+        let services = self.services_of_drill(drill);
+        let specs: Vec<&Service> = services.iter().map(|service| &*service.spec).collect();
+        if specs.is_empty() {
+            return Ok(());
+        }
+        drill.fault.check_names(&specs).map_err(Rejection::InvalidSpec)
+    }
+
+    /// Checks that no drill has taken out an agent, if a change alters the quorum. Errors: one has.
+    pub(in crate::state) fn check_no_drill(
+        &self,
+        change: &MembershipChange,
+    ) -> Result<(), Rejection> {
+        let alters = matches!(change, MembershipChange::Promote(_) | MembershipChange::Remove(_));
+        let run = self.data.drills.running().filter(|run| run.is_in_force() && run.agent.is_some());
+        run.filter(|_| alters).map_or(Ok(()), |run| {
+            let problem = format!("run {} of drill {} has taken out an agent", run.id, run.drill);
+            Err(refusal(problem, format!("end it first: holdfast drill abort {}", run.id)))
+        })
+    }
+
     /// Checks the dry runs of the plans. Errors: the first step that would not pass now.
     fn check_drill_plans(&self, run: &DrillRun) -> Result<(), String> {
         let is_strict = self.moves_writer(run);
@@ -161,10 +191,9 @@ impl State {
         if let Some(other) = self.data.drills.running() {
             return Err(format!("run {} of drill {} has not ended", other.id, other.drill));
         }
-        let hits = run.services.values().any(|service| !service.left.is_empty());
-        if run.spec.fault.hits_endpoints() && !hits {
-            return Err("its fault names no endpoint of its services".into());
-        }
+        let services = self.services_of_drill(&run.spec);
+        let specs: Vec<&Service> = services.iter().map(|service| &*service.spec).collect();
+        run.spec.fault.check_names(&specs).map_err(|wrong| wrong.problem)?;
         if let Some(freeze) = self.freeze_of_drill(run.services.keys(), &run.by) {
             return Err(format!("freeze {freeze} is in force"));
         }

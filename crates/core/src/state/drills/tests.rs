@@ -15,6 +15,7 @@ use crate::command::{Actor, ActorKind, Command, Entry, Rejection, Reply};
 use crate::drill::{DrillChange, DrillOutcome, DrillRun, DrillSight, DrillStage};
 use crate::event::Event;
 use crate::id::{AgentId, BootId, GroupId};
+use crate::membership::MembershipChange;
 use crate::observation::{Extent, Report, Target};
 use crate::plan::Plan;
 use crate::resource::{Resource, ResourceKind, ResourceSpec};
@@ -454,6 +455,34 @@ fn no_agent_is_cut_off_while_another_one_is_silent() {
     world.start().expect("all is calm");
     world.silence(3);
     world.ends(DrillOutcome::Interrupted, "agent a3 is silent", "e1");
+}
+
+#[test]
+fn an_agent_that_returns_early_interrupts_its_drill() {
+    let mut world = World::with_agents(json!({ "agent": "a2" }));
+    let drill = json!({ "fault": { "agent": "a2" }, "hold": "1m" });
+    world.declare(ResourceKind::Drill, "lose-eu", drill);
+    world.start().expect("all is calm");
+    world.silence(2);
+    let removal = MembershipChange::Remove(AgentId(3));
+    assert!(world.state.check_no_drill(&removal).is_err());
+    world.hear(2);
+    world.ends(DrillOutcome::Interrupted, "has returned before the end", "e1");
+    assert_eq!(world.state.check_no_drill(&removal), Ok(()));
+}
+
+#[test]
+fn a_fault_with_a_name_that_its_services_lack_is_refused() {
+    let mut world = World::with_drill(json!({ "fault": { "region": "ue" } }));
+    assert!(world.start().expect_err("nothing is there").contains("in region ue"));
+    for fault in [json!({ "pool": "ue" }), json!({ "endpoints": ["e1", "ue"] })] {
+        let written = json!({ "services": ["shop"], "fault": fault });
+        let spec = ResourceSpec::read(ResourceKind::Drill, written).expect("it can be read");
+        let resource = Resource { name: parsed("typo"), spec };
+        let sent =
+            world.send(Actor::system(), Command::ApplyResource { resource, if_revision: None });
+        assert!(sent.expect_err("it is mistyped").to_string().contains(" ue"));
+    }
 }
 
 #[test]

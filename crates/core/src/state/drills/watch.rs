@@ -283,7 +283,13 @@ impl State {
         if let Some(id) = run.services.keys().find(|id| self.has_lost_fault(run, id)) {
             return Err(format!("{id} needs the endpoints that counted as down"));
         }
-        run.agent.map_or(Ok(()), |agent| self.check_voters(Some(agent)))
+        run.agent.map_or(Ok(()), |agent| self.check_voters(Some(agent)))?;
+        // It returns by itself when the others lack a quorum.
+        let is_back = run.times.detected_at.is_some() && !self.has_noticed_cut(run);
+        if is_back && self.data.at < run.deadline() {
+            return Err("the agent has returned before the end of the drill".into());
+        }
+        Ok(())
     }
 
     /// Returns `true` if a fault has ended before its time, because nothing else is up.

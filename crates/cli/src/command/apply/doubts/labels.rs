@@ -128,6 +128,12 @@ mod tests {
     }
 
     #[test]
+    fn a_mistyped_signal_of_a_drill_is_told() {
+        let drill = json!({ "plan": "away", "abort_on": ["alertname=ServceDown"] });
+        assert!(told(ResourceKind::Drill, drill).concat().contains("is called \"ServceDown\""));
+    }
+
+    #[test]
     fn a_service_that_the_same_run_declares_is_known() {
         let service = sample::service(sample::SERVICE);
         let known = declared_by(&[Manifest::Service(service)]);
