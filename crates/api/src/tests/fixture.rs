@@ -520,7 +520,7 @@ pub(super) fn deps(replica: &Arc<Replica>) -> Deps {
         gate: Arc::<Replica>::clone(replica),
         clock: Arc::new(Still),
         sealer: Sealer::new(SealingKeys::new([[7; 32]]), Arc::new(Dice)),
-        election_timeout: std::time::Duration::from_millis(1500),
+        election_timeout: Duration::from_millis(1500),
         possible: |check, endpoints| {
             let error = |problem: &str| {
                 let (field, problem) = (format!("checks[{}]", check.name), problem.to_owned());
