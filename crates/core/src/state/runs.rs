@@ -16,6 +16,7 @@ mod alerts;
 mod change;
 mod dry;
 mod gates;
+mod history;
 mod moves;
 mod premises;
 mod start;
@@ -126,37 +127,6 @@ impl State {
         if ends {
             self.drop_old_runs();
         }
-    }
-
-    /// Drops ended runs beyond the limit. Among the older half, those that are in force go last.
-    fn drop_old_runs(&mut self) {
-        let runs = &self.data.runs;
-        let has_open_parent = |run: &PlanRun| {
-            run.parent.and_then(|id| runs.get(&id)).is_some_and(|parent| parent.is_open())
-        };
-        let mut ended: Vec<_> =
-            runs.values().filter(|run| !run.is_open() && !has_open_parent(run)).collect();
-        let excess = ended.len().saturating_sub(PlanRun::MOST_ENDED);
-        ended.sort_unstable_by_key(|run| (run.ended_at, run.id));
-        ended.truncate(excess + PlanRun::MOST_ENDED / 2);
-        // The newest run stays, because the next id follows from it.
-        let newest = runs.keys().last().copied();
-        let older = || ended.iter().filter(|run| Some(run.id) != newest);
-        let idle = older().filter(|run| !self.is_in_force(run));
-        let order = idle.chain(older().filter(|run| self.is_in_force(run)));
-        for id in order.take(excess).map(|run| run.id).collect::<Vec<_>>() {
-            self.data.unindexed().runs.remove(&id);
-        }
-    }
-
-    /// Returns `true` if a placement of a run, or of its family, is in force: a rollback needs it.
-    fn is_in_force(&self, run: &PlanRun) -> bool {
-        let of = |id: Option<RunId>| id.and_then(|id| self.data.runs.get(&id)).map(|run| &**run);
-        let root = of(run.parent).unwrap_or(run);
-        let mut family = root.steps.iter().filter_map(|record| of(record.child)).chain([root]);
-        family.any(|run| {
-            run.targets.keys().any(|id| self.placement_of(id).is_some_and(|it| it.run == run.id.0))
-        })
     }
 
     /// Begins the next steps of a run without open ones, or ends it. Returns `false` if it pauses.
