@@ -322,6 +322,7 @@ impl Plain for Drill {
 
 #[cfg(test)]
 mod tests {
+    use alloc::string::ToString;
     use alloc::vec;
 
     use serde_json::{Value, json};
