@@ -74,6 +74,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("waves of a run", &[("core/src/log/run.rs", "MOST_WAVES", "")]),
     ("open runs", &[("core/src/log/run.rs", "MOST_OPEN", "")]),
     ("ended runs in the state", &[("core/src/log/run.rs", "MOST_ENDED", "")]),
+    ("services of all ended runs", &[("core/src/state/runs/history.rs", "MOST_TARGETS", "")]),
     ("age of a report of headroom", &[("core/src/log/run.rs", "FRESH_FOR", "")]),
     ("services that are verified at once", &[("agent/src/verify.rs", "AT_ONCE", "")]),
     ("duration of a drill", &[(DRILL, "LONGEST", "")]),
