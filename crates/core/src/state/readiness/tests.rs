@@ -273,6 +273,20 @@ fn a_plan_that_a_failure_starts_must_not_need_the_place_that_failed() {
 }
 
 #[test]
+fn a_plan_that_a_failure_starts_must_not_call_a_hook_on_the_failed_side() {
+    let lost = ["hook: step hook cannot call hook db once eu has failed"];
+    for (side, found) in [("from", &lost[..]), ("to", &[])] {
+        let mut group = Group::new();
+        let hook = json!({ "type": "command", "command": "pg", "side": side });
+        group.declare(ResourceKind::Hook, "db", hook);
+        let steps = json!([{ "type": "hook", "hook": "db" }, { "type": "switch" }]);
+        let plan = json!({ "services": ["shop"], "from": "eu", "trigger": "auto", "steps": steps });
+        group.plan("away", plan);
+        assert_eq!(group.found("away"), found);
+    }
+}
+
+#[test]
 fn a_safety_rule_and_an_ending_certificate_are_found() {
     let mut group = Group::with(json!([{ "type": "drain" }]));
     group.declare(ResourceKind::SafetyRule, "two", json!({ "min_regions": 2 }));

@@ -5,6 +5,7 @@ mod moves;
 mod people;
 mod premises;
 mod regions;
+mod silence;
 mod steps;
 
 use alloc::string::ToString;

@@ -143,6 +143,15 @@ fn a_switch_that_is_off_holds_every_move() {
 }
 
 #[test]
+fn the_name_of_one_rule_overrides_no_other() {
+    let mut shop = under(json!({ "min_regions": 3 }));
+    shop.declare(ResourceKind::SafetyRule, "other", json!({ "min_regions": 3 }));
+    is_ruled(shop.place_as(1, draining(&["eu"]), &["other"]), "would keep 2 of the 3");
+    shop.place_as(1, draining(&["eu"]), &["other", "careful"]).expect("both are named");
+    assert_eq!((shop.serves(), shop.told("rule.overridden")), ("us".into(), 2));
+}
+
+#[test]
 fn a_rule_binds_only_the_services_that_it_covers() {
     let mut shop = under(json!({ "switch": "master", "matchers": ["service=other"] }));
     shop.switch(false);
