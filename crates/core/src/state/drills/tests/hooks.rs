@@ -30,7 +30,7 @@ impl World {
         let switch = json!({ "type": "switch" });
         let wait = json!({ "type": "wait", "duration": "1s" });
         let mut world = Self::with_steps(&json!([wait, hook(HOOKS[0]), switch, hook(HOOKS[1])]));
-        world.make_exclusive("shop", Mode::Manual);
+        world.make_exclusive(Mode::Manual);
         let steps = json!([hook(HOOKS[2]), switch, hook(HOOKS[3]), { "type": "release" }]);
         let back = json!({ "direction": "back", "services": ["shop"], "to": "eu", "steps": steps });
         world.declare(ResourceKind::Plan, "home", back);
@@ -42,12 +42,18 @@ impl World {
         world
     }
 
-    fn make_exclusive(&mut self, name: &str, mode: Mode) {
-        let stored = self.state.data.services.get(&parsed(name)).expect("declared");
+    fn change_shop(&mut self, change: impl FnOnce(&mut Service)) {
+        let stored = self.state.data.services.get(&parsed("shop")).expect("declared");
         let mut service = Service::clone(&stored.spec);
-        (service.failover.failback, service.failover.mode) = (Failback::Manual, mode);
-        service.failover.exclusive = Some(Exclusive::default());
+        change(&mut service);
         self.must(Command::ApplyService { service, if_revision: None });
+    }
+
+    fn make_exclusive(&mut self, mode: Mode) {
+        self.change_shop(|shop| {
+            (shop.failover.failback, shop.failover.mode) = (Failback::Manual, mode);
+            shop.failover.exclusive = Some(Exclusive::default());
+        });
     }
 
     /// Declares the shared service `cart`, which is like `shop`.
@@ -230,7 +236,7 @@ fn no_drill_starts_that_could_leave_a_service_without_its_writer() {
             },
             "does not lead shop to its present pool",
         ),
-        (|it| it.make_exclusive("shop", Mode::Enforce), "before the plan does"),
+        (|it| it.make_exclusive(Mode::Enforce), "before the plan does"),
         (|it| it.beat("e2", false), "step switch of plan away would not pass"),
         (
             |it| {
@@ -269,6 +275,8 @@ fn a_shared_service_returns_at_once_while_a_hook_hangs() {
     for steps in [json!([switch, slow]), json!([switch, release, slow])] {
         for fault in [json!({}), json!({ "pool": "eu" })] {
             let mut world = World::with_steps(&steps);
+            // Else it would return by itself after a release.
+            world.change_shop(|shop| shop.failover.failback = Failback::Manual);
             let drill = json!({ "plan": "away", "fault": fault, "abort_on": ["alertname=Errors"] });
             world.declare(ResourceKind::Drill, "lose-eu", drill);
             world.start().expect("all is calm");
@@ -288,8 +296,10 @@ fn a_shared_service_returns_at_once_while_a_hook_hangs() {
 fn a_plan_that_finishes_for_a_writer_moves_no_shared_service_again() {
     let mut world = World::with_database();
     world.add_cart();
-    let (first, all) =
-        (json!({ "type": "switch", "services": ["cart"] }), json!({ "type": "switch" }));
+    let (first, all) = (
+        json!({ "type": "switch", "name": "first", "services": ["cart"] }),
+        json!({ "type": "switch" }),
+    );
     let demote = json!({ "type": "hook", "name": "demote", "hook": "pg", "services": ["shop"] });
     let steps = json!([first, demote, all]);
     let plan = json!({ "services": ["cart", "shop"], "from": "eu", "to": "us", "steps": steps });
