@@ -368,6 +368,13 @@ mod tests {
     }
 
     #[test]
+    fn a_drill_is_read_back_from_the_audit_log_without_its_empty_lists() {
+        let written = json!({ "duration": "1m", "fault": { "leader": true } });
+        let read: Drill = crate::stored::read_named(written.clone()).expect("it can be read");
+        assert_eq!(read, drill(written));
+    }
+
+    #[test]
     fn an_alert_is_a_signal_if_it_fits_all_matchers_of_one_text() {
         let signals = DrillSignals::of(&["team=db,severity=critical".into(), "slo=pay".into()]);
         for (labels, expected) in [

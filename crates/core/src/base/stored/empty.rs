@@ -51,6 +51,11 @@ impl<'de, E: Error> Deserializer<'de> for Empty<E> {
         deserialize_seq visit_seq(Elements::none()) deserialize_map visit_map(Elements::none())
     }
 
+    /// Nobody wrote the value, so it is no key that a person left blank.
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, E> {
         visitor.visit_unit()
     }
