@@ -92,7 +92,7 @@ fn leave_what_is_cut_off(scene: &Scene, ear: &Ear) -> Result<()> {
 }
 
 #[test]
-fn a_run_starts_by_hand_while_only_the_healthy_region_answers() -> Result<()> {
+fn a_run_starts_by_hand_while_only_the_healthy_region_answers_long() -> Result<()> {
     bare_scenario_in(&["eu", "us", "us"], |scene| {
         let dir = scene.dir().to_owned();
         let ap = Site::start(&mut scene.lab, ("ap", AP), &dir, None)?;
