@@ -12,7 +12,7 @@ const STEPS: [(&str, &str, &str); 14] = [
     ("grow", "type: hook, hook: site, undo: restore", "grow"),
     ("ramp", "type: ramp, shares: [10, 50], every: 2s, hook: site, max_errors: 1", "query"),
     ("switch", "type: switch", ""),
-    ("wait_ttl", "type: wait_ttl", ""),
+    ("wait-ttl", "type: wait_ttl", ""),
     ("drain", "type: drain, hook: site, duration: 5s", "query"),
     ("verify", "type: verify", ""),
     ("bake", "type: bake, duration: 3s", ""),
