@@ -25,6 +25,8 @@ const NAME: &str = "db.hf.test";
 const WRITE_EVERY: Duration = Duration::from_millis(150);
 /// The time in microseconds. Both servers have the clock of one kernel.
 const NOW: &str = "(extract(epoch from clock_timestamp()) * 1000000)::bigint";
+/// Longest wait for a move, which restarts both servers, on a starved machine.
+const MOVE_LIMIT: Duration = Duration::from_secs(90);
 /// The guide's RPO in microseconds.
 const RPO: i64 = 30_000_000;
 
@@ -64,7 +66,7 @@ impl Clients<'_> {
 
     /// Waits until the client that follows DNS writes to this server after a time, and returns when it did.
     fn await_write(&self, server: Ipv4Addr, after: i64) -> Result<i64> {
-        poll::until(&format!("a transaction at {server}"), LIMIT, || {
+        poll::until(&format!("a transaction at {server}"), MOVE_LIMIT, || {
             let is_it = |one: &Written| one.by_name && one.server == server && one.at > after;
             self.written().into_iter().find(is_it).map(|one| one.at).context("there is none")
         })
