@@ -151,7 +151,7 @@ async fn a_wrong_request_is_refused_with_its_field() {
         check(&status, Code::InvalidArgument, "INVALID_ARGUMENT", field);
     }
     let status = client.start_run(leave("mars", 0)).await.expect_err("no pool is there");
-    check(&status, Code::FailedPrecondition, "RUN", "no service to move in region mars");
+    check(&status, Code::FailedPrecondition, "RUN", "can move no service of region mars");
     let status = change(&mut client, pb::RunChange::Unspecified, "").await.expect_err("which?");
     check(&status, Code::InvalidArgument, "INVALID_ARGUMENT", "change");
     let status = client.get_run(pb::GetRunRequest::default()).await.expect_err("no run");
