@@ -102,7 +102,9 @@ fn hooks_run_in_the_sandbox(machine: &Booted) -> Result<()> {
     let said = holdfast("hook test routes || true")?;
     ensure!(said.contains("Read-only file system"), "{said}");
     shell(&drop_in)?;
-    poll::until("the widened sandbox", STARTING, || holdfast("hook test routes")).map(drop)
+    poll::until("the widened sandbox", STARTING, || holdfast("hook test routes"))?;
+    // A purge keeps the files of administrators.
+    shell("rm /etc/holdfast/pgpass").map(drop)
 }
 
 fn removal_keeps_data_and_purging_does_not(machine: &Booted) -> Result<()> {
