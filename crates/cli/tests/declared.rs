@@ -233,3 +233,20 @@ fn an_agent_without_the_clusters_state_is_passed_over_and_says_what_it_lacks() {
     let answer = sandbox.printed(&format!("dns answer shop.c.test --endpoint {api}"), "table");
     assert!(answer.contains("SERVFAIL") && answer.contains("nothing to answer from"), "{answer}");
 }
+
+#[test]
+fn plans_that_run_each_other_are_applied_and_pruned_in_one_run() {
+    let (sandbox, _agent) = start_empty();
+    let plan = |name: &str, step: &str| {
+        let head = format!("apiVersion: holdfast/v1\nkind: Plan\nmetadata: {{ name: {name} }}\n");
+        format!("{head}spec: {{ steps: [{{ {step} }}] }}\n")
+    };
+    let (runs, waits) = ("type: plan, plan: child", "type: approval");
+    let plans = [plan("a", runs), plan("child", waits), plan("z", runs), plan("stays", waits)];
+    write(&sandbox, "plans.yaml", &plans.join("---\n"));
+    sandbox.printed("apply -f plans.yaml --owner team", "table");
+    write(&sandbox, "plans.yaml", &plans[3]);
+    sandbox.printed("apply -f plans.yaml --owner team --prune --prune-any --yes", "table");
+    let left = sandbox.printed("list plan", "table");
+    assert!(left.contains("stays") && !left.contains("child"), "{left}");
+}

@@ -56,6 +56,8 @@ pub(crate) fn name_of(document: &Manifest) -> (&'static str, String) {
 }
 
 /// What is sent together has one rank: zones and hooks, then services, which need them, then each plain kind.
+///
+/// A document that refers to its own kind, as a plan that runs plans does, follows the others of that kind.
 pub(super) fn rank(document: &Manifest) -> usize {
     match document {
         Manifest::Zone(_) => 0,
@@ -63,7 +65,8 @@ pub(super) fn rank(document: &Manifest) -> usize {
         Manifest::Service(_) => 2,
         Manifest::Resource(one) => {
             let kind = one.spec.kind();
-            3 + ResourceKind::ALL.iter().take_while(|known| **known != kind).count()
+            let earlier = ResourceKind::ALL.iter().take_while(|known| **known != kind).count();
+            3 + 2 * earlier + usize::from(references(document).iter().any(|key| key.kind == kind))
         }
     }
 }
@@ -369,6 +372,19 @@ mod tests {
         assert_eq!(Arrangement::of(documents.iter().collect()), [3, 0, 1, 2, 4, 5]);
         let names: Vec<String> = sorted(documents).iter().map(|one| name_of(one).1).collect();
         assert_eq!(names, ["example.test", "shop", "day", "night", "first", "second"]);
+    }
+
+    #[test]
+    fn a_plan_is_sent_after_the_plans_that_it_runs_and_not_beside_them() {
+        let plan = |name: &str, step: &str| {
+            let head = format!("kind: Plan\nmetadata: {{ name: {name} }}\n");
+            format!("apiVersion: holdfast/v1\n{head}spec: {{ steps: [{{ {step} }}] }}\n")
+        };
+        let text = [plan("all", "type: plan, plan: child"), plan("child", "type: approval")];
+        let documents = manifest::parse(&text.join("---\n"), Format::Yaml, Path::new("."));
+        let documents = sorted(documents.expect("right"));
+        assert_eq!(name_of(&documents[0]).1, "child");
+        assert!(rank(&documents[0]) < rank(&documents[1]));
     }
 
     #[test]

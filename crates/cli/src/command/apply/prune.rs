@@ -3,8 +3,9 @@
 //! A set has the name that `--owner` gives. What others declared is never touched. An empty folder, or a wrong one, would delete
 //! everything, so a run that would delete much is refused unless it is told to.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
+use holdfast_core::resource::ResourceKind;
 use holdfast_core::revision::DeclarationKey;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
@@ -53,9 +54,7 @@ fn select(
     let mut keys: Vec<DeclarationKey> = gone.iter().filter_map(|name| name.parse().ok()).collect();
     // What refers to others goes first.
     keys.sort_by_key(|key| match key {
-        DeclarationKey::Resource(key)
-            if key.kind == holdfast_core::resource::ResourceKind::Hook =>
-        {
+        DeclarationKey::Resource(key) if key.kind == ResourceKind::Hook => {
             (2, std::cmp::Reverse(None))
         }
         DeclarationKey::Resource(key) => (0, std::cmp::Reverse(Some(key.kind))),
@@ -73,18 +72,22 @@ fn key_of(document: &Manifest) -> DeclarationKey {
     }
 }
 
-/// Deletes one after the other, until one is not deleted.
+/// Deletes one after the other, until one is not deleted. A plan in use is tried again after the other plans.
 pub(super) async fn delete(client: &Client, keys: &[DeclarationKey]) -> Vec<Sent<()>> {
-    let mut came: Vec<Sent<()>> = Vec::with_capacity(keys.len());
-    for key in keys {
-        let outcome = delete_one(&client.apart(), key).await;
-        let is_stopped = outcome.is_err();
-        came.push(Some(outcome));
-        if is_stopped {
-            break;
+    let is_plan = |place: usize| matches!(&keys[place], DeclarationKey::Resource(key) if key.kind == ResourceKind::Plan);
+    let mut came: Vec<Sent<()>> = keys.iter().map(|_| None).collect();
+    let mut places: VecDeque<usize> = (0..keys.len()).collect();
+    while let Some(place) = places.pop_front() {
+        let outcome = delete_one(&client.apart(), &keys[place]).await;
+        let is_in_use = outcome.as_ref().is_err_and(|failure| failure.reason() == Some("IN_USE"));
+        if is_in_use && is_plan(place) && came[place].is_none() {
+            let plans = places.iter().take_while(|next| is_plan(**next)).count();
+            places.insert(plans, place);
+        } else if outcome.is_err() {
+            places.clear();
         }
+        came[place] = Some(outcome);
     }
-    came.resize_with(keys.len(), || None);
     came
 }
 
