@@ -120,6 +120,8 @@ fn every_key_is_documented_and_nothing_else() {
     let (mut known, _) = released::keys();
     // Tables that no release had.
     known.extend(crate::released_keys::known(&sample(), &|changed| read(changed).err()));
+    // Users choose the names of variables.
+    known.retain(|key| !key.contains(".env."));
     let is_table = |key: &&String| {
         let below = [format!("{key}."), format!("{key}[].")];
         known.iter().any(|other| below.iter().any(|below| other.starts_with(below)))
