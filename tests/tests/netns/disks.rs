@@ -504,9 +504,7 @@ fn logs_that_are_deleted_under_running_agents_lose_nothing() -> Result<()> {
         // Two agents are enough to acknowledge, so the third may not have written yet.
         let written = |cluster: &Cluster| logs(cluster).iter().filter(|log| log.exists()).count();
         ensure!(written(&scene.cluster) >= 2, "the change is acknowledged and in no log");
-        poll::until("the third log", LIMIT, || {
-            if written(&scene.cluster) == 3 { Ok(()) } else { bail!("it is not written anew") }
-        })?;
+        poll::until_equal("the logs written anew", LIMIT, &3, || Ok(written(&scene.cluster)))?;
         (0..3).try_for_each(|place| scene.cluster.kill9(place))?;
         (0..3).try_for_each(|place| scene.cluster.start_node(place))?;
         scene.cluster.await_ready()?;
