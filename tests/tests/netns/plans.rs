@@ -17,9 +17,10 @@ use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, poll};
 use serde_json::Value;
 
+use crate::told::SECRET;
+
 const GUIDE: Guide = Guide(include_str!("../../../docs/guides/run-a-recovery-plan.md"));
 const EAR: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 41);
-const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 /// Services of the region. Each of the first half needs one of the second half.
 const SERVICES: usize = 200;
 /// The service whose hook refuses. It is in the third wave.

@@ -7,8 +7,9 @@ use holdfast_tests::ear::Ear;
 use holdfast_tests::guide::{Guide, Reader};
 use holdfast_tests::scenario::bare_scenario;
 
+use crate::told::SECRET;
+
 const GUIDE: Guide = Guide(include_str!("../../../docs/guides/restore-from-an-export.md"));
-const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 /// Declarations that need each other, in both directions between services and other kinds.
 const TANGLED: &str = "apiVersion: holdfast/v1\nkind: Service\nmetadata: { name: db }\nspec:\n  \
     dns: { name: db.hf.test }\n  checks: [{ name: port, type: tcp }]\n  \

@@ -25,7 +25,7 @@ const EAR: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 31);
 /// A third site.
 const AP: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 23);
 /// Signs what is sent to the ear.
-const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
+pub(crate) const SECRET: &str = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 /// The keys of a route for outages alone: a story may also break agents, which has alerts of its own.
 const OUTAGES: &str = "matchers: [alertname=\"ServiceDown\"], group_wait: 1s, group_interval: 1s";
 /// Within this, a notification is repeated: 22 s after a leader died, or after a pause of up to a minute.
