@@ -29,6 +29,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("holdfast-notify", &["holdfast-core"]),
     ("holdfast-calendar", &["holdfast-core"]),
+    ("holdfast-backup", &["holdfast-core", "holdfast-notify", "holdfast-seal"]),
     ("holdfast-page", &["holdfast-core"]),
     ("holdfast-console", &["holdfast-core"]),
     ("holdfast-report", &["holdfast-core", "holdfast-calendar"]),
@@ -40,6 +41,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "holdfast-wire",
             "holdfast-consensus",
             "holdfast-audit",
+            "holdfast-backup",
             "holdfast-probe",
             "holdfast-seal",
             "holdfast-dns",
@@ -53,6 +55,7 @@ const EDGES: &[(&str, &[&str])] = &[
         &[
             "holdfast-agent",
             "holdfast-audit",
+            "holdfast-backup",
             "holdfast-calendar",
             "holdfast-console",
             "holdfast-report",
@@ -77,6 +80,8 @@ const GUARDED: &[(&str, &[&str])] = &[
     ("openraft-rt-tokio", &["holdfast-consensus"]),
     ("redb", &["holdfast-consensus"]),
     ("sled", &["holdfast-audit"]),
+    ("age", &["holdfast-backup"]),
+    ("rusty-s3", &["holdfast-backup"]),
     ("hickory-server", &["holdfast-dns"]),
     // The CLI and the benchmarks are clients of the API like any other: they speak its messages.
     (
