@@ -69,7 +69,12 @@ impl SealingKeys {
     /// Reads keys from files; the first seals. Errors: the first file that cannot be used.
     pub fn read(paths: &[PathBuf]) -> Result<Self, KeyFileError> {
         let keys: Result<Vec<_>, _> = paths.iter().map(|path| read_key(path)).collect();
-        Ok(Self::new(keys?))
+        Ok(Self::new(keys?.into_iter().flatten()))
+    }
+
+    /// All keys as one file holds them, the one that seals first. Whoever has this text reads every secret.
+    pub fn file_text(&self) -> String {
+        self.all().iter().map(|key| HEXLOWER.encode(&key.bytes) + "\n").collect()
     }
 }
 
@@ -81,7 +86,7 @@ pub fn new_key() -> Result<String, io::Error> {
     Ok(HEXLOWER.encode(&key) + "\n")
 }
 
-fn read_key(path: &Path) -> Result<[u8; KEY_LENGTH], KeyFileError> {
+fn read_key(path: &Path) -> Result<Vec<[u8; KEY_LENGTH]>, KeyFileError> {
     let unreadable = |source| KeyFileError::Unreadable { path: path.into(), source };
     let metadata = std::fs::metadata(path).map_err(unreadable)?;
     let mode = metadata.permissions().mode() & 0o777;
@@ -93,7 +98,15 @@ fn read_key(path: &Path) -> Result<[u8; KEY_LENGTH], KeyFileError> {
         return Err(no_key());
     }
     let text = std::fs::read(path).map_err(unreadable)?;
-    key_of(text.trim_ascii()).ok_or_else(no_key)
+    keys_of(&text).ok_or_else(no_key)
+}
+
+/// The keys of a text that has one on each line; `None` if it has none, or anything else.
+pub(crate) fn keys_of(text: &[u8]) -> Option<Vec<[u8; KEY_LENGTH]>> {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    let keys: Option<Vec<_>> = lines.filter(|line| !line.is_empty()).map(key_of).collect();
+    keys.filter(|keys| !keys.is_empty())
 }
 
 fn key_of(text: &[u8]) -> Option<[u8; KEY_LENGTH]> {

@@ -46,6 +46,8 @@ pub struct SealingKeys {
 
 struct SealingKey {
     id: SealingKeyId,
+    /// What agents that join are given.
+    bytes: [u8; KEY_LENGTH],
     key: LessSafeKey,
     /// Makes the nonces of secrets that are sealed for readers.
     nonces: hmac::Key,
@@ -201,7 +203,7 @@ impl SealingKey {
         let named = [&b"holdfast nonce key "[..], key].concat();
         let of_nonces = digest::digest(&digest::SHA256, &named);
         let nonces = hmac::Key::new(hmac::HMAC_SHA256, of_nonces.as_ref());
-        Self { id, key: LessSafeKey::new(unbound), nonces }
+        Self { id, bytes: *key, key: LessSafeKey::new(unbound), nonces }
     }
 
     /// The nonce of a secret in a context: another one for every other secret and context.
