@@ -91,6 +91,14 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn disk_problem(&self) -> Option<String>;
     /// Which anchors do not answer; `None` where all do.
     fn anchor_problem(&self) -> Option<String>;
+    /// The latest alteration that was found in the audit store within a day.
+    fn audit_alteration(&self) -> Option<String> {
+        None
+    }
+    /// Why the last checkpoint did not reach a target.
+    fn checkpoint_problem(&self) -> Option<String> {
+        None
+    }
     /// Why the leader refuses changes, as far as this node knows; `None` if it takes them.
     fn changes_refused(&self) -> Option<String> {
         None

@@ -137,6 +137,10 @@ fn detail(event: &Event) -> String {
             let result = result.map(|result| result.to_string()).unwrap_or_default();
             format!("{} {} {result} ({})", e.hook, e.action, e.key)
         }
+        Event::SecretRead(e) => e.what.clone(),
+        Event::AuditAltered(e) => {
+            format!("{}, records {}..{}: {}", e.agent, e.first_sequence, e.last_sequence, e.reason)
+        }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
         Event::RunStarted(e) => with_reason(format!("run {} of plan {}", e.run, e.plan), &e.reason),
         Event::RunStepChanged(e) => {

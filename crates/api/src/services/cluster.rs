@@ -318,6 +318,8 @@ fn node(facts: &dyn NodeFacts, overview: &GroupOverview) -> pb::Node {
         certificate_expires_at_ms: facts.certificate_expires().map(|at| at.0),
         certificate_problem: facts.certificate_problem().unwrap_or_default(),
         disk_problem: facts.disk_problem().unwrap_or_default(),
+        audit_alteration: facts.audit_alteration().unwrap_or_default(),
+        checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),
         started_at_ms: identity.started_at.0,
         anchors: Some(identity.anchors),
         anchor_problem: facts.anchor_problem().unwrap_or_default(),

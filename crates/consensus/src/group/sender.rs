@@ -121,6 +121,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
             && !matches!(
                 command,
                 Command::CheckRight(_)
+                    | Command::Attest(_)
                     | Command::ChangeOutbox {
                         change: OutboxChange::Retry | OutboxChange::Write(_),
                         ..

@@ -31,6 +31,8 @@ pub enum AlertFamily {
     AllDown,
     /// The state has no room for more alerts or notices.
     AlertsDropped,
+    /// The audit store of an agent no longer held what it had stored.
+    AuditAltered,
     /// An agent cannot write its audit store.
     AuditStoreFails,
     /// Somebody paused automatic moves a while ago, and they are still paused.
@@ -109,9 +111,10 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 39] = [
+    pub const ALL: [Self; 40] = [
         Self::AllDown,
         Self::AlertsDropped,
+        Self::AuditAltered,
         Self::AuditStoreFails,
         Self::AutomationPaused,
         Self::BreakglassUsed,
@@ -194,6 +197,7 @@ impl AlertFamily {
         match self {
             Self::AllDown => "AllDown",
             Self::AlertsDropped => "AlertsDropped",
+            Self::AuditAltered => "AuditAltered",
             Self::AuditStoreFails => "AuditStoreFails",
             Self::AutomationPaused => "AutomationPaused",
             Self::BreakglassUsed => "BreakglassUsed",
@@ -239,6 +243,7 @@ impl AlertFamily {
         match self {
             Self::AllDown => "docs/runbooks/all-down.md",
             Self::AlertsDropped => "docs/runbooks/alerts-dropped.md",
+            Self::AuditAltered => "docs/runbooks/audit-altered.md",
             Self::AuditStoreFails => "docs/runbooks/audit-store-fails.md",
             Self::AutomationPaused => "docs/runbooks/automation-paused.md",
             Self::BreakglassUsed => "docs/runbooks/breakglass-used.md",
@@ -310,6 +315,7 @@ impl AlertFamily {
             Self::JourneyFails => Scope::Journey,
             Self::ZoneStale => Scope::Zone,
             Self::AlertsDropped
+            | Self::AuditAltered
             | Self::AuditStoreFails
             | Self::AutomationPaused
             | Self::BreakglassUsed
@@ -358,6 +364,7 @@ impl AlertFamily {
                 outage.milder().milder()
             }
             Self::AlertsDropped
+            | Self::AuditAltered
             | Self::AuditStoreFails
             | Self::DiskHangs
             | Self::DrillFailed

@@ -23,17 +23,20 @@ pub enum AgentTrouble {
     DiskHangs,
     /// The agent leads, some voters acknowledge nothing, and the others have no voter to spare.
     Quorum,
+    /// The agent has lately found its audit store altered.
+    AuditAltered,
 }
 
 impl AgentTrouble {
     /// All kinds of trouble.
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Certificate,
         Self::Clock,
         Self::AuditStore,
         Self::Disk,
         Self::DiskHangs,
         Self::Quorum,
+        Self::AuditAltered,
     ];
     /// First logic version that knows [`AgentTrouble::Quorum`].
     pub const QUORUM_FROM: u32 = 11;
@@ -44,6 +47,7 @@ impl AgentTrouble {
             Self::Certificate => AlertFamily::CertificateEnds,
             Self::Clock => AlertFamily::ClockOff,
             Self::AuditStore => AlertFamily::AuditStoreFails,
+            Self::AuditAltered => AlertFamily::AuditAltered,
             Self::Disk => AlertFamily::DiskFull,
             Self::DiskHangs => AlertFamily::DiskHangs,
             Self::Quorum => AlertFamily::QuorumAtRisk,

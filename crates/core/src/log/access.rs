@@ -233,6 +233,7 @@ impl Ask {
             | C::BeginTerm { .. }
             | C::AdvanceTime
             | C::KeepWatch
+            | C::Attest(_)
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }
             | C::RecordPlan { .. }

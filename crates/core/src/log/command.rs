@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 pub use self::rejection::Rejection;
 use crate::access::Ask;
 use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, OutsideAlert};
+use crate::attestation::Attestation;
 use crate::authorization::GrantKey;
 use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
@@ -165,6 +166,8 @@ pub enum Command {
     ///
     /// It records a denial, and the use of a binding.
     CheckRight(Ask),
+    /// Records in the audit chain what an agent has seen, and changes nothing else.
+    Attest(Attestation),
     /// Adds a TSIG key, or replaces one.
     ApplyTsigKey {
         /// Name of the key.
@@ -542,6 +545,7 @@ impl Command {
             Self::Noted { change, .. } => change.label(),
             Self::SettleChange { .. } => "settle_change",
             Self::CheckRight(_) => "check_right",
+            Self::Attest(_) => "attest",
             Self::ApplyResource { .. } => "apply_resource",
             Self::DeleteResource { .. } => "delete_resource",
             Self::ApplyTsigKey { .. } => "apply_tsig_key",

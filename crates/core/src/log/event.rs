@@ -407,6 +407,22 @@ pub enum Event {
         /// `audit` if the actor only read something.
         command: String,
     },
+    /// An actor was given a secret, sealed or plain.
+    SecretRead {
+        /// What holds the secret, such as `receiver/pager`.
+        what: String,
+    },
+    /// The audit store of an agent no longer held what it had stored.
+    AuditAltered {
+        /// Name of the agent.
+        agent: String,
+        /// First record that was lost, changed or replaced.
+        first: u64,
+        /// Last such record.
+        last: u64,
+        /// How it showed.
+        reason: String,
+    },
     /// An objective has a new entry in its ledger.
     ObjectiveRecorded {
         /// Name of the objective.
@@ -577,6 +593,8 @@ impl Event {
             Self::PartPaused { .. } => "automation.part_paused",
             Self::PartResumed { .. } => "automation.part_resumed",
             Self::BreakglassUsed { .. } => "access.breakglass",
+            Self::SecretRead { .. } => "secret.read",
+            Self::AuditAltered { .. } => "audit.altered",
             Self::ObjectiveRecorded { .. } => "objective.recorded",
             Self::RunStarted { .. } => "run.started",
             Self::RunStepChanged { .. } => "run.step_changed",

@@ -81,6 +81,7 @@ impl Command {
             | Self::BeginTerm { .. }
             | Self::ExpireLeases { .. }
             | Self::CheckRight(_)
+            | Self::Attest(_)
             | Self::ChangeOutbox { .. }
             | Self::ChangeCall { .. }
             | Self::RecordPlan { .. }

@@ -2,6 +2,7 @@
 //! they produce.
 
 pub mod access;
+pub mod attestation;
 pub mod audit;
 pub mod command;
 pub mod drill;

@@ -112,6 +112,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
     match key.family() {
         Some(F::AllDown) => format!("every endpoint of {service} is out"),
         Some(F::AlertsDropped) => "the state has no room for more alerts or notifications".into(),
+        Some(F::AuditAltered) => format!("the audit store of agent {subject} was altered on disk"),
         Some(F::AuditStoreFails) => format!("agent {subject} cannot write its audit store"),
         Some(F::AutomationPaused) => who_paused(view, subject),
         Some(F::BreakglassUsed) => {

@@ -356,6 +356,7 @@ impl State {
             Command::Noted { note, change } => self.change_noted(work, note, change),
             Command::SettleChange { id, keep } => self.settle_change(work, *id, *keep),
             Command::CheckRight(_) => Ok(Reply::Done),
+            Command::Attest(attestation) => Ok(Self::attest(work, attestation)),
             Command::ApplyResource { resource, if_revision } => {
                 self.apply_resource(work, resource, *if_revision)
             }

@@ -131,6 +131,8 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             format!("{part} paused by {} until {}", pause.actor, moment(pause.expires_at))
         }
         Event::PartResumed { part, by, reason } => format!("{part} resumed by {by}: {reason}"),
+        Event::SecretRead { what } => format!("a secret of {what} is read"),
+        Event::AuditAltered { agent, .. } => format!("the audit store of {agent} was altered"),
         Event::BreakglassUsed { binding, command } => {
             let actor = &record.content.actor.name;
             format!("{actor} breaks the glass by binding {binding}: {command}")

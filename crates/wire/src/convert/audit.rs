@@ -354,6 +354,15 @@ fn to_kind(event: &Event) -> Kind {
             let (slo, entry) = (slo.to_string(), Some(entry.to_proto()));
             Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry })
         }
+        Event::SecretRead { what } => Kind::SecretRead(pb::SecretRead { what: what.clone() }),
+        Event::AuditAltered { agent, first, last, reason } => {
+            Kind::AuditAltered(pb::AuditAltered {
+                agent: agent.clone(),
+                first_sequence: *first,
+                last_sequence: *last,
+                reason: reason.clone(),
+            })
+        }
         Event::BreakglassUsed { binding, command } => {
             let (binding, command) = (binding.to_string(), command.clone());
             Kind::BreakglassUsed(pb::BreakglassUsed { binding, command })
@@ -562,6 +571,10 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         Kind::ObjectiveRecorded(pb::ObjectiveRecorded { slo, entry }) => {
             let (slo, entry) = (parse("slo", &slo)?, required("entry", entry)?);
             Ok(Event::ObjectiveRecorded { slo, entry })
+        }
+        Kind::SecretRead(pb::SecretRead { what }) => Ok(Event::SecretRead { what }),
+        Kind::AuditAltered(pb::AuditAltered { agent, first_sequence, last_sequence, reason }) => {
+            Ok(Event::AuditAltered { agent, first: first_sequence, last: last_sequence, reason })
         }
         Kind::BreakglassUsed(pb::BreakglassUsed { binding, command }) => {
             Ok(Event::BreakglassUsed { binding: parse("binding", &binding)?, command })

@@ -79,6 +79,7 @@ fn to_kind(command: &Command) -> Kind {
         Command::SettleChange { id, keep } => {
             Kind::SettleChange(pb::SettleChange { id: request_id_bytes(Some(*id)), keep: *keep })
         }
+        Command::Attest(attestation) => Kind::Attest(attestation.to_proto()),
         Command::CheckRight(Ask { verb, on }) => {
             Kind::CheckRight(pb::CheckRight { verb: verb.to_string(), on: on.clone() })
         }
@@ -315,6 +316,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
             let id = from_request_id_bytes(&id)?.ok_or_else(|| DecodeError::missing("id"))?;
             Ok(Command::SettleChange { id, keep })
         }
+        Kind::Attest(proto) => Convert::from_proto(proto).map(Command::Attest),
         Kind::CheckRight(pb::CheckRight { verb, on }) => {
             Ok(Command::CheckRight(Ask { verb: parse("verb", &verb)?, on }))
         }
@@ -497,6 +499,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ApplyZone(_) => "apply_zone",
         Kind::PatchZone(_) => "patch_zone",
         Kind::DeleteZone(_) => "delete_zone",
+        Kind::Attest(_) => "attest",
         Kind::CheckRight(_) => "check_right",
         Kind::Noted(_) => "noted",
         Kind::SettleChange(_) => "settle_change",

@@ -5,6 +5,7 @@
 //! an enumeration without a value, an alternative that is absent, a number that does not fit.
 
 mod alert;
+mod attestation;
 mod audit;
 mod authorization;
 mod call;

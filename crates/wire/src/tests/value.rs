@@ -1,5 +1,6 @@
 //! Arbitrary values of the core, as far as bytes can tell: possible or not is `apply`'s business.
 
+mod attestation;
 mod call;
 mod command;
 mod drill;

@@ -145,7 +145,8 @@ const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentState { agent boot sequence paged conditions @9 }
-    AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11 ]
+    AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
+        AuditAltered @14 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
     AlertLevel [ journey services ]
     AllDown [ FailOpen LastKnownGood Fallback FailClosed ]
@@ -155,6 +156,7 @@ const SHAPES: &[Shape] = shapes! {
     Attempt { term begun_at letter }
     AttemptResult [ Done { message } Later { retry_at perhaps_done reason } Refused
         Incomplete { retry_at missing reason } ]
+    Attestation [ SecretRead { what } Denied { method problem } StoreAltered { first last reason } ]
     Authorization { epoch holder since lease guarded withdrawal }
     AuthorizationStep [ Granted Withdrawn Released Fenced Expired ]
     Automatic { active detour admission }
@@ -204,7 +206,8 @@ const SHAPES: &[Shape] = shapes! {
         ReleaseAuthorization @13 { service endpoint epoch }
         StartRun @13 ChangeRun @13 { id change reason override_rules } ReportHeadroom @13 { service pool percent }
         RecordSeen @13 { run seen }
-        ChangeDrill @13 RecordDrillSight @13 { run sight } ]
+        ChangeDrill @13 RecordDrillSight @13 { run sight }
+        Attest @14 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -264,7 +267,8 @@ const SHAPES: &[Shape] = shapes! {
         AuthorizationChanged @13 { epoch endpoint step }
         RunStarted @13 { run plan reason services } RunStepChanged @13 { run wave step state note }
         RunChanged @13 { run change reason } RunEnded @13
-        DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment } ]
+        DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment }
+        SecretRead @14 { what } AuditAltered @14 { agent first last reason } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }

@@ -2,6 +2,7 @@
 
 mod acknowledge_alert;
 mod admit_agent;
+mod attest;
 mod begin_term;
 mod change_call;
 mod change_incident;

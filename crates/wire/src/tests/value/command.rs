@@ -392,6 +392,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         prop_oneof![
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
+            attestation::attest().boxed(),
             call::call_command().boxed()
         ],
         any::<u32>().prop_map(|version| Command::RaiseLogicVersion { version }),

@@ -195,7 +195,11 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
             .prop_map(|(binding, command)| Event::BreakglassUsed { binding, command }),
         incident_event().boxed(),
         drill_event().boxed(),
-        prop_oneof![objective_event().boxed(), call::call_event().boxed()],
+        prop_oneof![
+            attestation::attested().boxed(),
+            objective_event().boxed(),
+            call::call_event().boxed()
+        ],
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdrawn)| {
             Event::AlertAcknowledged { key, comment, withdrawn }
         }),
