@@ -20,6 +20,12 @@ use crate::words;
 
 pub(crate) use self::sentence::sentence;
 
+/// What happened on an agent without a quorum.
+fn spooled(record: &pb::Spooled) -> String {
+    let event = record.event.clone().map(holdfast_core::spool::SpooledEvent::from_proto);
+    event.and_then(Result::ok).map_or(String::new(), |event| event.told(&record.agent))
+}
+
 /// The line of a record: `14:01:52.114Z shop selection.changed eu[e1] → us[e2] cause failed (epoch 88)`.
 pub(crate) fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> String {
     let subject = if record.service.is_empty() { "cluster" } else { record.service.as_str() };
@@ -173,6 +179,7 @@ fn detail(event: &Event) -> String {
         Event::CheckJudged(e) => format!("observers can judge check {} again", e.check),
         Event::TtlChanged(e) => ttl_changed(e),
         Event::DrillStarted(e) => with_reason(format!("{} (run {})", e.drill, e.run), &e.reason),
+        Event::Spooled(e) => spooled(e),
         Event::DrillSkipped(e) => with_reason(e.drill.clone(), &e.why),
         Event::DrillEnded(e) => {
             let outcome = words::drill_outcome(e.outcome);

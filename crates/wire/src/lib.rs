@@ -21,6 +21,7 @@ pub mod door;
 pub mod error;
 mod hook_request;
 pub mod lookup;
+pub mod offline_key;
 pub mod pb;
 pub mod peer;
 pub mod shares;

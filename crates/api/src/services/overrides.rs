@@ -176,6 +176,7 @@ impl OverrideService for Overrides {
             overrides: wanted.map(holdfast_wire::Convert::to_proto).collect(),
             pause: view.pause.as_ref().map(holdfast_wire::Convert::to_proto),
             index,
+            offline_orders: Vec::new(),
             pauses: view.pauses.iter().map(part_pause).collect(),
         };
         Ok(at(index, response))

@@ -127,6 +127,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::ReplaySpool(_)
                     | Command::ChangeCall { .. }
                     | Command::AcknowledgeWithdrawals { .. }
                     | Command::ReleaseAuthorization { .. }

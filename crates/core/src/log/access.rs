@@ -232,6 +232,7 @@ impl Ask {
             | C::RemoveAgent { .. }
             | C::BeginTerm { .. }
             | C::AdvanceTime
+            | C::ReplaySpool(_)
             | C::KeepWatch
             | C::Attest(_)
             | C::ChangeCall { .. }

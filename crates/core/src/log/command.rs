@@ -511,6 +511,8 @@ pub enum Command {
         /// What the leader saw.
         sight: DrillSight,
     },
+    /// Records what an agent did without a quorum, and takes its offline orders over.
+    ReplaySpool(crate::spool::SpoolReplay),
 }
 
 impl Command {
@@ -586,6 +588,7 @@ impl Command {
             Self::ReportChange(_) => "report_change",
             Self::ReportAlerts { .. } => "report_alerts",
             Self::RecordEvents { .. } => "record_events",
+            Self::ReplaySpool(_) => "replay_spool",
             Self::KeepWatch => "keep_watch",
             Self::StartRun(_) => "start_run",
             Self::ChangeRun { .. } => "change_run",

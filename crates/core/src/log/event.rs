@@ -529,6 +529,13 @@ pub enum Event {
         /// Comment; may be empty.
         comment: String,
     },
+    /// Something happened on an agent, which kept it on its disk until the group could record it.
+    Spooled {
+        /// Name of the agent.
+        agent: String,
+        /// The event, whose actor is that of the record.
+        event: Box<crate::spool::SpooledEvent>,
+    },
 }
 
 impl Event {
@@ -599,6 +606,7 @@ impl Event {
             Self::RunStarted { .. } => "run.started",
             Self::RunStepChanged { .. } => "run.step_changed",
             Self::RunChanged { .. } => "run.changed",
+            Self::Spooled { event, .. } => event.deed.kind(),
             Self::RunEnded(_) => "run.ended",
             Self::CallOpened { .. } => "hook.called",
             Self::CallEnded { .. } => "hook.ended",

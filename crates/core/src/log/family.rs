@@ -74,6 +74,7 @@ impl Command {
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }
             | Self::RecordEvents { .. }
+            | Self::ReplaySpool(_)
             | Self::ReportHeadroom { .. }
             | Self::RecordSeen { .. }
             | Self::ReportAlerts { .. } => CommandFamily::Observe,

@@ -117,7 +117,9 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::AutomationPaused) => who_paused(view, subject),
         Some(F::BreakglassUsed) => {
             let label = |name| view.alerts.get(key).map_or("", |alert| alert.labels.get(name));
-            format!("{} used the role breakglass: {}", label("user"), label("command"))
+            let used =
+                if label("key").is_empty() { "the role breakglass" } else { "an offline key" };
+            format!("{} used {used}: {}", label("user"), label("command"))
         }
         Some(F::BudgetBurnsFast) => format!("{service} burns the budget of objective {part} fast"),
         Some(F::BudgetBurnsSlowly) => {

@@ -75,6 +75,29 @@ pub struct Answers {
     pub names: SharedMap<DnsName, Arc<NameAnswers>>,
 }
 
+impl Answers {
+    /// Returns these answers with other data at names of services, as offline orders give it.
+    ///
+    /// A name keeps its data if it no longer belongs to that service, or if the service is
+    /// exclusive. No serial changes: only the group counts these.
+    pub fn overlaid(
+        &self,
+        names: &[(DnsName, NameAnswers)],
+        services: &SharedMap<ServiceId, Arc<ServiceStatus>>,
+    ) -> Self {
+        let mut answers = self.clone();
+        for (name, data) in names {
+            let status = data.service.as_ref().and_then(|id| services.get(id));
+            let fits = |at: &Arc<NameAnswers>| at.service == data.service && at.lease.is_none();
+            let is_exclusive = status.is_some_and(|status| status.spec.is_exclusive());
+            if self.names.get(name).is_some_and(fits) && !is_exclusive {
+                answers.names.insert(name.clone(), Arc::new(data.clone()));
+            }
+        }
+        answers
+    }
+}
+
 /// Data of a zone that its answers need.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ZoneAnswers {
@@ -305,6 +328,8 @@ pub struct View {
     pub calls: HookCalls,
     /// Open runs of recovery plans, and the last ones that ended.
     pub runs: Runs,
+    /// Marks of spools and of offline orders.
+    pub offline: crate::offline::OfflineMarks,
     /// Last reported headroom of pools.
     pub headroom: Headrooms,
     /// Readiness of recovery plans.

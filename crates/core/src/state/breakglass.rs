@@ -64,7 +64,7 @@ impl State {
 
     /// Records the use of a binding to the role, and begins the alert about it.
     pub(super) fn report_breakglass(&mut self, work: &mut Work<'_>, binding: &ResourceName) {
-        let (entry, family) = (work.entry, AlertFamily::BreakglassUsed);
+        let entry = work.entry;
         let command = match entry.command.change() {
             Command::CheckRight(ask) if matches!(ask.verb, Verb::Read | Verb::Audit) => {
                 ask.verb.label().into()
@@ -75,6 +75,19 @@ impl State {
         };
         let event = Event::BreakglassUsed { binding: binding.clone(), command: command.clone() };
         work.say(None, event);
+        let user = entry.actor.name.as_str();
+        let labels = [("user", user), ("binding", binding.as_str()), ("command", command.as_str())];
+        let subject = work.index.to_string();
+        self.alert_of_use(work, &subject, labels);
+    }
+
+    /// Begins the alert about a use of the role, or of an offline key.
+    pub(super) fn alert_of_use(
+        &mut self,
+        work: &mut Work<'_>,
+        subject: &str,
+        labels: [(&str, &str); 3],
+    ) {
         if firing(&self.data).count() >= MOST_ALERTS {
             // The user can acknowledge these alerts, so acknowledged ones must not hide a new use.
             let answered = firing(&self.data).filter(|(_, alert)| alert.acknowledged.is_some());
@@ -85,10 +98,9 @@ impl State {
             };
             self.end_alert(work, &key, &alert);
         }
-        let user = entry.actor.name.as_str();
-        let labels = [("user", user), ("binding", binding.as_str()), ("command", command.as_str())];
+        let family = AlertFamily::BreakglassUsed;
         let condition = Condition::new(family, family.severity(None), labels);
-        let key = AlertKey::new(family.label(), &work.index.to_string());
+        let key = AlertKey::new(family.label(), subject);
         self.begin_alert(work, &key, condition);
     }
 

@@ -35,6 +35,7 @@ mod judge;
 mod keys;
 mod notices;
 mod objectives;
+mod offline;
 mod opinions;
 mod outages;
 mod preview;
@@ -423,6 +424,7 @@ impl State {
             Command::BeginTerm { term, leader } => self.begin_term(work, *term, *leader),
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
             Command::AdvanceTime => Ok(Reply::Done),
+            Command::ReplaySpool(replay) => self.replay_spool(work, replay),
             Command::KeepWatch => Ok(self.keep_watch()),
             Command::StartRun(request) => {
                 let by = work.entry.actor.clone();
@@ -482,10 +484,15 @@ impl State {
         let mut records = Vec::with_capacity(work.happenings.len());
         for (by, happening) in work.happenings {
             let sender = by == By::Sender;
+            let actor = match &happening.event {
+                Event::Spooled { event, .. } => event.actor.clone(),
+                _ if sender => work.entry.actor.clone(),
+                _ => Actor::system(),
+            };
             let content = Content {
                 index: work.index,
                 at: self.data.at,
-                actor: if sender { work.entry.actor.clone() } else { Actor::system() },
+                actor,
                 request_id: work.entry.request_id.filter(|_| sender),
                 service: happening.service,
                 event: happening.event,

@@ -21,7 +21,7 @@ use crate::name::DnsName;
 use crate::overrides::Order;
 use crate::resource::ResourceKind;
 use crate::spec::{Mode, RecordData};
-use crate::view::{Dynamic, NameAnswers};
+use crate::view::{Dynamic, NameAnswers, View};
 
 /// Answers of one name before and after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -58,16 +58,7 @@ impl State {
     ) -> Result<Vec<AnswerChange>, Rejection> {
         let mut alone = Self::restore(self.all_about(service)?);
         let before = alone.view();
-        // Whether a safety rule refuses the order is the caller's question.
-        let command = Command::Steer {
-            service: service.clone(),
-            request: SteerRequest::Order { order: order.clone(), lasting, ticket: String::new() },
-            reason: "a preview".into(),
-            overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
-        };
-        let entry = Entry { at: self.data.at, request_id: None, actor: Actor::system(), command };
-        alone.apply(self.data.index + 1, &entry).outcome.result?;
-        let after = alone.view();
+        let after = self.order_in(&mut alone, (service, order), lasting)?;
         // The names of endpoints always lead to their own addresses.
         let status = before.services.get(service);
         let change = status.and_then(|status| {
@@ -84,8 +75,27 @@ impl State {
         Ok(change.into_iter().collect())
     }
 
+    /// Applies an order to a copy of what decides for its service. Errors: the order is refused.
+    pub(super) fn order_in(
+        &self,
+        alone: &mut Self,
+        (service, order): (&ServiceId, &Order),
+        lasting: Duration,
+    ) -> Result<Arc<View>, Rejection> {
+        // Whether a safety rule refuses the order is the caller's question.
+        let command = Command::Steer {
+            service: service.clone(),
+            request: SteerRequest::Order { order: order.clone(), lasting, ticket: String::new() },
+            reason: "a preview".into(),
+            overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
+        };
+        let entry = Entry { at: self.data.at, request_id: None, actor: Actor::system(), command };
+        alone.apply(self.data.index + 1, &entry).outcome.result?;
+        Ok(alone.view())
+    }
+
     /// Returns the data that decides for a service. Errors: there is no such service.
-    fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
+    pub(super) fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
         let data = &*self.data;
         let mut service = data.services.get(id).ok_or_else(|| not_found("service", id))?.clone();
         // People ask where the answer ends up, and not for the withdrawal on the way.

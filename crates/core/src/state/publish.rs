@@ -207,6 +207,7 @@ impl Published {
             pauses: data.pauses.clone(),
             journeys: data.journeys.clone(),
             objectives: data.objectives.clone(),
+            offline: data.offline.clone(),
             runs: data.runs.clone(),
             headroom: data.headroom.clone(),
             readiness: data.readiness.clone(),

@@ -30,6 +30,7 @@ use crate::membership::Membership;
 use crate::name::DnsName;
 use crate::objective::Objectives;
 use crate::observation::{ObserverState, Target};
+use crate::offline::OfflineMarks;
 use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
 use crate::pauses::Pauses;
@@ -151,6 +152,8 @@ pub struct Snapshot {
     pub drills: Arc<Drills>,
     /// Readiness of recovery plans.
     pub readiness: PlanChecks,
+    /// Marks of spools and of offline orders.
+    pub offline: OfflineMarks,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -393,6 +396,7 @@ impl Snapshot {
             warned_at: Timestamp(0),
             journeys: SharedMap::new(),
             objectives: Objectives::new(),
+            offline: OfflineMarks::default(),
             watched: false,
             runs: Runs::new(),
             headroom: Headrooms::new(),

@@ -363,6 +363,9 @@ fn to_kind(event: &Event) -> Kind {
                 reason: reason.clone(),
             })
         }
+        Event::Spooled { agent, event } => {
+            Kind::Spooled(pb::Spooled { agent: agent.clone(), event: Some(event.to_proto()) })
+        }
         Event::BreakglassUsed { binding, command } => {
             let (binding, command) = (binding.to_string(), command.clone());
             Kind::BreakglassUsed(pb::BreakglassUsed { binding, command })
@@ -575,6 +578,9 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         Kind::SecretRead(pb::SecretRead { what }) => Ok(Event::SecretRead { what }),
         Kind::AuditAltered(pb::AuditAltered { agent, first_sequence, last_sequence, reason }) => {
             Ok(Event::AuditAltered { agent, first: first_sequence, last: last_sequence, reason })
+        }
+        Kind::Spooled(pb::Spooled { agent, event }) => {
+            Ok(Event::Spooled { agent, event: Box::new(required("event", event)?) })
         }
         Kind::BreakglassUsed(pb::BreakglassUsed { binding, command }) => {
             Ok(Event::BreakglassUsed { binding: parse("binding", &binding)?, command })

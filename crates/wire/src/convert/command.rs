@@ -203,6 +203,7 @@ fn to_kind(command: &Command) -> Kind {
         }),
         Command::ChangeSettings(settings) => Kind::ChangeSettings(settings.to_proto()),
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
+        Command::ReplaySpool(replay) => Kind::ReplaySpool(replay.to_proto()),
         Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
         Command::StartRun(request) => Kind::StartRun(request.to_proto()),
         Command::ChangeRun { id, change, reason, override_rules } => {
@@ -436,6 +437,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
             Ok(Command::RecordDrillSight { run, sight: required("sight", sight)? })
         }
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
+        Kind::ReplaySpool(proto) => Convert::from_proto(proto).map(Command::ReplaySpool),
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
         Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
         Kind::ChangeRun(proto) => super::run::from_change(proto),
@@ -537,6 +539,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeRun(_) => "change_run",
         Kind::ReportHeadroom(_) => "report_headroom",
         Kind::RecordSeen(_) => "record_seen",
+        Kind::ReplaySpool(_) => "replay_spool",
         Kind::ChangeCall(_) => "change_call",
         Kind::TestHook(_) => "test_hook",
         Kind::RaiseLogicVersion(_) => "raise_logic_version",

@@ -19,6 +19,7 @@ mod incident;
 mod membership;
 mod objective;
 mod observation;
+mod offline;
 mod opinions;
 mod orders;
 mod outages;

@@ -10,6 +10,7 @@ use holdfast_core::copied::Copied;
 use holdfast_core::drill::Drills;
 use holdfast_core::guidance::Guidance;
 use holdfast_core::observation::Target;
+use holdfast_core::offline::OfflineMarks;
 use holdfast_core::readiness::PlanChecks;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
 use holdfast_core::revision::Revisions;
@@ -92,6 +93,7 @@ impl Convert for Snapshot {
             outages: self.outages.iter().map(outages::outages).collect(),
             pauses: self.pauses.iter().map(part_pause).collect(),
             warned_at_ms: self.warned_at.0,
+            offline: (self.offline != OfflineMarks::default()).then(|| self.offline.to_proto()),
             watched: self.watched,
             runs: self.runs.values().map(|run| run.to_proto()).collect(),
             headroom: super::run::headroom(&self.headroom),
@@ -154,6 +156,7 @@ impl Convert for Snapshot {
             outages: each("outages", proto.outages, outages::from_outages)?,
             pauses: each("pauses", proto.pauses, from_part_pause)?,
             warned_at: Timestamp(proto.warned_at_ms),
+            offline: optional::<OfflineMarks>("offline", proto.offline)?.unwrap_or_default(),
             watched: proto.watched,
             runs: each("runs", proto.runs, super::run::from_run)?,
             headroom: super::run::from_headroom(proto.headroom)?,

@@ -207,6 +207,7 @@ const SHAPES: &[Shape] = shapes! {
         StartRun @13 ChangeRun @13 { id change reason override_rules } ReportHeadroom @13 { service pool percent }
         RecordSeen @13 { run seen }
         ChangeDrill @13 RecordDrillSight @13 { run sight }
+        ReplaySpool @14
         Attest @14 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
@@ -216,6 +217,8 @@ const SHAPES: &[Shape] = shapes! {
     DeclaredEscalation { after receiver }
     DeclaredRoute { matchers continue receiver group_by group_wait group_interval repeat_interval quiet escalation
         routes }
+    Deed [ OrderTaken { order key } OrderEnded { order why } Refused { command reason message } BackupTaken { what }
+        SecretRead { what } Dropped { count } ]
     Denial [ Compact Nsec3 ]
     Departures { times @2 }
     Dependency { service soft }
@@ -268,6 +271,7 @@ const SHAPES: &[Shape] = shapes! {
         RunStarted @13 { run plan reason services } RunStepChanged @13 { run wave step state note }
         RunChanged @13 { run change reason } RunEnded @13
         DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment }
+        Spooled @14 { agent event }
         SecretRead @14 { what } AuditAltered @14 { agent first last reason } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
@@ -348,6 +352,11 @@ const SHAPES: &[Shape] = shapes! {
     Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
     Observation { target fingerprint state failure latency since abstention @2 }
     ObserverState [ Unknown Up Down ]
+    OfflineBook { cluster origin sequence events dropped held newest }
+    OfflineHold { standing counted_at computed_at names }
+    OfflineMark { signed_at settled adopted ordered_at }
+    OfflineMarks { spools services }
+    OfflineOrder { cluster service order signed_at lasting reason ticket }
     OnFailure [ stop continue rollback ask ]
     OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
@@ -469,12 +478,17 @@ const SHAPES: &[Shape] = shapes! {
         alerts @9 alerts_dropped @9 groups @9 outbox @9 plans @9 turned_at @9 incidents @9 changes @9 outages @9 pauses @9
         warned_at @10 journeys @10 objectives @11 watched @12 calls @13
         authorizations @13
-        runs @13 headroom @13 fired @13 drills @13 readiness @13 }
+        runs @13 headroom @13 fired @13 drills @13 readiness @13
+        offline @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
+    SpoolMark { sequence index }
+    SpoolReplay { origin events standing }
+    SpooledEvent { sequence at actor deed }
     Spread [ All Weighted Multivalue { max } Sticky ]
     Standing [ Up Unsure Down ]
+    StandingOrder { order key by taken_at left }
     StatusPage { title url time_zone groups receiver }
     StatusRange { from to }
     SteerRequest [ Order { order lasting ticket } Approve Unplace ]

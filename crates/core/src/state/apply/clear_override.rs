@@ -19,15 +19,15 @@ impl State {
         id: OverrideId,
         reason: &str,
     ) -> Result<Reply, Rejection> {
-        if !self.data.overrides.contains_key(&id) {
-            return Err(not_found("override", id));
-        }
+        let order = self.data.overrides.get(&id).ok_or_else(|| not_found("override", id))?;
+        let service = order.service.clone();
+        self.note_ordered(&service);
         self.end_override(work, id, reason, true);
         Ok(Reply::Done)
     }
 
     /// Ends an override, in the name of the sender or of the group.
-    pub(super) fn end_override(
+    pub(in crate::state) fn end_override(
         &mut self,
         work: &mut Work<'_>,
         id: OverrideId,

@@ -34,6 +34,7 @@ impl State {
         self.touch_zone(&spec.dns.name, work.index);
         self.remove_service(id);
         self.data.unindexed().headroom.remove(id);
+        self.data.unindexed().offline.services.remove(id);
         work.say(Some(id), Event::ServiceDeleted);
         self.settle_authorization(work, id);
         let before = Some((revision, Declaration::Service(spec)));

@@ -21,8 +21,22 @@ impl State {
     pub(in crate::state) fn set_override(
         &mut self,
         work: &mut Work<'_>,
-        (service, order, overriding): (&ServiceId, &Order, &[ResourceName]),
+        what: (&ServiceId, &Order, &[ResourceName]),
         (reason, ticket): (&str, &str),
+        lasting: Duration,
+    ) -> Result<Reply, Rejection> {
+        let entry = work.entry;
+        let reply = self.place_order(work, what, (&entry.actor.name, reason, ticket), lasting)?;
+        self.note_ordered(what.0);
+        Ok(reply)
+    }
+
+    /// Places an order in the name of this owner.
+    pub(in crate::state) fn place_order(
+        &mut self,
+        work: &mut Work<'_>,
+        (service, order, overriding): (&ServiceId, &Order, &[ResourceName]),
+        (owner, reason, ticket): (&str, &str, &str),
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
         let spec = &self.service(service)?.spec;
@@ -44,7 +58,7 @@ impl State {
             id,
             service: service.clone(),
             order: order.clone(),
-            actor: work.entry.actor.name.clone(),
+            actor: owner.into(),
             reason: reason.into(),
             set_at: self.data.at,
             expires_at,

@@ -114,6 +114,7 @@ split_snapshot! {
     outages: SharedMap<ServiceId, Arc<Outages>>,
     pauses: Pauses,
     warned_at: Timestamp,
+    offline: crate::offline::OfflineMarks,
     watched: bool,
     runs: Runs,
     headroom: Headrooms,

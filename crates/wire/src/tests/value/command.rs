@@ -388,6 +388,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         any::<(u64, u64)>()
             .prop_map(|(term, leader)| Command::BeginTerm { term, leader: AgentId(leader) }),
         settings_change().prop_map(Command::ChangeSettings),
+        replay_command().boxed(),
         drill_command().boxed(),
         prop_oneof![
             Just(Command::AdvanceTime),

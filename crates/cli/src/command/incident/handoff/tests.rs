@@ -65,7 +65,7 @@ fn orders() -> pb::ListOverridesResponse {
         ..Default::default()
     };
     let overrides = vec![order(77, NOW + 8 * HOUR), order(78, NOW + 8 * HOUR + 1)];
-    pb::ListOverridesResponse { overrides, pause: Some(pause), pauses: Vec::new(), index: 9 }
+    pb::ListOverridesResponse { overrides, pause: Some(pause), index: 9, ..Default::default() }
 }
 
 fn planned() -> Vec<Resource> {
