@@ -1,6 +1,7 @@
 //! One line per fact, for people: when, about what, what kind, and what came of what.
 
 mod convergence;
+pub(crate) mod retention;
 mod sentence;
 
 use holdfast_core::call::CallResult;
@@ -184,6 +185,11 @@ fn detail(event: &Event) -> String {
         Event::DrillEnded(e) => {
             let outcome = words::drill_outcome(e.outcome);
             with_reason(format!("{} (run {}) {outcome}", e.drill, e.id), &e.note)
+        }
+        Event::RetentionChanged(e) => with_reason(retention::changed(e), &e.reason),
+        Event::AuditPruned(e) => retention::pruned(e),
+        Event::RecordPruned(e) => {
+            format!("class {}, by pruning {}", retention::class(e.class), e.pruning)
         }
         Event::DrillSigned(e) => with_reason(format!("run {}", e.run), &e.comment),
         Event::FailoverConverged(e) => convergence::summary(e),

@@ -32,6 +32,7 @@ use crate::pauses::PausedPart;
 use crate::resource::{
     ResourceKey, ResourceKind, ResourceSpec, Resources, Role, RoleBinding, Verb,
 };
+use crate::retention::RetentionChange;
 use crate::revision::DeclarationKey;
 use crate::run::RunChange;
 use crate::time::Timestamp;
@@ -194,6 +195,11 @@ impl Ask {
             C::OpenIncident(_) | C::ChangeIncident { .. } => {
                 Self { verb: Order, on: String::new() }
             }
+            C::ChangeRetention {
+                change: RetentionChange::PlaceHold(_) | RetentionChange::ReleaseHold(_),
+                ..
+            } => Self::new(Verb::Audit, "cluster", "holds"),
+            C::ChangeRetention { .. } => Self::new(Administer, "cluster", "retention"),
             C::ChangeDrill(change) => Self::of_drill(change),
             C::ReportChange(ChangeReport::Begin { service: Some(service), .. }) => {
                 Self::of_service(Report, service)
@@ -226,6 +232,7 @@ impl Ask {
             | C::RecordHeartbeats { .. }
             | C::AcknowledgeWithdrawals { .. }
             | C::ExpireLeases { .. }
+            | C::ReportRetention(_)
             | C::RecordConvergence { .. }
             | C::SilenceObserver { .. }
             | C::AdmitAgent { .. }

@@ -16,6 +16,7 @@ use crate::event::Event;
 use crate::id::{RequestId, ServiceId};
 use crate::observation::ObserverState;
 use crate::quorum::{Verdict, first_probe};
+use crate::retention::RetentionClass;
 use crate::stored::{self, Encoded};
 use crate::time::Timestamp;
 
@@ -79,6 +80,10 @@ impl Content {
 ///
 /// Content begins with its log index, which is never 0; so a 0 there, and a logic version behind
 /// it, mark content with parts that version 1 lacks.
+///
+/// Two zeros there mark the stub of a pruned record. It keeps the log index, the time, the service
+/// and both hashes, and its event is [`Event::RecordPruned`]. Its hash cannot be computed again, so
+/// [`Coverage`](crate::retention::Coverage) checks it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     /// Position in the chain, counted from 1 without gaps.
@@ -96,8 +101,16 @@ pub struct Record {
 
 /// Zero in place of a log index, which says that a logic version follows.
 const VERSIONED: u8 = 0;
+/// Beginning of the content of a stub.
+const STUB: [u8; 2] = [VERSIONED, 0];
+/// Logic version that brought stubs.
+const STUBS: u32 = 14;
 /// Length of a hash in bytes.
 const HASH_BYTES: usize = 32;
+
+/// Content of a stub: log index, time, service, class, the number of its pruning, and the digest
+/// of the stub before it.
+type StubContent = (u64, Timestamp, Option<ServiceId>, RetentionClass, u64, u128);
 
 impl Record {
     /// Creates the record that follows `head`, encoded for a logic version.
@@ -118,6 +131,16 @@ impl Record {
     /// It is encoded for the logic version under which its hash fits. If the hash fits under none,
     /// the record is not intact.
     pub fn from_parts(sequence: u64, previous: Hash, content: Content, hash: Hash) -> Self {
+        if let Event::RecordPruned { class, pruning, before } = &content.event
+            && let Ok(before) = u128::from_str_radix(before, 16)
+        {
+            let kept =
+                (content.index, content.at, content.service.clone(), *class, *pruning, before);
+            let stub = Self::stub((sequence, previous, hash), kept);
+            if stub.content == content {
+                return stub;
+            }
+        }
         let mut version = stored::LOGIC_VERSION;
         loop {
             let encoded = stored::encode(&content, version);
@@ -140,7 +163,46 @@ impl Record {
         Self { sequence, previous, content, hash, version: encoded.version, bytes: bytes.into() }
     }
 
-    /// Returns `true` if the hash fits the record's bytes.
+    /// Returns the stub that takes the place of this record when it is pruned.
+    pub(crate) fn pruned(&self, class: RetentionClass, pruning: u64, before: u128) -> Self {
+        let Content { index, at, service, .. } = &self.content;
+        let kept = (*index, *at, service.clone(), class, pruning, before);
+        Self::stub((self.sequence, self.previous, self.hash), kept)
+    }
+
+    fn stub((sequence, previous, hash): (u64, Hash, Hash), kept: StubContent) -> Self {
+        let mut bytes = stored::encode(&(sequence, previous), 1).bytes;
+        bytes.extend(STUB);
+        bytes.extend(stored::encode(&kept, STUBS).bytes);
+        bytes.extend(hash.0);
+        let (index, at, service, class, pruning, before) = kept;
+        let event = Event::RecordPruned { class, pruning, before: alloc::format!("{before:032x}") };
+        let content =
+            Content { index, at, actor: Actor::system(), request_id: None, service, event };
+        Self { sequence, previous, content, hash, version: STUBS, bytes: bytes.into() }
+    }
+
+    /// Reads a stub; `None` unless the bytes are exactly those of one.
+    fn read_stub(bytes: &[u8]) -> Option<Self> {
+        let (hashed, hash) = bytes.split_last_chunk::<HASH_BYTES>()?;
+        let ((sequence, previous), rest): ((u64, Hash), _) = stored::decode_part(hashed, 1)?;
+        let kept = stored::decode(rest.strip_prefix(STUB.as_slice())?, STUBS)?;
+        Some(Self::stub((sequence, previous, Hash(*hash)), kept))
+            .filter(|stub| stub.as_bytes() == bytes)
+    }
+
+    /// Returns `true` if these stored bytes have the mark of a stub.
+    pub fn is_stub(bytes: &[u8]) -> bool {
+        let parts: Option<((u64, Hash), _)> = stored::decode_part(bytes, 1);
+        parts.is_some_and(|(_, rest)| rest.starts_with(&STUB))
+    }
+
+    /// Returns `true` if this is the stub of a pruned record.
+    pub fn is_pruned(&self) -> bool {
+        Self::is_stub(&self.bytes)
+    }
+
+    /// Returns `true` if the hash fits the record's bytes, or it is a stub.
     pub fn is_intact(&self) -> bool {
         Link::read(&self.bytes).is_some_and(|link| link.is_intact && link.hash == self.hash)
     }
@@ -154,6 +216,9 @@ impl Record {
     ///
     /// It does not check the hash.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        if Self::is_stub(bytes) {
+            return Self::read_stub(bytes);
+        }
         let Link { sequence, previous, hash, .. } = Link::read(bytes)?;
         let (_, rest): ((u64, Hash), _) = stored::decode_part(bytes, 1)?;
         let content = rest.get(..rest.len().checked_sub(HASH_BYTES)?)?;
@@ -178,7 +243,7 @@ impl Record {
     /// Returns the record's link, which holds its position and hashes.
     pub fn link(&self) -> Link {
         let Self { sequence, previous, hash, .. } = *self;
-        Link { sequence, previous, hash, is_intact: self.is_intact() }
+        Link { sequence, previous, hash, is_intact: self.is_intact(), is_pruned: self.is_pruned() }
     }
 }
 
@@ -193,8 +258,10 @@ pub struct Link {
     pub previous: Hash,
     /// Hash of this record.
     pub hash: Hash,
-    /// `true` if the hash fits the record's bytes.
+    /// `true` if the hash fits the record's bytes, or they are a well-formed stub.
     pub is_intact: bool,
+    /// `true` if the bytes have the mark of a stub.
+    pub is_pruned: bool,
 }
 
 impl Link {
@@ -203,7 +270,10 @@ impl Link {
         let (hashed, hash) = bytes.split_last_chunk::<HASH_BYTES>()?;
         let ((sequence, previous), _) = stored::decode_part(hashed, 1)?;
         let hash = Hash(*hash);
-        Some(Self { sequence, previous, hash, is_intact: Hash::of(hashed) == hash })
+        let is_pruned = Record::is_stub(hashed);
+        let is_intact =
+            if is_pruned { Record::read_stub(bytes).is_some() } else { Hash::of(hashed) == hash };
+        Some(Self { sequence, previous, hash, is_intact, is_pruned })
     }
 
     /// Returns the head of a chain that ends in this record.

@@ -37,6 +37,7 @@ use crate::pauses::PausedPart;
 use crate::plan::Plan;
 use crate::propagation::Convergence;
 use crate::resource::{Resource, ResourceKey};
+use crate::retention::{RetentionChange, RetentionReport};
 use crate::revision::Note;
 use crate::run::{RunChange, RunRequest};
 use crate::signing::SigningChange;
@@ -502,6 +503,15 @@ pub enum Command {
         /// Services with the epochs of the answers that the leader saw.
         seen: Vec<(ServiceId, Epoch)>,
     },
+    /// Changes how long audit records are kept.
+    ChangeRetention {
+        /// The change.
+        change: RetentionChange,
+        /// Reason for the change.
+        reason: String,
+    },
+    /// Prunes audit records, or records how far a stream has sent them.
+    ReportRetention(RetentionReport),
     /// Starts, aborts or signs off a drill; the reply to a start has the number of the run.
     ChangeDrill(DrillChange),
     /// Records that DNS gives the new answers of a drill.
@@ -585,6 +595,8 @@ impl Command {
             Self::RecordPlan { .. } => "record_plan",
             Self::OpenIncident(_) => "open_incident",
             Self::ChangeIncident { .. } => "change_incident",
+            Self::ChangeRetention { change, .. } => change.label(),
+            Self::ReportRetention(_) => "report_retention",
             Self::ReportChange(_) => "report_change",
             Self::ReportAlerts { .. } => "report_alerts",
             Self::RecordEvents { .. } => "record_events",

@@ -24,6 +24,7 @@ use crate::pauses::PausedPart;
 use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Verdict};
 use crate::resource::{Resource, ResourceKey};
+use crate::retention::{Pruning, RetentionClass, RetentionNews};
 use crate::run::{RunChange, RunSummary, StepState};
 use crate::sample::Abstention;
 use crate::spec::{AllDown, Settings};
@@ -504,6 +505,24 @@ pub enum Event {
     },
     /// A run ended; it does so again after a later rollback.
     RunEnded(RunSummary),
+    /// An actor changed how long audit records are kept.
+    RetentionChanged {
+        /// The change.
+        news: RetentionNews,
+        /// Reason for the change.
+        reason: String,
+    },
+    /// The group pruned audit records.
+    AuditPruned(Pruning),
+    /// Stands in the place of the event of a pruned record; `apply` never makes it.
+    RecordPruned {
+        /// Class of the event.
+        class: RetentionClass,
+        /// Number of the pruning.
+        pruning: u64,
+        /// Digest of the stub before this one in the same pruning, in hexadecimal.
+        before: String,
+    },
     /// A drill began.
     DrillStarted {
         /// Number of the run.
@@ -540,6 +559,7 @@ pub enum Event {
 
 impl Event {
     /// Name of the event in queries, metrics and exports.
+    #[expect(clippy::too_many_lines, reason = "one alternative each")]
     pub fn kind(&self) -> &'static str {
         match self {
             Self::ZoneApplied { .. } => "zone.applied",
@@ -556,6 +576,9 @@ impl Event {
             Self::ZoneCopied { .. } => "zone.copied",
             Self::ZoneStale { .. } => "zone.stale",
             Self::ZoneFresh { .. } => "zone.fresh",
+            Self::RetentionChanged { news, .. } => news.kind(),
+            Self::AuditPruned(_) => "audit.pruned",
+            Self::RecordPruned { .. } => "record.pruned",
             Self::DrillStarted { .. } => "drill.started",
             Self::DrillSkipped { .. } => "drill.skipped",
             Self::DrillEnded(_) => "drill.ended",

@@ -61,6 +61,7 @@ impl Command {
             Self::AdmitAgent { .. }
             | Self::RemoveAgent { .. }
             | Self::RequestMembership(_)
+            | Self::ChangeRetention { .. }
             | Self::ChangeSettings(_)
             | Self::RaiseLogicVersion { .. }
             | Self::RecoverGroup { .. } => CommandFamily::Group,
@@ -81,6 +82,7 @@ impl Command {
             Self::SilenceObserver { .. }
             | Self::BeginTerm { .. }
             | Self::ExpireLeases { .. }
+            | Self::ReportRetention(_)
             | Self::CheckRight(_)
             | Self::Attest(_)
             | Self::ChangeOutbox { .. }

@@ -12,6 +12,7 @@ pub mod membership;
 pub mod offline;
 pub mod plan;
 pub mod readiness;
+pub mod retention;
 pub mod revision;
 pub mod run;
 pub mod spool;

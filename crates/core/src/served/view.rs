@@ -312,6 +312,8 @@ pub struct View {
     pub plans: Plans,
     /// Open incidents, and the last closed ones.
     pub incidents: Incidents,
+    /// Retention of audit records.
+    pub retention: Arc<crate::retention::Retention>,
     /// Runs and schedules of drills.
     pub drills: Arc<Drills>,
     /// Latest changes from outside.

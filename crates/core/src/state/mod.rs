@@ -449,6 +449,10 @@ impl State {
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
             Command::ChangeOutbox { to, change } => self.change_outbox(work, to, change),
             Command::RecordPlan { term, key, plan } => self.record_plan(work, *term, (key, plan)),
+            Command::ChangeRetention { change, reason } => {
+                self.change_retention(work, change, reason)
+            }
+            Command::ReportRetention(report) => self.report_retention(work, report),
             Command::ChangeDrill(change) => self.change_drill(work, change),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),

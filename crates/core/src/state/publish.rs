@@ -201,6 +201,7 @@ impl Published {
             groups: data.groups.clone(),
             plans: data.plans.clone(),
             incidents: data.incidents.clone(),
+            retention: data.retention.clone(),
             drills: data.drills.clone(),
             changes: data.changes.clone(),
             outages: data.outages.clone(),

@@ -39,6 +39,7 @@ use crate::propagation::Convergence;
 use crate::quorum::Verdict;
 use crate::readiness::PlanChecks;
 use crate::resource::Resources;
+use crate::retention::Retention;
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
 use crate::sample::{Abstention, Failure};
@@ -154,6 +155,8 @@ pub struct Snapshot {
     pub readiness: PlanChecks,
     /// Marks of spools and of offline orders.
     pub offline: OfflineMarks,
+    /// Retention of audit records.
+    pub retention: Arc<Retention>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -404,6 +407,7 @@ impl Snapshot {
             readiness: PlanChecks::default(),
             calls: HookCalls::default(),
             authorizations: Authorizations::new(),
+            retention: Arc::default(),
             drills: Arc::default(),
         }
     }

@@ -164,6 +164,9 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         }
         Event::DrillStarted { run, drill, .. } => format!("run {run} of drill {drill} starts"),
         Event::Spooled { agent, event } => event.told(agent),
+        Event::RetentionChanged { .. } | Event::AuditPruned(_) | Event::RecordPruned { .. } => {
+            "retention acts".into()
+        }
         Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
         Event::DrillSigned { run, .. } => format!("run {run} of a drill is signed off"),

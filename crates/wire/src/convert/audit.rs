@@ -180,6 +180,14 @@ fn to_kind(event: &Event) -> Kind {
         Event::DrillSkipped { drill, why } => {
             Kind::DrillSkipped(pb::DrillSkipped { drill: drill.to_string(), why: why.clone() })
         }
+        Event::RetentionChanged { news, reason } => {
+            Kind::RetentionChanged(super::retention::changed(news, reason))
+        }
+        Event::AuditPruned(pruning) => Kind::AuditPruned(pruning.to_proto()),
+        Event::RecordPruned { class, pruning, before } => {
+            let (class, pruning, before) = (class.to_proto(), *pruning, before.clone());
+            Kind::RecordPruned(pb::RecordPruned { class, pruning, before })
+        }
         Event::DrillEnded(run) => Kind::DrillEnded(run.as_ref().to_proto()),
         Event::DrillSigned { run, comment } => {
             Kind::DrillSigned(pb::DrillSigned { run: *run, comment: comment.clone() })
@@ -439,6 +447,11 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         }
         Kind::DrillSkipped(pb::DrillSkipped { drill, why }) => {
             Ok(Event::DrillSkipped { drill: parse("drill", &drill)?, why })
+        }
+        Kind::RetentionChanged(changed) => super::retention::from_changed(changed),
+        Kind::AuditPruned(pruning) => Convert::from_proto(pruning).map(Event::AuditPruned),
+        Kind::RecordPruned(pb::RecordPruned { class, pruning, before }) => {
+            Ok(Event::RecordPruned { class: enumerated("class", class)?, pruning, before })
         }
         Kind::DrillEnded(run) => Ok(Event::DrillEnded(Box::new(Convert::from_proto(run)?))),
         Kind::DrillSigned(pb::DrillSigned { run, comment }) => {

@@ -196,6 +196,10 @@ fn to_kind(command: &Command) -> Kind {
             let (service, endpoint, epoch) = (service.to_string(), endpoint.to_string(), epoch.0);
             Kind::ReleaseAuthorization(pb::ReleaseAuthorization { service, endpoint, epoch })
         }
+        Command::ChangeRetention { change, reason } => {
+            Kind::ChangeRetention(super::retention::change(change, reason))
+        }
+        Command::ReportRetention(report) => Kind::ReportRetention(report.to_proto()),
         Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
         Command::RecordDrillSight { run, sight } => Kind::RecordDrillSight(pb::RecordDrillSight {
             run: *run,
@@ -432,6 +436,8 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ChangeSettings(proto) => {
             SettingsChange::from_proto(proto).map(Command::ChangeSettings)
         }
+        Kind::ChangeRetention(change) => super::retention_command(change),
+        Kind::ReportRetention(report) => Convert::from_proto(report).map(Command::ReportRetention),
         Kind::ChangeDrill(change) => Convert::from_proto(change).map(Command::ChangeDrill),
         Kind::RecordDrillSight(pb::RecordDrillSight { run, sight }) => {
             Ok(Command::RecordDrillSight { run, sight: required("sight", sight)? })
@@ -548,6 +554,8 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ReportConditions(_) => "report_conditions",
         Kind::ChangeOutbox(_) => "change_outbox",
         Kind::RecordPlan(_) => "record_plan",
+        Kind::ChangeRetention(_) => "change_retention",
+        Kind::ReportRetention(_) => "report_retention",
         Kind::ChangeDrill(_) => "change_drill",
         Kind::RecordDrillSight(_) => "record_drill_sight",
         Kind::OpenIncident(_) => "open_incident",

@@ -34,6 +34,7 @@ mod reason;
 mod record;
 mod resilience;
 mod resource;
+mod retention;
 mod revision;
 mod run;
 mod sealed;
@@ -54,6 +55,7 @@ pub use primitive::request_id;
 pub(crate) use primitive::{from_list, from_request_id_bytes, list, request_id_bytes, required};
 pub use readiness::plan_check;
 pub use resource::{from_fields, spec_to_json};
+pub use retention::retention_command;
 pub use status::service_status;
 
 use crate::error::DecodeError;

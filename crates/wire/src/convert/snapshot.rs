@@ -13,6 +13,7 @@ use holdfast_core::observation::Target;
 use holdfast_core::offline::OfflineMarks;
 use holdfast_core::readiness::PlanChecks;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
+use holdfast_core::retention::Retention;
 use holdfast_core::revision::Revisions;
 use holdfast_core::selection::{Admission, Automatic, Departures};
 use holdfast_core::spec::Record;
@@ -87,6 +88,7 @@ impl Convert for Snapshot {
             failing_receivers: self.outbox.failing.iter().map(outbox::failing).collect(),
             plans: self.plans.iter().map(plan::state).collect(),
             drills: (*self.drills != Drills::default()).then(|| self.drills.to_proto()),
+            retention: (*self.retention != Retention::default()).then(|| self.retention.to_proto()),
             turned_at_ms: self.turned_at.0,
             incidents: self.incidents.iter().map(incident).collect(),
             changes: self.changes.iter().map(outside_change).collect(),
@@ -150,6 +152,7 @@ impl Convert for Snapshot {
             }),
             plans: each("plans", proto.plans, plan::from_state)?,
             drills: Arc::new(optional("drills", proto.drills)?.unwrap_or_default()),
+            retention: Arc::new(optional("retention", proto.retention)?.unwrap_or_default()),
             turned_at: Timestamp(proto.turned_at_ms),
             incidents: each("incidents", proto.incidents, from_incident)?,
             changes: Arc::new(each("changes", proto.changes, from_outside_change)?),

@@ -208,7 +208,8 @@ const SHAPES: &[Shape] = shapes! {
         RecordSeen @13 { run seen }
         ChangeDrill @13 RecordDrillSight @13 { run sight }
         ReplaySpool @14
-        Attest @14 ]
+        Attest @14
+        ChangeRetention @14 { change reason } ReportRetention @14 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -272,7 +273,8 @@ const SHAPES: &[Shape] = shapes! {
         RunChanged @13 { run change reason } RunEnded @13
         DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment }
         Spooled @14 { agent event }
-        SecretRead @14 { what } AuditAltered @14 { agent first last reason } ]
+        SecretRead @14 { what } AuditAltered @14 { agent first last reason }
+        RetentionChanged @14 { news reason } AuditPruned @14 RecordPruned @14 { class pruning before } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -309,6 +311,7 @@ const SHAPES: &[Shape] = shapes! {
     Head { length hash }
     Headroom { percent at }
     HeartbeatCheck { ttl }
+    HoldScope { from until service }
     Hole { start low to owed }
     Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
         parameters answers }
@@ -330,9 +333,11 @@ const SHAPES: &[Shape] = shapes! {
     Indicator [ time latency events prometheus ]
     InjectedFault { drill endpoints until }
     Journey { services at_least percent weights alerts }
+    KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     LastNotice { at firing acknowledged reached }
     LedgerEntry [ Began Changed Levels Events Excluded { source kind span retroactive } Included { source from } ]
+    LegalHold { id scope reason by at }
     Letter { number severity firing acknowledged }
     LevelStep { from level }
     LostTime { partial major }
@@ -402,6 +407,8 @@ const SHAPES: &[Shape] = shapes! {
     PrometheusSource { url total good bad counter scrape tenant token user @12 password @12 ca_pem @12 }
     PropagationDelays { zone parent }
     Provisional { id within }
+    PrunedClass { class records through }
+    Pruning { number class ranges through digest archive }
     Quorum { regions veto_percent }
     Range { from rule }
     Receiver { type url urls routing_key token channel secrets host port user password from to authorization ca_pem
@@ -434,6 +441,11 @@ const SHAPES: &[Shape] = shapes! {
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
         Plan @13 Drill @13 ]
     ResourceState { spec revision }
+    Retention { revision rules needs_archive holds pruned streams problem }
+    RetentionChange [ Keep { rules needs_archive below_floor } PlaceHold ReleaseHold ForgetStream ]
+    RetentionClass [ audit incident alert probe notification ]
+    RetentionNews [ Kept { rules needs_archive } HoldPlaced HoldReleased StreamForgotten ]
+    RetentionReport [ Prune Stream Problem ]
     Revision { revision at actor reason ticket created deleted declared bytes }
     Risk [ low medium high ]
     Role { allow }
@@ -479,7 +491,8 @@ const SHAPES: &[Shape] = shapes! {
         warned_at @10 journeys @10 objectives @11 watched @12 calls @13
         authorizations @13
         runs @13 headroom @13 fired @13 drills @13 readiness @13
-        offline @14 }
+        offline @14
+        retention @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -500,6 +513,7 @@ const SHAPES: &[Shape] = shapes! {
     StepState [ Running Waiting Blocked Done Skipped Overridden Failed Cancelled ]
     StepTask { service call stage until retry_at problem failed rule }
     StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan ]
+    StreamCursor { name sent problem }
     Target { service endpoint check }
     TcpCheck { port send expect }
     TlsCheck { port options }

@@ -32,6 +32,7 @@ mod report_conditions;
 mod request_membership;
 mod resources;
 mod resume;
+mod retention;
 mod service;
 mod set_override;
 mod silence_observer;

@@ -109,6 +109,7 @@ split_snapshot! {
     alerts_dropped: u64,
     outbox: Arc<Outbox>,
     incidents: Incidents,
+    retention: Arc<crate::retention::Retention>,
     drills: Arc<crate::drill::Drills>,
     changes: Arc<OutsideChanges>,
     outages: SharedMap<ServiceId, Arc<Outages>>,

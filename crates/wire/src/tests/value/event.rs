@@ -196,6 +196,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         incident_event().boxed(),
         spooled_event().boxed(),
         drill_event().boxed(),
+        retention_event().boxed(),
         prop_oneof![
             attestation::attested().boxed(),
             objective_event().boxed(),

@@ -1,0 +1,103 @@
+//! Classes of retention, and the class of each event.
+
+use alloc::format;
+use alloc::string::String;
+use core::fmt;
+use core::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::event::Event;
+
+/// Records that are kept equally long.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum RetentionClass {
+    /// What people and programs changed or were denied, and the ledgers of objectives.
+    Audit,
+    /// Moves of services, incidents, runs of plans, and drills.
+    Incident,
+    /// Beginnings, acknowledgements and ends of alerts.
+    Alert,
+    /// Verdicts, and the state of observers.
+    Probe,
+    /// Deliveries of notifications.
+    Notification,
+}
+
+impl RetentionClass {
+    /// All classes.
+    pub const ALL: [Self; 5] =
+        [Self::Audit, Self::Incident, Self::Alert, Self::Probe, Self::Notification];
+
+    /// Name of the class in commands.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Audit => "audit",
+            Self::Incident => "incident",
+            Self::Alert => "alert",
+            Self::Probe => "probe",
+            Self::Notification => "notification",
+        }
+    }
+
+    /// Returns the class of an event; `None` if its record is never pruned.
+    pub fn of(event: &Event) -> Option<Self> {
+        use Event as E;
+        Some(match event {
+            E::AuditPruned(_)
+            | E::RecordPruned { .. }
+            | E::RetentionChanged { .. }
+            | E::AuditAltered { .. }
+            | E::GroupRecovered { .. } => return None,
+            E::SelectionChanged { .. }
+            | E::DecisionUnsettled
+            | E::MoveBlocked { .. }
+            | E::MoveWithheld { .. }
+            | E::TtlChanged { .. }
+            | E::FailoverConverged(_)
+            | E::AuthorizationChanged { .. }
+            | E::IncidentChanged { .. }
+            | E::OutsideChangeBegan { .. }
+            | E::OutsideChangeEnded { .. }
+            | E::CallOpened { .. }
+            | E::CallEnded { .. }
+            | E::RunStarted { .. }
+            | E::RunStepChanged { .. }
+            | E::RunChanged { .. }
+            | E::RunEnded(_)
+            | E::DrillStarted { .. }
+            | E::DrillSkipped { .. }
+            | E::DrillEnded(_)
+            | E::DrillSigned { .. } => Self::Incident,
+            E::AlertBegan { .. } | E::AlertEnded { .. } | E::AlertAcknowledged { .. } => {
+                Self::Alert
+            }
+            E::VerdictChanged { .. }
+            | E::CheckUnjudged { .. }
+            | E::CheckJudged { .. }
+            | E::ObserverSilenced { .. }
+            | E::ObserverHeard { .. } => Self::Probe,
+            E::NoticeDelivered { .. } | E::NoticeRefused { .. } | E::NoticeDropped { .. } => {
+                Self::Notification
+            }
+            _ => Self::Audit,
+        })
+    }
+}
+
+impl fmt::Display for RetentionClass {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.label())
+    }
+}
+
+impl FromStr for RetentionClass {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Self::ALL.into_iter().find(|class| class.label() == text).ok_or_else(|| {
+            format!("{text:?} is no class; there are {}", Self::ALL.map(Self::label).join(", "))
+        })
+    }
+}
