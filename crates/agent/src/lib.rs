@@ -53,6 +53,7 @@ mod renewal;
 mod replicas;
 mod run;
 mod seams;
+mod stores;
 mod succession;
 mod sums;
 mod switchboard;

@@ -1,1 +1,3 @@
 //! Backups.
+
+pub mod store;

@@ -157,7 +157,7 @@ impl Http {
     }
 
     /// Connects to a receiver, up to the point at which it takes a request.
-    async fn connect(
+    pub(crate) async fn connect(
         &self,
         post: &Post,
         connection: &mut JoinSet<()>,

@@ -41,22 +41,31 @@ impl RawHooks {
 
 fn checked(name: &str, command: HookCommand) -> Result<(ResourceName, HookCommand), Problem> {
     let name = ResourceName::new(name).map_err(|error| problem("hooks.commands", error))?;
-    let is_absolute = command.argv.first().is_some_and(|program| program.starts_with('/'));
-    if !is_absolute || command.argv.iter().any(|word| word.contains('\0')) {
-        let why =
-            "write the absolute path of a program first, such as [\"/usr/local/bin/promote\"]";
-        return Err(problem(&format!("hooks.commands.{name}.argv"), why));
-    }
-    let is_sign = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
-    let is_variable = |(name, value): (&String, &String)| {
-        let is_free = !name.is_empty() && !name.starts_with(RESERVED);
-        is_free && name.chars().all(is_sign) && !value.contains('\0')
-    };
-    if !command.env.iter().all(is_variable) {
-        let why = format!("a name has letters, digits and _, and does not begin with {RESERVED}");
-        return Err(problem(&format!("hooks.commands.{name}.env"), why));
-    }
+    command.check(&format!("hooks.commands.{name}.argv"), &format!("hooks.commands.{name}.env"))?;
     Ok((name, command))
+}
+
+impl HookCommand {
+    /// Checks a program and its variables, which stand under the keys `argv` and `env`.
+    pub(super) fn check(&self, argv: &str, env: &str) -> Result<(), Problem> {
+        let is_absolute = self.argv.first().is_some_and(|program| program.starts_with('/'));
+        if !is_absolute || self.argv.iter().any(|word| word.contains('\0')) {
+            let why =
+                "write the absolute path of a program first, such as [\"/usr/local/bin/promote\"]";
+            return Err(problem(argv, why));
+        }
+        let is_sign = |sign: char| sign.is_ascii_alphanumeric() || sign == '_';
+        let is_variable = |(name, value): (&String, &String)| {
+            let is_free = !name.is_empty() && !name.starts_with(RESERVED);
+            is_free && name.chars().all(is_sign) && !value.contains('\0')
+        };
+        if !self.env.iter().all(is_variable) {
+            let why =
+                format!("a name has letters, digits and _, and does not begin with {RESERVED}");
+            return Err(problem(env, why));
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]

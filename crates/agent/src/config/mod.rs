@@ -17,6 +17,7 @@ mod raw;
 pub mod saved;
 mod series;
 mod sockets;
+mod store;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

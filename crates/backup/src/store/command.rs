@@ -1,0 +1,103 @@
+//! A program as a store: it takes a file on its standard input, and another one may print it.
+//!
+//! The variable `HOLDFAST_FILE` has the name. A file counts as stored only if the program took all
+//! of it and ended with status 0. A program that fails or is late is killed with all it started.
+
+use std::io;
+use std::pin::pin;
+use std::process::{ExitStatus, Stdio};
+
+use holdfast_notify::Secret;
+use holdfast_notify::program::{LAST_WORDS, PATH, ProcessGroup, check_program, keep_tail};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{ChildStdout, Command};
+use tokio::time::timeout;
+
+use super::{CommandConfig, MOST_BYTES, StoreError, StoreErrorKind};
+
+pub(super) async fn put(config: &CommandConfig, name: &str, file: &[u8]) -> Result<(), StoreError> {
+    run(config, &config.argv, name, Some(file)).await.map(drop)
+}
+
+pub(super) async fn get(config: &CommandConfig, name: &str) -> Result<Vec<u8>, StoreError> {
+    let Some(fetch) = &config.fetch else {
+        let why = "no program is named that prints a file; add `fetch` beside `command`";
+        return Err(StoreErrorKind::Unsupported.because(why));
+    };
+    run(config, fetch, name, None).await
+}
+
+/// Runs a program that takes `file`, or else prints one.
+async fn run(
+    config: &CommandConfig,
+    argv: &[String],
+    name: &str,
+    file: Option<&[u8]>,
+) -> Result<Vec<u8>, StoreError> {
+    let program = argv.first().map_or("", String::as_str);
+    let mut command = Command::new(program);
+    command.args(argv.iter().skip(1)).current_dir("/").env_clear().env("PATH", PATH);
+    command.envs(&config.env).env("HOLDFAST_FILE", name).kill_on_drop(true);
+    let output = if file.is_some() { Stdio::null() } else { Stdio::piped() };
+    command.stdin(Stdio::piped()).stdout(output).stderr(Stdio::piped());
+    let mut complained = Vec::new();
+    let ended = timeout(config.timeout, talk(&mut command, file, &mut complained)).await;
+    let why = match ended {
+        Ok(Ok((status, Ok(printed)))) if status.success() => return Ok(printed),
+        Ok(Ok((status, Err(error)))) if status.success() && file.is_some() => {
+            format!("it ended before it had read the whole file ({error})")
+        }
+        Ok(Ok((_, Err(error)))) if file.is_none() => error.to_string(),
+        Ok(Ok((status, _))) => format!("it ended with {status}"),
+        Ok(Err(error)) => {
+            let why = check_program(program).err().unwrap_or(format!("it did not run: {error}"));
+            return Err(StoreErrorKind::Lasting.because(why));
+        }
+        Err(_) => format!("it did not end within {:?}, its `timeout`", config.timeout),
+    };
+    let secrets: Vec<Secret> = config.env.values().map(Secret::new).collect();
+    let complained = String::from_utf8_lossy(&complained);
+    Err(StoreErrorKind::Passing.because(match complained.trim().lines().last() {
+        Some(last) => format!("{why}; it said: {}", Secret::all_hidden_in(&secrets, last)),
+        None => why,
+    }))
+}
+
+/// Returns the exit status of a program, and what it printed if the file went through.
+async fn talk(
+    command: &mut Command,
+    file: Option<&[u8]>,
+    complained: &mut Vec<u8>,
+) -> io::Result<(ExitStatus, io::Result<Vec<u8>>)> {
+    let (_group, mut child) = ProcessGroup::start(command)?;
+    let (input, output) = (child.stdin.take(), child.stdout.take());
+    let mut listen = pin!(keep_tail(child.stderr.take(), complained));
+    let mut work = pin!(async {
+        let carried = async {
+            let mut input = input.ok_or(io::ErrorKind::BrokenPipe)?;
+            // The group kills a program before it could take a cut file for a whole one.
+            input.write_all(file.unwrap_or_default()).await?;
+            drop(input);
+            printed(output).await
+        };
+        let carried = carried.await;
+        io::Result::Ok((child.wait().await?, carried))
+    });
+    tokio::select! {
+        ended = &mut work => {
+            drop(timeout(LAST_WORDS, listen).await);
+            ended
+        }
+        () = &mut listen => work.await,
+    }
+}
+
+async fn printed(output: Option<ChildStdout>) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if let Some(output) = output
+        && output.take(MOST_BYTES as u64 + 1).read_to_end(&mut bytes).await? > MOST_BYTES
+    {
+        return Err(io::Error::other(format!("it prints more than {MOST_BYTES} bytes")));
+    }
+    Ok(bytes)
+}

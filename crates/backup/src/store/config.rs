@@ -1,0 +1,125 @@
+//! Where a store is, and how an agent gets in.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use holdfast_notify::program::check_program;
+use rusty_s3::{Bucket, UrlStyle};
+use url::Url;
+
+use super::credentials::CredentialSource;
+use super::directory;
+
+/// A store, as a configuration names it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StoreConfig {
+    /// A directory of this machine.
+    Directory(PathBuf),
+    /// A bucket of a server that speaks S3.
+    S3(S3Config),
+    /// A program that takes each file on its standard input.
+    Command(CommandConfig),
+}
+
+/// A bucket of a server that speaks S3.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct S3Config {
+    /// Name of the bucket.
+    pub bucket: String,
+    /// What the keys of all files begin with: nothing, or a path that ends with `/`.
+    pub prefix: String,
+    /// URL of the server.
+    pub endpoint: String,
+    /// The region that requests are signed for.
+    pub region: String,
+    /// The bucket is named in the path, and not in the host.
+    pub path_style: bool,
+    /// Where the credentials are, which are read for each operation.
+    pub credentials: CredentialSource,
+    /// PEM of the authorities that are trusted, if not those of the machine.
+    pub ca: Option<PathBuf>,
+    /// Time for one request, and for each 8 MiB of an answer.
+    pub timeout: Duration,
+}
+
+/// Programs that write and read files.
+#[derive(Clone, PartialEq, Eq)]
+pub struct CommandConfig {
+    /// The program that takes a file on its standard input, and its arguments.
+    pub argv: Vec<String>,
+    /// The program that prints a file, and its arguments.
+    pub fetch: Option<Vec<String>>,
+    /// Further variables of their environment.
+    pub env: BTreeMap<String, String>,
+    /// Time for one run.
+    pub timeout: Duration,
+}
+
+impl fmt::Debug for CommandConfig {
+    /// Leaves out arguments and variables, into which people write secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CommandConfig").field("program", &self.argv.first()).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Display for StoreConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Directory(path) => path.display().fmt(f),
+            Self::S3(S3Config { bucket, prefix, .. }) => {
+                f.write_str(format!("s3://{bucket}/{prefix}").trim_end_matches('/'))
+            }
+            Self::Command(command) => {
+                write!(f, "command {}", command.argv.first().map_or("", String::as_str))
+            }
+        }
+    }
+}
+
+impl StoreConfig {
+    /// Checks what this machine can tell without a request or a write. Errors: what to mend.
+    pub fn check(&self) -> Result<(), String> {
+        match self {
+            Self::Directory(path) => directory::check(path),
+            Self::S3(config) => config.credentials.read().and(config.authorities()).map(drop),
+            Self::Command(command) => {
+                let programs = [Some(&command.argv), command.fetch.as_ref()];
+                let mut programs = programs.into_iter().flatten().filter_map(|argv| argv.first());
+                programs.try_for_each(|program| check_program(program))
+            }
+        }
+    }
+}
+
+impl S3Config {
+    /// Checks that the endpoint and the name of the bucket give a URL. Errors: why they do not.
+    pub fn check_address(&self) -> Result<(), String> {
+        self.address().map(drop)
+    }
+
+    pub(super) fn address(&self) -> Result<Bucket, String> {
+        let example = "write it like \"https://s3.example.net:9000\"";
+        let url = Url::parse(&self.endpoint).map_err(|error| format!("{error}; {example}"))?;
+        if !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
+            return Err(format!("it has a user, a password or a query; {example}"));
+        }
+        let (style, hint) = match self.path_style {
+            true => (UrlStyle::Path, example),
+            false => (UrlStyle::VirtualHost, "name a server of HTTP, or set path_style = true"),
+        };
+        let bucket = Bucket::new(url, style, self.bucket.clone(), self.region.clone());
+        bucket.map_err(|error| format!("{error}; {hint}"))
+    }
+
+    pub(super) fn authorities(&self) -> Result<Option<String>, String> {
+        let read = |path: &PathBuf| {
+            let text = std::fs::read_to_string(path).map_err(|error| {
+                format!("cannot read {}: {error}; let the agent's user read it", path.display())
+            })?;
+            Ok(text.trim_start_matches('\u{feff}').to_owned())
+        };
+        self.ca.as_ref().map(read).transpose()
+    }
+}

@@ -1,0 +1,193 @@
+//! A directory as a store. A file gets its name once it is durable and was read back.
+//!
+//! A network share may hang for good. So each operation has a thread of its own, which no runtime
+//! waits for when it stops, and there are only a few of these.
+
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use data_encoding::HEXLOWER;
+use ring::rand::{SecureRandom as _, SystemRandom};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+use super::{MOST_BYTES, MOST_FILES, StoreError, StoreErrorKind, StoredFile, too_many_files};
+
+/// The most threads that wait for one directory.
+pub(super) const MOST_THREADS: usize = 4;
+/// Time for one operation.
+const LIMIT: Duration = Duration::from_secs(120);
+/// End of the name of a file that is being written.
+const UNFINISHED: &str = ".holdfast-part";
+/// Age from which such a file is taken for the remains of a process that died.
+const ABANDONED: Duration = Duration::from_secs(3600);
+
+pub(super) struct Directory {
+    pub(super) path: PathBuf,
+    pub(super) threads: Arc<Semaphore>,
+}
+
+/// Checks that the directory exists, or that the first write can make it.
+pub(super) fn check(path: &Path) -> Result<(), String> {
+    let shown = path.display();
+    match fs::metadata(path) {
+        Ok(found) if found.is_dir() => Ok(()),
+        Ok(_) => Err(format!("{shown} is no directory; name one")),
+        Err(error) if error.kind() == ErrorKind::NotFound && above(path).is_dir() => Ok(()),
+        Err(error) => Err(format!("{shown}: {}", told(&error))),
+    }
+}
+
+fn above(path: &Path) -> &Path {
+    path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+}
+
+impl Directory {
+    pub(super) async fn put(self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+        let name = name.to_owned();
+        self.aside(move |folder| write(folder, &name, &bytes).map_err(|error| told(&error))).await
+    }
+
+    pub(super) async fn get(self, name: &str) -> Result<Vec<u8>, StoreError> {
+        let name = name.to_owned();
+        self.aside(move |folder| {
+            let mut file = File::open(folder.join(name)).map_err(|error| of_a_file(&error))?;
+            if file.metadata().map_err(|error| told(&error))?.len() > MOST_BYTES as u64 {
+                let why = format!("it has more than {MOST_BYTES} bytes");
+                return Err(StoreErrorKind::Lasting.because(why));
+            }
+            let mut bytes = Vec::new();
+            file.read_to_end(&mut bytes).map_err(|error| told(&error))?;
+            Ok(bytes)
+        })
+        .await
+    }
+
+    pub(super) async fn list(self, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+        let prefix = prefix.to_owned();
+        self.aside(move |folder| files_in(folder, &prefix)).await
+    }
+
+    pub(super) async fn delete(self, name: &str) -> Result<(), StoreError> {
+        let name = name.to_owned();
+        self.aside(move |folder| fs::remove_file(folder.join(name)).map_err(|e| of_a_file(&e)))
+            .await
+    }
+
+    /// Does some work on a thread of its own, and waits for it up to the time limit.
+    async fn aside<T: Send + 'static>(
+        self,
+        work: impl FnOnce(&Path) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let Self { path, threads } = self;
+        let done = async {
+            let turn = threads.acquire_owned().await.ok()?;
+            let (sender, receiver) = oneshot::channel();
+            let thread = std::thread::Builder::new().name("store".into());
+            let started = thread.spawn(move || {
+                // The caller may have gone.
+                drop(sender.send(work(&path)));
+                drop(turn);
+            });
+            started.ok()?;
+            receiver.await.ok()
+        };
+        let why = match timeout(LIMIT, done).await {
+            Ok(Some(result)) => return result,
+            Ok(None) => "this process can start no thread; raise its limit of tasks".into(),
+            Err(_) => format!("it gave no answer within {LIMIT:?}; check its disk or its server"),
+        };
+        Err(StoreErrorKind::Passing.because(why))
+    }
+}
+
+fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    // Only the last part of the path: a missing one above may be a share that is not mounted.
+    match DirBuilder::new().mode(0o700).create(folder) {
+        Ok(()) => File::open(above(folder))?.sync_all()?,
+        Err(error) if error.kind() == ErrorKind::AlreadyExists || folder.is_dir() => {}
+        Err(error) => return Err(error),
+    }
+    sweep(folder);
+    let mut mark = [0; 8];
+    SystemRandom::new().fill(&mut mark).map_err(|_| io::Error::other("no random numbers"))?;
+    let part = folder.join(format!(".{}{UNFINISHED}", HEXLOWER.encode(&mark)));
+    let written = write_part(&part, bytes).and_then(|()| fs::rename(&part, folder.join(name)));
+    if written.is_err() {
+        // The next sweep removes what this cannot.
+        drop(fs::remove_file(&part));
+    }
+    written?;
+    File::open(folder)?.sync_all()
+}
+
+fn write_part(part: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(part)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    drop(file);
+    match fs::read(part)? == bytes {
+        true => Ok(()),
+        false => Err(io::Error::other("the file that was read back differs")),
+    }
+}
+
+/// Removes the unfinished files of processes that died.
+fn sweep(folder: &Path) {
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(MOST_FILES) {
+        let name = entry.file_name();
+        let is_ours = name.to_str().is_some_and(|n| n.starts_with('.') && n.ends_with(UNFINISHED));
+        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+        if is_ours && age().is_some_and(|age| age > ABANDONED) {
+            drop(fs::remove_file(entry.path()));
+        }
+    }
+}
+
+fn files_in(folder: &Path, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == ErrorKind::NotFound && above(folder).is_dir() => {
+            return Ok(Vec::new());
+        }
+        entries => entries.map_err(|error| told(&error))?,
+    };
+    let mut files = Vec::new();
+    for (seen, entry) in entries.enumerate() {
+        if seen == MOST_FILES {
+            return Err(too_many_files());
+        }
+        let entry = entry.map_err(|error| told(&error))?;
+        // Another agent may have deleted it meanwhile.
+        if let Ok(name) = entry.file_name().into_string()
+            && name.starts_with(prefix)
+            && let Ok(found) = entry.metadata()
+            && found.is_file()
+        {
+            files.push(StoredFile { name, size: found.len() });
+        }
+    }
+    Ok(files)
+}
+
+fn of_a_file(error: &io::Error) -> StoreError {
+    match error.kind() {
+        ErrorKind::NotFound => StoreErrorKind::Absent.because("it has no such file"),
+        _ => told(error),
+    }
+}
+
+fn told(error: &io::Error) -> StoreError {
+    let next = match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there, or keep fewer files",
+        ErrorKind::NotFound => "make the directory, or mount its disk",
+        ErrorKind::NotADirectory => "name a directory",
+        ErrorKind::PermissionDenied => "give the directory to the agent's user",
+        ErrorKind::ReadOnlyFilesystem => "under systemd, add the directory to ReadWritePaths=",
+        _ => return StoreErrorKind::Passing.because(format!("{error}; check its disk")),
+    };
+    StoreErrorKind::Lasting.because(format!("{error}; {next}"))
+}

@@ -1,0 +1,210 @@
+//! Stores: places outside the cluster that hold files, such as backups and checkpoints.
+//!
+//! ```text
+//! StoreConfig ─▶ Store::{put, get, list, delete} ─▶ a directory | an S3 bucket | a command
+//! ```
+//!
+//! Names are flat. Every operation has a time limit, and may be dropped at any moment.
+//!
+//! What must never become true: half a file under its name; a `put` that succeeds before the store
+//! has the file for good; a secret or a signed URL in an error; an operation that holds up the stop
+//! of the process; credentials from a source that the configuration does not name.
+
+mod command;
+mod config;
+mod credentials;
+mod directory;
+mod s3;
+mod s3_errors;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::sync::Arc;
+
+use holdfast_notify::Courier;
+use tokio::sync::Semaphore;
+
+pub use config::{CommandConfig, S3Config, StoreConfig};
+pub use credentials::CredentialSource;
+
+/// The most bytes of a file.
+pub const MOST_BYTES: usize = 2 << 30;
+/// The most files of a listing.
+const MOST_FILES: usize = 1_000_000;
+/// The most bytes of a name.
+const LONGEST_NAME: usize = 200;
+
+/// A file in a store.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct StoredFile {
+    /// Its name.
+    pub name: String,
+    /// Its length in bytes.
+    pub size: u64,
+}
+
+/// Why a store did not do what it was asked.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{why}")]
+pub struct StoreError {
+    /// What the caller can expect of another attempt.
+    pub kind: StoreErrorKind,
+    /// The cause and the next step, without a secret.
+    pub why: String,
+}
+
+/// What another attempt would bring.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StoreErrorKind {
+    /// The store has no file of that name.
+    Absent,
+    /// It may succeed.
+    Passing,
+    /// It fails until a person mends something.
+    Lasting,
+    /// This kind of store cannot do that.
+    Unsupported,
+}
+
+impl StoreErrorKind {
+    fn because(self, why: impl Into<String>) -> StoreError {
+        StoreError { kind: self, why: why.into() }
+    }
+}
+
+/// A place that holds files.
+#[derive(Debug, Clone)]
+pub struct Store {
+    config: Arc<StoreConfig>,
+    courier: Arc<Courier>,
+    /// Threads that may wait for a directory at once.
+    threads: Arc<Semaphore>,
+}
+
+impl fmt::Display for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.config.fmt(f)
+    }
+}
+
+impl Store {
+    /// Makes a store, and touches nothing. `courier` knows the addresses that may be reached.
+    pub fn new(config: StoreConfig, courier: Arc<Courier>) -> Self {
+        let threads = Arc::new(Semaphore::new(directory::MOST_THREADS));
+        Self { config: Arc::new(config), courier, threads }
+    }
+
+    /// Returns what the store was made of.
+    pub fn config(&self) -> &StoreConfig {
+        &self.config
+    }
+
+    /// Tells whether [`Store::get`] works.
+    pub fn can_read(&self) -> bool {
+        !matches!(self.config(), StoreConfig::Command(command) if command.fetch.is_none())
+    }
+
+    /// Tells whether [`Store::list`] and [`Store::delete`] work.
+    pub fn can_list(&self) -> bool {
+        !matches!(self.config(), StoreConfig::Command(_))
+    }
+
+    /// Writes a file for good, in the place of one of the same name.
+    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+        let done = async {
+            check_name(name)?;
+            if bytes.len() > MOST_BYTES {
+                let why = format!("it has {} bytes, and {MOST_BYTES} are the most", bytes.len());
+                return Err(StoreErrorKind::Lasting.because(why));
+            }
+            match self.config() {
+                StoreConfig::Directory(path) => self.directory(path).put(name, bytes).await,
+                StoreConfig::S3(config) => self.bucket(config).await?.put(name, bytes).await,
+                StoreConfig::Command(config) => command::put(config, name, &bytes).await,
+            }
+        };
+        done.await.map_err(|error| self.told(&format!("write {name} to"), error))
+    }
+
+    /// Reads a whole file.
+    pub async fn get(&self, name: &str) -> Result<Vec<u8>, StoreError> {
+        let done = async {
+            check_name(name)?;
+            match self.config() {
+                StoreConfig::Directory(path) => self.directory(path).get(name).await,
+                StoreConfig::S3(config) => self.bucket(config).await?.get(name).await,
+                StoreConfig::Command(config) => command::get(config, name).await,
+            }
+        };
+        done.await.map_err(|error| self.told(&format!("read {name} from"), error))
+    }
+
+    /// Returns the files whose names begin with `prefix`, in the order of their names.
+    pub async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+        let done = async {
+            match self.config() {
+                StoreConfig::Directory(path) => self.directory(path).list(prefix).await,
+                StoreConfig::S3(config) => self.bucket(config).await?.list(prefix).await,
+                StoreConfig::Command(_) => Err(not_by_a_command()),
+            }
+        };
+        let mut files = done.await.map_err(|error| self.told("list", error))?;
+        files.retain(|file| file.name.starts_with(prefix) && check_name(&file.name).is_ok());
+        files.sort();
+        Ok(files)
+    }
+
+    /// Deletes a file, if the store has it.
+    pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
+        let done = async {
+            check_name(name)?;
+            match self.config() {
+                StoreConfig::Directory(path) => self.directory(path).delete(name).await,
+                StoreConfig::S3(config) => self.bucket(config).await?.delete(name).await,
+                StoreConfig::Command(_) => Err(not_by_a_command()),
+            }
+        };
+        match done.await {
+            Err(error) if error.kind != StoreErrorKind::Absent => {
+                Err(self.told(&format!("delete {name} from"), error))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn directory(&self, path: &std::path::Path) -> directory::Directory {
+        directory::Directory { path: path.to_owned(), threads: self.threads.clone() }
+    }
+
+    async fn bucket(&self, config: &S3Config) -> Result<s3::Session, StoreError> {
+        s3::Session::begin(config, &self.courier).await
+    }
+
+    fn told(&self, deed: &str, error: StoreError) -> StoreError {
+        error.kind.because(format!("cannot {deed} {self}: {error}"))
+    }
+}
+
+fn not_by_a_command() -> StoreError {
+    StoreErrorKind::Unsupported
+        .because("a command only takes files; it keeps them by its own rules")
+}
+
+fn too_many_files() -> StoreError {
+    let why = format!("it has more than {MOST_FILES} files; give Holdfast a place of its own");
+    StoreErrorKind::Lasting.because(why)
+}
+
+/// Checks that a name means one file in every kind of store.
+fn check_name(name: &str) -> Result<(), StoreError> {
+    let is_sign = |sign: char| sign.is_ascii_alphanumeric() || "._-".contains(sign);
+    let begins_well = name.starts_with(|sign: char| sign != '.');
+    if begins_well && name.len() <= LONGEST_NAME && name.chars().all(is_sign) {
+        return Ok(());
+    }
+    let why = format!(
+        "a name has at most {LONGEST_NAME} letters, digits, dots, _ and -, and no dot first"
+    );
+    Err(StoreErrorKind::Lasting.because(why))
+}

@@ -1,0 +1,1 @@
+//! Stores behave alike.

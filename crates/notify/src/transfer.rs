@@ -1,0 +1,116 @@
+//! One HTTP request that carries a file, or a part of one, in either direction.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::Timestamp;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::header::{CONTENT_LENGTH, ETAG};
+use hyper::{Method, Response};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, timeout_at};
+use url::Url;
+
+use crate::courier::Courier;
+use crate::delivery::{Delivery, cleaned};
+use crate::http::{MOST_OF_BODY, Post, broken_off};
+use crate::secret::Secret;
+use crate::tls::authorities_in;
+
+/// Bytes of an answer that earn it the time limit once more.
+const STRIDE: usize = 8 << 20;
+
+/// A request to a server that keeps files.
+#[derive(Debug)]
+pub struct FileRequest<'a> {
+    /// The method, such as `PUT`.
+    pub method: &'static str,
+    /// The URL, which may have a signature.
+    pub url: Secret,
+    /// Further headers.
+    pub headers: Vec<(&'static str, String)>,
+    /// The body.
+    pub body: Bytes,
+    /// PEM of the authorities that are trusted, if not those of the machine.
+    pub ca_pem: Option<&'a str>,
+    /// Time for the request and the first 8 MiB of the answer, and again for each further 8 MiB.
+    pub limit: Duration,
+    /// The most bytes of a successful answer.
+    pub most: usize,
+    /// The time of the attempt.
+    pub at: Timestamp,
+}
+
+/// A whole answer to a [`FileRequest`].
+#[derive(Debug)]
+pub struct FileAnswer {
+    /// The status.
+    pub status: u16,
+    /// The header `ETag`.
+    pub etag: Option<String>,
+    /// The body; only its beginning if the status is no success.
+    pub body: Vec<u8>,
+}
+
+impl Courier {
+    /// Sends a request once, and reads the whole answer. Errors: why there is none.
+    pub async fn transfer(&self, request: FileRequest<'_>) -> Result<FileAnswer, Delivery> {
+        let FileRequest { method, url, headers, body, ca_pem, limit, most, at } = request;
+        let wrong = |what: &str| Delivery::Broken(format!("no request can have this {what}"));
+        let post = Post {
+            method: Method::from_bytes(method.as_bytes()).map_err(|_| wrong("method"))?,
+            url: Url::parse(url.reveal()).map_err(|_| wrong("URL"))?,
+            body: String::new(),
+            content_type: "",
+            headers,
+            authorities: authorities_in(ca_pem).map_err(Delivery::Broken)?,
+            limit,
+            at,
+        };
+        let length = body.len();
+        let mut request = post.request().map_err(Delivery::Broken)?.map(|_| Full::new(body));
+        if matches!(post.method, Method::PUT | Method::POST) {
+            request.headers_mut().insert(CONTENT_LENGTH, length.into());
+        }
+        let deadline = Instant::now() + limit;
+        let late = |what: &str| Delivery::later(format!("it {what} within {limit:?}"));
+        // The connection ends with its task, which ends when the set is dropped.
+        let mut connection = JoinSet::new();
+        let connected = timeout_at(deadline, self.http.connect(&post, &mut connection)).await;
+        let mut sender = connected.map_err(|_| late("took no request"))??;
+        let answered = timeout_at(deadline, sender.send_request(request)).await;
+        let answered = answered.map_err(|_| late("gave no answer"))?;
+        let response = answered.map_err(|error| Delivery::unanswered(broken_off(&error)))?;
+        read(response, (deadline, limit), most).await
+    }
+}
+
+async fn read(
+    response: Response<Incoming>,
+    (deadline, limit): (Instant, Duration),
+    most: usize,
+) -> Result<FileAnswer, Delivery> {
+    let (head, mut incoming) = response.into_parts();
+    let etag = head.headers.get(ETAG).and_then(|value| value.to_str().ok()).map(str::to_owned);
+    let mut body = Vec::new();
+    while head.status.is_success() || body.len() < MOST_OF_BODY {
+        let strides = u32::try_from(body.len() / STRIDE).unwrap_or(u32::MAX);
+        let frame = timeout_at(deadline + limit.saturating_mul(strides), incoming.frame()).await;
+        let slow = |_| Delivery::unanswered(format!("its answer did not end within {limit:?}"));
+        let Some(frame) = frame.map_err(slow)? else { break };
+        let frame = frame.map_err(|error| Delivery::unanswered(broken_off(&error)))?;
+        body.extend_from_slice(&frame.into_data().unwrap_or_default());
+        if head.status.is_success() && body.len() > most {
+            return Err(Delivery::Refused(format!("its answer has more than {most} bytes")));
+        }
+    }
+    Ok(FileAnswer { status: head.status.as_u16(), etag, body })
+}
+
+impl Secret {
+    /// Hides these secrets in what a server or a program said, and makes it one short line.
+    pub fn all_hidden_in(secrets: &[Self], said: &str) -> String {
+        cleaned(said.to_owned(), &Vec::from_iter(secrets))
+    }
+}
