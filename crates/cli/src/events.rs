@@ -1,6 +1,7 @@
 //! One line per fact, for people: when, about what, what kind, and what came of what.
 
 mod convergence;
+pub(crate) mod custody;
 pub(crate) mod retention;
 mod sentence;
 
@@ -149,6 +150,11 @@ fn detail(event: &Event) -> String {
             format!("{}, records {}..{}: {}", e.agent, e.first_sequence, e.last_sequence, e.reason)
         }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
+        Event::SealingKeyUsed(e) => e.key.clone(),
+        Event::SecretsResealed(e) => format!("{} under {}", words::first(&e.names, 5), e.key),
+        Event::AccessChanged(e) => custody::request(e),
+        Event::LockdownBegan(e) => custody::lockdown(e),
+        Event::LockdownEnded(e) => with_reason(format!("incident {}", e.incident), &e.reason),
         Event::RunStarted(e) => with_reason(format!("run {} of plan {}", e.run, e.plan), &e.reason),
         Event::RunStepChanged(e) => {
             let state = holdfast_core::run::StepState::from_proto(e.state);

@@ -55,6 +55,7 @@ impl StatusService for Overview {
             });
         let index = view.answers.index;
         let response = pb::GetStatusResponse {
+            lockdown: view.elevations.lockdown.as_ref().map(holdfast_wire::Convert::to_proto),
             cluster: node.cluster,
             node: node.name,
             leader: overview.leader.map(|id| name_of(&view, &overview, id)).unwrap_or_default(),

@@ -64,6 +64,8 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
             with_reason(format!("{} resumed automatic moves of {part}", e.by), &e.reason)
         }
         Event::BreakglassUsed(e) => format!("{who} used the role breakglass: {}", e.command),
+        Event::LockdownBegan(e) => format!("{who} locked down: {}", super::custody::lockdown(e)),
+        Event::LockdownEnded(e) => with_reason(format!("{who} ended the lockdown"), &e.reason),
         Event::AlertBegan(e) => format!("alert {} began ({})", e.key, e.severity),
         Event::AlertEnded(e) => format!("alert {} ended", e.key),
         Event::AlertAcknowledged(e) => {

@@ -16,6 +16,7 @@
 //! leader's.
 
 use holdfast_core::alert::OutboxChange;
+use holdfast_core::sealing::SealingChange;
 use holdfast_core::{Actor, ActorKind, AgentId, Command};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason, Sender};
@@ -104,6 +105,9 @@ fn check_forwarded(
         Command::AcknowledgeWithdrawals { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} acknowledges a withdrawal for agent {agent}; every agent does so itself"
         ))),
+        Command::ChangeSealing(SealingChange::Hold { agent, .. }) if *agent != from => Err(denied(
+            format!("agent {from} reports the keys of agent {agent}; every agent reports its own"),
+        )),
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
@@ -127,6 +131,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
                     | Command::ChangeCall { .. }
                     | Command::AcknowledgeWithdrawals { .. }

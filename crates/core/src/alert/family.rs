@@ -99,6 +99,8 @@ pub enum AlertFamily {
     RunNotice,
     /// A run waits for an approval, or one of its steps is blocked.
     RunWaits,
+    /// An agent cannot read its sealing keys anew, or lacks one that is in use.
+    SealingKeysFail,
     /// Of the endpoints that serve a service, fewer are up than down.
     ServiceDegraded,
     /// Clients of a service get no endpoint that is up.
@@ -111,7 +113,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 41] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditAltered,
@@ -148,6 +150,7 @@ impl AlertFamily {
         Self::RunFailed,
         Self::RunNotice,
         Self::RunWaits,
+        Self::SealingKeysFail,
         Self::ServiceDegraded,
         Self::ServiceDown,
         Self::SilenceEnds,
@@ -231,6 +234,7 @@ impl AlertFamily {
             Self::RunFailed => "RunFailed",
             Self::RunNotice => "RunNotice",
             Self::RunWaits => "RunWaits",
+            Self::SealingKeysFail => "SealingKeysFail",
             Self::ServiceDegraded => "ServiceDegraded",
             Self::ServiceDown => "ServiceDown",
             Self::SilenceEnds => "SilenceEnds",
@@ -273,6 +277,7 @@ impl AlertFamily {
             Self::RegionEvacuated => "docs/runbooks/region-evacuated.md",
             Self::ResolutionLate | Self::ResponseLate => "docs/runbooks/incident-late.md",
             Self::RunFailed | Self::RunNotice | Self::RunWaits => "docs/runbooks/run-stopped.md",
+            Self::SealingKeysFail => "docs/runbooks/sealing-keys-fail.md",
             Self::ServiceDegraded => "docs/runbooks/service-degraded.md",
             Self::ServiceDown => "docs/runbooks/service-down.md",
             Self::SilenceEnds => "docs/runbooks/silence-ends.md",
@@ -332,6 +337,7 @@ impl AlertFamily {
             | Self::RunFailed
             | Self::RunNotice
             | Self::RunWaits
+            | Self::SealingKeysFail
             | Self::ResolutionLate
             | Self::ResponseLate => Scope::Group,
         }
@@ -372,6 +378,7 @@ impl AlertFamily {
             | Self::ReceiverFails
             | Self::ResolutionLate
             | Self::ResponseLate
+            | Self::SealingKeysFail
             | Self::ZoneStale => Severity::Error,
             Self::AutomationPaused
             | Self::BudgetBurnsSlowly

@@ -25,11 +25,13 @@ pub enum AgentTrouble {
     Quorum,
     /// The agent has lately found its audit store altered.
     AuditAltered,
+    /// The agent cannot read its sealing keys anew, or lacks one that is in use.
+    SealingKeys,
 }
 
 impl AgentTrouble {
     /// All kinds of trouble.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Certificate,
         Self::Clock,
         Self::AuditStore,
@@ -37,6 +39,7 @@ impl AgentTrouble {
         Self::DiskHangs,
         Self::Quorum,
         Self::AuditAltered,
+        Self::SealingKeys,
     ];
     /// First logic version that knows [`AgentTrouble::Quorum`].
     pub const QUORUM_FROM: u32 = 11;
@@ -51,6 +54,7 @@ impl AgentTrouble {
             Self::Disk => AlertFamily::DiskFull,
             Self::DiskHangs => AlertFamily::DiskHangs,
             Self::Quorum => AlertFamily::QuorumAtRisk,
+            Self::SealingKeys => AlertFamily::SealingKeysFail,
         }
     }
 }

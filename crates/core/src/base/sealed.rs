@@ -4,8 +4,10 @@
 //! A secret is sealed before it is proposed, so the state never sees it in plain text. The crate
 //! `holdfast-seal` seals and opens secrets.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
+use core::str::FromStr;
 
 use data_encoding::{BASE64, HEXLOWER};
 use serde::{Deserialize, Serialize};
@@ -17,6 +19,15 @@ pub struct SealingKeyId(pub [u8; 8]);
 impl fmt::Display for SealingKeyId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+impl FromStr for SealingKeyId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let bytes = HEXLOWER.decode(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
+        bytes.map(Self).ok_or("the id of a sealing key has 16 hexadecimal digits")
     }
 }
 
@@ -52,6 +63,20 @@ impl Sealed {
     /// Returns `true` if the ciphertext is within its limit.
     pub fn is_bounded(&self) -> bool {
         self.ciphertext.len() <= Self::MAX_CIPHERTEXT
+    }
+
+    /// Reads a sealed value from its text; `None` if the text is something else.
+    pub fn from_text(text: &str) -> Option<Self> {
+        let (key, bytes) = text.strip_prefix(Self::TEXT)?.split_once(':')?;
+        let bytes = BASE64.decode(bytes.as_bytes()).ok()?;
+        let (nonce, ciphertext) = bytes.split_first_chunk()?;
+        Some(Self { key: key.parse().ok()?, nonce: *nonce, ciphertext: ciphertext.to_vec() })
+    }
+
+    /// Returns the text that stands in the place of the secret.
+    pub fn to_text(&self) -> String {
+        let bytes = [&self.nonce[..], &self.ciphertext].concat();
+        alloc::format!("{}{}:{}", Self::TEXT, self.key, BASE64.encode(&bytes))
     }
 
     /// Returns `true` for a text that has all parts of a sealed value.

@@ -26,6 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::{Actor, ActorKind, Command, Rejection};
 use crate::drill::DrillChange;
+use crate::elevation::AccessChange;
 use crate::id::{EndpointName, ResourceName, ServiceId};
 use crate::incident::ChangeReport;
 use crate::pauses::PausedPart;
@@ -35,6 +36,7 @@ use crate::resource::{
 use crate::retention::RetentionChange;
 use crate::revision::DeclarationKey;
 use crate::run::RunChange;
+use crate::sealing::SealingChange;
 use crate::time::Timestamp;
 
 /// Logic version from which bindings decide who may change what.
@@ -201,6 +203,9 @@ impl Ask {
             } => Self::new(Verb::Audit, "cluster", "holds"),
             C::ChangeRetention { .. } => Self::new(Administer, "cluster", "retention"),
             C::ChangeDrill(change) => Self::of_drill(change),
+            C::ChangeAccess(AccessChange::Lock { .. }) => Self::new(Order, "cluster", "lockdown"),
+            C::ChangeAccess(_) | C::ChangeSealing(SealingChange::Hold { .. }) => return None,
+            C::ChangeSealing(_) => Self::new(Keys, "cluster", "secrets"),
             C::ReportChange(ChangeReport::Begin { service: Some(service), .. }) => {
                 Self::of_service(Report, service)
             }
@@ -372,6 +377,34 @@ impl Rights {
     /// Returns `true` if a binding gives the role breakglass, so each use has to be reported.
     pub fn is_breakglass(&self, binding: &ResourceName) -> bool {
         self.breakglass.contains(binding)
+    }
+
+    /// Returns the binding to the role breakglass that allows a request, whatever others allow.
+    pub(crate) fn breakglass_for(&self, actor: &Actor, ask: &Ask) -> Option<&ResourceName> {
+        let mut grants = self.grants_of(actor).filter(|grant| grant.is_breakglass);
+        let covers = |grant: &Grant| ask.on.is_empty() || grant.given.covers(&ask.on);
+        grants.find(|grant| allows(&grant.allow, ask) && covers(grant)).map(|grant| &grant.binding)
+    }
+
+    /// Returns the rights that are left without some bindings.
+    #[must_use]
+    pub fn without(&self, is_gone: impl Fn(&ResourceName, &RoleBinding) -> bool) -> Self {
+        let mut left = self.clone();
+        // Subjects stay, because everything is allowed where there is none.
+        for grants in left.by_subject.values_mut() {
+            grants.retain(|grant| !is_gone(&grant.binding, &grant.given));
+        }
+        left
+    }
+
+    /// Returns the time at which the first binding of an actor ends, if one does.
+    pub fn first_end(&self, actor: &Actor) -> Option<Timestamp> {
+        self.grants_of(actor).filter_map(|grant| grant.given.until).map(|until| until.0).min()
+    }
+
+    /// Returns the verbs that a role allows.
+    pub(crate) fn verbs_of(resources: &Resources, role: &ResourceName) -> Vec<Verb> {
+        allowed_by(declared_role(resources, role), role)
     }
 
     /// Returns the binding that allows the request.

@@ -523,6 +523,10 @@ pub enum Command {
     },
     /// Records what an agent did without a quorum, and takes its offline orders over.
     ReplaySpool(crate::spool::SpoolReplay),
+    /// Takes a step of a rotation of sealing keys.
+    ChangeSealing(crate::sealing::SealingChange),
+    /// Asks for a role, decides about that, or begins or ends a lockdown.
+    ChangeAccess(crate::elevation::AccessChange),
 }
 
 impl Command {
@@ -553,6 +557,8 @@ impl Command {
             Self::ApplyZone { .. } | Self::PatchZone { .. } => "apply_zone",
             Self::DeleteZone { .. } => "delete_zone",
             Self::ChangeDrill(change) => change.label(),
+            Self::ChangeSealing(change) => change.label(),
+            Self::ChangeAccess(change) => change.label(),
             Self::RecordDrillSight { .. } => "record_drill_sight",
             Self::Noted { change, .. } => change.label(),
             Self::SettleChange { .. } => "settle_change",

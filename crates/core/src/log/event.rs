@@ -555,6 +555,29 @@ pub enum Event {
         /// The event, whose actor is that of the record.
         event: Box<crate::spool::SpooledEvent>,
     },
+    /// All agents seal with this key from now on.
+    SealingKeyUsed {
+        /// Id of the key.
+        key: crate::sealed::SealingKeyId,
+    },
+    /// Secrets were sealed anew.
+    SecretsResealed {
+        /// Id of the key that seals them now.
+        key: crate::sealed::SealingKeyId,
+        /// Their objects, such as `service/shop`.
+        names: Vec<String>,
+    },
+    /// Somebody asked for a role, or decided about that; this is how the request stands.
+    AccessChanged(Box<crate::elevation::AccessRequest>),
+    /// A lockdown began, or was renewed.
+    LockdownBegan(crate::elevation::Lockdown),
+    /// The lockdown ended.
+    LockdownEnded {
+        /// Its incident.
+        incident: IncidentId,
+        /// Reason for the end; may be empty.
+        reason: String,
+    },
 }
 
 impl Event {
@@ -623,6 +646,11 @@ impl Event {
             Self::PartPaused { .. } => "automation.part_paused",
             Self::PartResumed { .. } => "automation.part_resumed",
             Self::BreakglassUsed { .. } => "access.breakglass",
+            Self::AccessChanged(request) => request.event_kind(),
+            Self::LockdownBegan(_) => "access.lockdown_began",
+            Self::LockdownEnded { .. } => "access.lockdown_ended",
+            Self::SealingKeyUsed { .. } => "secret.key_used",
+            Self::SecretsResealed { .. } => "secret.resealed",
             Self::SecretRead { .. } => "secret.read",
             Self::AuditAltered { .. } => "audit.altered",
             Self::ObjectiveRecorded { .. } => "objective.recorded",

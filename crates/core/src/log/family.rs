@@ -1,6 +1,7 @@
 //! Families of commands: people declare and order, agents report, and the group keeps itself going.
 
 use crate::command::Command;
+use crate::sealing::SealingChange;
 
 /// Family of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +29,8 @@ impl Command {
     /// Returns the family of the command.
     pub fn family(&self) -> CommandFamily {
         match self {
+            Self::ChangeSealing(SealingChange::Hold { .. }) => CommandFamily::Observe,
+            Self::ChangeSealing(_) | Self::ChangeAccess(_) => CommandFamily::Group,
             Self::Noted { .. }
             | Self::SettleChange { .. }
             | Self::ApplyResource { .. }

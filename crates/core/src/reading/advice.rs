@@ -130,6 +130,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ClockOff) => format!("the clock of agent {subject} is wrong"),
         Some(F::DiskFull) => format!("the disk of agent {subject} is nearly full"),
         Some(F::DiskHangs) => format!("the disk of agent {subject} takes no data"),
+        Some(F::SealingKeysFail) => format!("agent {subject} has trouble with its sealing keys"),
         Some(F::DrillFailed) => format!("drill {subject} has failed"),
         Some(F::DrillOverdue) => format!("the drill of {service} is overdue"),
         Some(F::DrillRunning) => format!("drill {subject} is under way"),
@@ -290,6 +291,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             None => "holdfast resume".into(),
         },
         (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
+        (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {
             format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
         }

@@ -13,5 +13,6 @@ pub mod placement;
 pub mod policy_replay;
 pub mod prospects;
 pub mod run_progress;
+pub mod sealed_parts;
 pub mod steering_windows;
 pub mod timeline;

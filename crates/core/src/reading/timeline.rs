@@ -55,6 +55,8 @@ impl Incident {
             | Event::AutomationResumed { .. }
             | Event::SettingsChanged { .. }
             | Event::BreakglassUsed { .. }
+            | Event::LockdownBegan(_)
+            | Event::LockdownEnded { .. }
             | Event::GroupRecovered { .. } => true,
             Event::OutsideChangeBegan { .. }
             | Event::OutsideChangeEnded { .. }

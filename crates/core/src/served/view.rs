@@ -274,6 +274,12 @@ pub struct View {
     pub rights: Arc<Rights>,
     /// Day on which each binding was last used, or changed before logic version 8.
     pub bindings_used: Arc<BTreeMap<ResourceName, Timestamp>>,
+    /// Requests for access, and the lockdown.
+    pub elevations: Arc<crate::elevation::Elevations>,
+    /// Sealing keys of the agents, and the one that seals.
+    pub sealing: Arc<crate::sealing::SealingState>,
+    /// Keys of each signed zone, also of one that has no copy to serve yet.
+    pub zone_keys: SharedMap<DnsName, Vec<crate::signing::ZoneKey>>,
     /// Revisions of each declaration, by a name such as `service/shop`.
     pub revisions: SharedMap<String, Revisions>,
     /// Owner of the set to which a declaration belongs, if it has one.

@@ -33,6 +33,7 @@ mod index;
 mod journeys;
 mod judge;
 mod keys;
+mod lockdown;
 mod notices;
 mod objectives;
 mod offline;
@@ -228,6 +229,8 @@ impl State {
         let call = self.index.call_dues.first();
         let call = call.map(|(at, _)| Deadline { at: *at, reason: "a call of a hook is due" });
         let end = end.into_iter().chain(call);
+        let lockdown = self.data.elevations.lockdown.as_ref().map(|one| one.expires_at);
+        let end = end.chain(lockdown.map(|at| Deadline { at, reason: "the lockdown ends" }));
         let pending = self.first_pending();
         let pending = pending.map(|at| Deadline { at, reason: "nobody has confirmed a change" });
         let warning = self.next_warning();
@@ -454,6 +457,8 @@ impl State {
             }
             Command::ReportRetention(report) => self.report_retention(work, report),
             Command::ChangeDrill(change) => self.change_drill(work, change),
+            Command::ChangeSealing(change) => self.change_sealing(work, change),
+            Command::ChangeAccess(change) => self.change_access(work, change),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),
             Command::ChangeIncident { id, change } => self.change_incident(work, *id, change),
@@ -474,6 +479,7 @@ impl State {
         self.notice_standstill();
         self.expire_orders(work, at);
         self.expire_resources(work, at);
+        self.expire_lockdown(work);
         self.turn_windows(work);
         self.take_back_overdue(work);
         self.tell_ready_keys(work);

@@ -23,6 +23,7 @@ use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::quorum::Verdict;
 use crate::shared_map::SharedMap;
+use crate::signing::ZoneKey;
 use crate::spec::{NameServer, Zone};
 use crate::view::{
     Answers, CheckStatus, CopyStatus, Dynamic, EndpointStatus, NameAnswers, ServiceStatus, View,
@@ -159,6 +160,7 @@ impl Published {
         let services = self.refresh_services(data, &mut renaming);
         let copies = self.refresh_copies(data);
         let dynamic = self.refresh_dynamic(data);
+        let zone_keys = self.refresh_zone_keys(data);
         self.refresh_updated((data, records), &mut renaming);
         let zones = self.refresh_zones((data, owners), &mut answers, &mut renaming);
         renaming.carry_out(&mut answers);
@@ -182,6 +184,9 @@ impl Published {
             resources: data.resources.clone(),
             rights: rights.clone(),
             bindings_used: data.bindings_used.clone(),
+            elevations: data.elevations.clone(),
+            sealing: data.sealing.clone(),
+            zone_keys,
             revisions: data.revisions.clone(),
             owners: data.owners.clone(),
             pending: data.pending.clone(),
@@ -296,6 +301,19 @@ impl Published {
             }
         }
         zones
+    }
+
+    fn refresh_zone_keys(&self, data: &Snapshot) -> SharedMap<DnsName, Vec<ZoneKey>> {
+        let mut all = self.view.zone_keys.clone();
+        for apex in &self.zones {
+            let keys = data.zones.get(apex).map(|state| &state.signing.keys);
+            match keys.filter(|keys| !keys.is_empty()) {
+                keys if keys == all.get(apex) => {}
+                Some(keys) => drop(all.insert(apex.clone(), keys.clone())),
+                None => drop(all.remove(apex)),
+            }
+        }
+        all
     }
 
     fn refresh_dynamic(&self, data: &Snapshot) -> SharedMap<DnsName, Dynamic> {

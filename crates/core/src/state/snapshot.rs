@@ -157,6 +157,10 @@ pub struct Snapshot {
     pub offline: OfflineMarks,
     /// Retention of audit records.
     pub retention: Arc<Retention>,
+    /// Sealing keys of the agents, and the one that seals.
+    pub sealing: Arc<crate::sealing::SealingState>,
+    /// Requests for access, and the lockdown.
+    pub elevations: Arc<crate::elevation::Elevations>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -382,6 +386,8 @@ impl Snapshot {
             update_order: VecDeque::new(),
             resources: Resources::new(),
             bindings_used: Arc::default(),
+            sealing: Arc::default(),
+            elevations: Arc::default(),
             revisions: SharedMap::new(),
             owners: SharedMap::new(),
             pending: Arc::default(),

@@ -170,6 +170,11 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
         Event::DrillSigned { run, .. } => format!("run {run} of a drill is signed off"),
+        Event::SealingKeyUsed { key } => format!("key {key} seals"),
+        Event::SecretsResealed { names, .. } => format!("sealed anew: {}", names.join(" ")),
+        Event::AccessChanged(one) => format!("{} {} of {}", one.event_kind(), one.id, one.by),
+        Event::LockdownBegan(one) => format!("lockdown: only {} changes things", one.commander),
+        Event::LockdownEnded { reason, .. } => format!("the lockdown ends: {reason}"),
         Event::FailoverConverged(told) => converged(&service, told),
         // Asked for, it says so itself; else its time was up.
         Event::ResourceDeleted { key } if record.content.actor == Actor::system() => {

@@ -152,6 +152,7 @@ impl Convert for AgentTrouble {
             Self::AuditAltered => pb::AgentTrouble::AuditAltered as i32,
             Self::Disk => pb::AgentTrouble::Disk as i32,
             Self::DiskHangs => pb::AgentTrouble::DiskHangs as i32,
+            Self::SealingKeys => pb::AgentTrouble::SealingKeys as i32,
             Self::Quorum => pb::AgentTrouble::Quorum as i32,
         }
     }
@@ -164,6 +165,7 @@ impl Convert for AgentTrouble {
             Ok(pb::AgentTrouble::AuditAltered) => Ok(Self::AuditAltered),
             Ok(pb::AgentTrouble::Disk) => Ok(Self::Disk),
             Ok(pb::AgentTrouble::DiskHangs) => Ok(Self::DiskHangs),
+            Ok(pb::AgentTrouble::SealingKeys) => Ok(Self::SealingKeys),
             Ok(pb::AgentTrouble::Quorum) => Ok(Self::Quorum),
             Ok(pb::AgentTrouble::Unspecified) => Err(DecodeError::missing("")),
             Err(_) => Err(DecodeError::invalid("", format!("there is no value {number}"))),

@@ -374,6 +374,18 @@ fn to_kind(event: &Event) -> Kind {
         Event::Spooled { agent, event } => {
             Kind::Spooled(pb::Spooled { agent: agent.clone(), event: Some(event.to_proto()) })
         }
+        Event::SealingKeyUsed { key } => {
+            Kind::SealingKeyUsed(pb::SealingKeyUsed { key: key.to_string() })
+        }
+        Event::SecretsResealed { key, names } => Kind::SecretsResealed(pb::SecretsResealed {
+            key: key.to_string(),
+            names: names.clone(),
+        }),
+        Event::AccessChanged(request) => Kind::AccessChanged(request.as_ref().to_proto()),
+        Event::LockdownBegan(lockdown) => Kind::LockdownBegan(lockdown.to_proto()),
+        Event::LockdownEnded { incident, reason } => {
+            Kind::LockdownEnded(pb::LockdownEnded { incident: incident.0, reason: reason.clone() })
+        }
         Event::BreakglassUsed { binding, command } => {
             let (binding, command) = (binding.to_string(), command.clone());
             Kind::BreakglassUsed(pb::BreakglassUsed { binding, command })
@@ -594,6 +606,15 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         }
         Kind::Spooled(pb::Spooled { agent, event }) => {
             Ok(Event::Spooled { agent, event: Box::new(required("event", event)?) })
+        }
+        Kind::SealingKeyUsed(used) => Ok(Event::SealingKeyUsed { key: parse("key", &used.key)? }),
+        Kind::SecretsResealed(pb::SecretsResealed { key, names }) => {
+            Ok(Event::SecretsResealed { key: parse("key", &key)?, names })
+        }
+        Kind::AccessChanged(one) => Ok(Event::AccessChanged(Box::new(Convert::from_proto(one)?))),
+        Kind::LockdownBegan(lockdown) => Convert::from_proto(lockdown).map(Event::LockdownBegan),
+        Kind::LockdownEnded(pb::LockdownEnded { incident, reason }) => {
+            Ok(Event::LockdownEnded { incident: IncidentId(incident), reason })
         }
         Kind::BreakglassUsed(pb::BreakglassUsed { binding, command }) => {
             Ok(Event::BreakglassUsed { binding: parse("binding", &binding)?, command })

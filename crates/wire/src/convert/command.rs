@@ -201,6 +201,8 @@ fn to_kind(command: &Command) -> Kind {
         }
         Command::ReportRetention(report) => Kind::ReportRetention(report.to_proto()),
         Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
+        Command::ChangeSealing(change) => Kind::ChangeSealing(change.to_proto()),
+        Command::ChangeAccess(change) => Kind::ChangeAccess(change.to_proto()),
         Command::RecordDrillSight { run, sight } => Kind::RecordDrillSight(pb::RecordDrillSight {
             run: *run,
             sight: Some(sight.to_proto()),
@@ -439,6 +441,8 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::ChangeRetention(change) => super::retention_command(change),
         Kind::ReportRetention(report) => Convert::from_proto(report).map(Command::ReportRetention),
         Kind::ChangeDrill(change) => Convert::from_proto(change).map(Command::ChangeDrill),
+        Kind::ChangeSealing(change) => Convert::from_proto(change).map(Command::ChangeSealing),
+        Kind::ChangeAccess(change) => Convert::from_proto(change).map(Command::ChangeAccess),
         Kind::RecordDrillSight(pb::RecordDrillSight { run, sight }) => {
             Ok(Command::RecordDrillSight { run, sight: required("sight", sight)? })
         }
@@ -557,6 +561,8 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeRetention(_) => "change_retention",
         Kind::ReportRetention(_) => "report_retention",
         Kind::ChangeDrill(_) => "change_drill",
+        Kind::ChangeSealing(_) => "change_sealing",
+        Kind::ChangeAccess(_) => "change_access",
         Kind::RecordDrillSight(_) => "record_drill_sight",
         Kind::OpenIncident(_) => "open_incident",
         Kind::ChangeIncident(_) => "change_incident",

@@ -3,6 +3,7 @@
 mod attestation;
 mod call;
 mod command;
+mod custody;
 mod drill;
 mod event;
 mod guidance;

@@ -135,6 +135,10 @@ macro_rules! shapes {
 const SHAPES: &[Shape] = shapes! {
     Abstention { kind detail }
     AbstentionKind [ Late ClockStep Denied Resources Invalid Unresolved NoRoute CutOff ]
+    AccessChange [ Request Review { id decision comment } Lock { incident lasting reason } Unlock { reason } ]
+    AccessDecision [ Approve Deny Revoke ]
+    AccessRequest { id by wish requested_at decision reviewer comment until }
+    AccessWish { role on lasting reason }
     Acknowledgement { by at comment }
     Action [ Add { ttl data } RemoveName RemoveSet Remove ]
     Actor { kind name groups @5 }
@@ -146,7 +150,7 @@ const SHAPES: &[Shape] = shapes! {
     AgentConditions { boot sequence conditions }
     AgentState { agent boot sequence paged conditions @9 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
-        AuditAltered @14 ]
+        AuditAltered @14 SealingKeys@14 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
     AlertLevel [ journey services ]
     AllDown [ FailOpen LastKnownGood Fallback FailClosed ]
@@ -209,7 +213,8 @@ const SHAPES: &[Shape] = shapes! {
         ChangeDrill @13 RecordDrillSight @13 { run sight }
         ReplaySpool @14
         Attest @14
-        ChangeRetention @14 { change reason } ReportRetention @14 ]
+        ChangeRetention @14 { change reason } ReportRetention @14
+        ChangeSealing @14 ChangeAccess @14 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -243,6 +248,7 @@ const SHAPES: &[Shape] = shapes! {
     Drills { runs passed standings due }
     Ds { tag algorithm digest_type digest }
     Effect [ mute hold_failback exclude_from_objectives drain ]
+    Elevations { requests lockdown }
     EndedCall { id owner hook action service epoch opened_at attempts agent result }
     Ending [ Converged Superseded NotWithin ]
     Endpoint { name address port weight }
@@ -274,7 +280,9 @@ const SHAPES: &[Shape] = shapes! {
         DrillStarted @13 { run drill reason } DrillSkipped @13 { drill why } DrillEnded @13 DrillSigned @13 { run comment }
         Spooled @14 { agent event }
         SecretRead @14 { what } AuditAltered @14 { agent first last reason }
-        RetentionChanged @14 { news reason } AuditPruned @14 RecordPruned @14 { class pruning before } ]
+        RetentionChanged @14 { news reason } AuditPruned @14 RecordPruned @14 { class pruning before }
+        SealingKeyUsed @14 { key } SecretsResealed @14 { key names } AccessChanged @14 LockdownBegan @14
+        LockdownEnded @14 { incident reason } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -340,6 +348,7 @@ const SHAPES: &[Shape] = shapes! {
     LegalHold { id scope reason by at }
     Letter { number severity firing acknowledged }
     LevelStep { from level }
+    Lockdown { incident commander reason set_at expires_at }
     LostTime { partial major }
     Maintenance { matchers effects reason start duration repeat except public @9 }
     Match [ Network Continent Country Subdivision Asn ]
@@ -432,6 +441,7 @@ const SHAPES: &[Shape] = shapes! {
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
     Report { agent boot sequence extent observations }
     Requested { index request_id change }
+    Resealed { name texts }
     Resource { name spec }
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
@@ -462,6 +472,8 @@ const SHAPES: &[Shape] = shapes! {
     SafetySwitch { enabled reason }
     Scope [ Endpoint Pool ]
     Sealed { key nonce ciphertext }
+    SealingChange [ Hold { agent keys } Use Reseal ]
+    SealingState { key held }
     Selection { active served refused basis }
     Served { pool endpoint address port weight }
     Service { id dns policy pools checks quorum failover context @9 }
@@ -492,7 +504,8 @@ const SHAPES: &[Shape] = shapes! {
         authorizations @13
         runs @13 headroom @13 fired @13 drills @13 readiness @13
         offline @14
-        retention @14 }
+        retention @14
+        sealing @14 elevations @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

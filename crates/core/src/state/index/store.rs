@@ -103,6 +103,8 @@ split_snapshot! {
     reply_order: VecDeque<(Timestamp, RequestId)>,
     update_order: VecDeque<(Timestamp, RequestId)>,
     bindings_used: Arc<BTreeMap<ResourceName, Timestamp>>,
+    sealing: Arc<crate::sealing::SealingState>,
+    elevations: Arc<crate::elevation::Elevations>,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,

@@ -394,6 +394,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         prop_oneof![
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
+            custody::custody_command().boxed(),
             attestation::attest().boxed(),
             call::call_command().boxed()
         ],

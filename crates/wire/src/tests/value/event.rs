@@ -194,6 +194,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         (resource_name(), text())
             .prop_map(|(binding, command)| Event::BreakglassUsed { binding, command }),
         incident_event().boxed(),
+        custody::custody_event().boxed(),
         spooled_event().boxed(),
         drill_event().boxed(),
         retention_event().boxed(),
