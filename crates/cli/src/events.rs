@@ -242,6 +242,7 @@ fn detail(event: &Event) -> String {
         Event::TermBegan(e) => format!("{}: agent {} leads", e.term, e.leader),
         Event::LogicVersionRaised(e) => format!("to {}", e.version),
         Event::GroupRecovered(e) => recovered(e),
+        Event::GroupRestored(e) => restored(e),
         Event::MembershipRequested(e) => membership(e),
         Event::AlertBegan(e) => format!("{} ({})", e.key, e.severity),
         Event::AlertEnded(e) => e.key.clone(),
@@ -306,6 +307,17 @@ fn zone_updated(event: &pb::ZoneUpdated) -> String {
         more => format!(", and {more} more"),
     };
     format!("{} by key {}: {}{more}", event.zone, event.key, event.changes.join(", "))
+}
+
+fn restored(event: &pb::GroupRestored) -> String {
+    let pb::GroupRestored { agent, index, state_hash, .. } = event;
+    // A generation is the moment of its restore.
+    let age = words::duration(event.generation.saturating_sub(event.known_until_ms));
+    let until = holdfast_core::Timestamp(event.known_until_ms);
+    let text = format!(
+        "from the backup of {until} ({age} old) by {agent}, index {index}, state {state_hash:.12}"
+    );
+    with_reason(text, &event.reason)
 }
 
 fn recovered(event: &pb::GroupRecovered) -> String {

@@ -226,6 +226,20 @@ impl Outbox {
         });
     }
 
+    /// Treats every letter as refused for this reason, because its receiver may have it already.
+    pub(crate) fn hold_back(&mut self, reason: &str) {
+        for to in self.places.keys().cloned().collect::<Vec<_>>() {
+            self.places.change(&to, |place| {
+                let attempted = place.attempt.take().map(|attempt| attempt.letter);
+                let letters = attempted.into_iter().chain(place.newest().cloned());
+                place.known.extend(letters.flat_map(|letter| letter.firing).collect::<Vec<_>>());
+                if place.newest().is_some() {
+                    place.refused.get_or_insert_with(|| reason.into());
+                }
+            });
+        }
+    }
+
     /// Replaces what the attempt under way says.
     pub(crate) fn reword(&mut self, to: &Destination, letter: Letter) {
         self.places.change(to, |place| {

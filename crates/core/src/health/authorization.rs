@@ -97,6 +97,8 @@ pub struct Withdrawal {
     pub fence: Option<CallId>,
     /// `true` if the lease is over, and only a fence or a person can end the wait.
     pub overdue: bool,
+    /// `true` after a restore, when any endpoint may be the writer; only a person ends this.
+    pub restored: bool,
 }
 
 /// A step in the life of a grant.

@@ -292,6 +292,8 @@ pub enum Event {
         /// Reason for the recovery; may be empty.
         reason: String,
     },
+    /// An empty group continues a lost one from its backup.
+    GroupRestored(crate::restoration::RestoredBackup),
     /// A command of a person or program was refused.
     CommandRefused {
         /// Name of the command.
@@ -630,6 +632,7 @@ impl Event {
             Self::SettingsChanged { .. } => "settings.changed",
             Self::LogicVersionRaised { .. } => "logic_version.raised",
             Self::GroupRecovered { .. } => "group.recovered",
+            Self::GroupRestored(_) => "group.restored",
             Self::CommandRefused { .. } => "command.refused",
             Self::MembershipRequested(_) => "membership.requested",
             Self::TtlChanged { .. } => "ttl.changed",

@@ -13,6 +13,7 @@ pub mod membership;
 pub mod offline;
 pub mod plan;
 pub mod readiness;
+pub mod restoration;
 pub mod retention;
 pub mod revision;
 pub mod run;

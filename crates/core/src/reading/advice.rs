@@ -235,6 +235,10 @@ fn is_held(view: &View, id: &ServiceId) -> bool {
 /// Says what clients of a service get while its move is blocked.
 fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
     let id = key.service();
+    let grant = id.as_ref().and_then(|id| view.authorizations.get(id));
+    if grant.and_then(|grant| grant.withdrawal.as_ref()).is_some_and(|open| open.restored) {
+        return format!("clients of {service} get SERVFAIL, because a restore left no writer");
+    }
     if let Some(former) = id.as_ref().and_then(|id| unfenced(view, id)) {
         return format!("clients of {service} get SERVFAIL, because {former} is not fenced yet");
     }

@@ -57,6 +57,7 @@ impl Incident {
             | Event::BreakglassUsed { .. }
             | Event::LockdownBegan(_)
             | Event::LockdownEnded { .. }
+            | Event::GroupRestored(_)
             | Event::GroupRecovered { .. } => true,
             Event::OutsideChangeBegan { .. }
             | Event::OutsideChangeEnded { .. }

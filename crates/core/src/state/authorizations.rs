@@ -18,7 +18,7 @@ use alloc::vec::Vec;
 use super::{ServiceState, State, Touch, Work};
 use crate::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
 use crate::call::{CallOwner, CallSide, FENCE, NewCall};
-use crate::command::{Rejection, Reply};
+use crate::command::{ActorKind, Rejection, Reply};
 use crate::decision::{Basis, Selection, Served};
 use crate::event::Event;
 use crate::id::{AgentId, CallId, EndpointName, Epoch, ServiceId};
@@ -104,9 +104,9 @@ impl State {
     fn withdraw_grant(&self, work: &mut Work<'_>, id: &ServiceId, grant: &mut Authorization) {
         work.say_of_itself(Some(id), event(grant, AuthorizationStep::Withdrawn));
         let agents = self.data.membership.members.keys().copied().collect();
-        let since = self.data.at;
+        let (since, overdue, restored) = (self.data.at, false, false);
         grant.withdrawal =
-            Some(Withdrawal { since, agents, endpoint: true, fence: None, overdue: false });
+            Some(Withdrawal { since, agents, endpoint: true, fence: None, overdue, restored });
     }
 
     /// Calls the fence hook if it is needed. Returns `true` while somebody may act under the grant.
@@ -119,6 +119,9 @@ impl State {
         let Authorization { epoch, holder, guarded, withdrawal: Some(open), .. } = grant else {
             return false;
         };
+        if open.restored && service.is_some() {
+            return true;
+        }
         let rules = service.and_then(|service| service.spec.failover.exclusive.as_ref());
         let has_fence = rules.is_some_and(|rules| rules.fence.is_some());
         let next = service.and_then(wanted);
@@ -203,7 +206,7 @@ impl State {
             let expired = self.change_withdrawal(work, (id, *epoch), |guarded, open| {
                 let agents = !core::mem::take(&mut open.agents).is_empty();
                 let endpoint = guarded && core::mem::take(&mut open.endpoint);
-                open.overdue = open.endpoint;
+                open.overdue = open.endpoint || open.restored;
                 (agents || endpoint).then_some(AuthorizationStep::Expired)
             });
             expired.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
@@ -236,8 +239,10 @@ impl State {
                 "{endpoint} is still the writer of {id}; move the service to another pool first"
             )));
         }
+        let is_person = work.entry.actor.kind == ActorKind::Person;
         let released = self.change_withdrawal(work, (id, epoch), |_, open| {
-            core::mem::take(&mut open.endpoint).then_some(AuthorizationStep::Released)
+            let confirms = is_person && core::mem::take(&mut open.restored);
+            (core::mem::take(&mut open.endpoint) || confirms).then_some(AuthorizationStep::Released)
         });
         released.into_iter().for_each(|event| work.say(Some(id), event));
         Ok(Reply::Done)
@@ -253,6 +258,31 @@ impl State {
                 self.withdraw_grant(work, id, &mut grant);
             }
             grant.withdrawal.iter_mut().for_each(|open| open.agents.extend(left_out));
+            self.put_authorization(id, Some(grant));
+        }
+    }
+
+    /// Leaves every exclusive service without a writer after a restore, until a person says so.
+    ///
+    /// The lost group may have chosen another writer since, which no fence of this one would stop.
+    /// Members acknowledge only a lease after their start, so the lost group's leases end too.
+    pub(super) fn doubt_writers(&mut self, work: &mut Work<'_>) {
+        let mut grants = self.data.authorizations.clone();
+        let (epoch, since) = (Epoch(work.index), self.data.at);
+        for (id, service) in &self.data.services {
+            let Some(rules) = &service.spec.failover.exclusive else { continue };
+            let first = || service.spec.endpoints().next().map(serve);
+            let holder = service.selection.served.first().cloned().or_else(first);
+            if let Some(holder) = holder.filter(|_| !grants.contains_key(id)) {
+                let (lease, guarded) = (rules.lease, rules.guarded);
+                let none = Authorization { epoch, holder, since, lease, guarded, withdrawal: None };
+                grants.insert(id.clone(), Arc::new(none));
+            }
+        }
+        for (id, grant) in &grants {
+            let mut grant = Authorization::clone(grant);
+            self.withdraw_grant(work, id, &mut grant);
+            grant.withdrawal.iter_mut().for_each(|open| open.restored = true);
             self.put_authorization(id, Some(grant));
         }
     }

@@ -46,6 +46,7 @@ mod readiness;
 mod receivers;
 mod regions;
 mod replies;
+mod restoration;
 mod revisions;
 mod runs;
 mod safety;
@@ -301,6 +302,12 @@ impl State {
         {
             note_refusal(&mut work, rejection);
         }
+        self.conclude(work, result)
+    }
+
+    /// Decides all that follows from the command of an entry, and records its events.
+    fn conclude(&mut self, mut work: Work<'_>, result: Result<Reply, Rejection>) -> Applied {
+        let (index, entry) = (work.index, work.entry);
         self.settle_calls(&mut work);
         self.take_fences(&mut work);
         self.evaluate_touched(&mut work);

@@ -3,9 +3,10 @@
 use serde_json::json;
 
 use super::State;
-use crate::command::{Actor, Command, Entry};
+use crate::command::{Actor, ActorKind, Command, Entry};
 use crate::id::{GroupId, ResourceName};
 use crate::resource::{Resource, ResourceKind, ResourceSpec};
+use crate::restoration::{RestoreOrder, RestoredBackup, index_after};
 use crate::time::Timestamp;
 
 /// Applies a command of the group itself, which must be possible.
@@ -26,4 +27,26 @@ pub(super) fn with_route(at: Timestamp) -> State {
         apply(&mut state, at, Command::ApplyResource { resource, if_revision: None });
     }
     state
+}
+
+/// Returns the order of `ann` to restore a backup of this state, which is `age` old.
+pub(super) fn restore_order(lost: &State, age: core::time::Duration) -> RestoreOrder {
+    let at = lost.data.at + age;
+    let backup = RestoredBackup {
+        generation: at.0,
+        state_hash: alloc::format!("{}", lost.hash()),
+        index: lost.index(),
+        agent: "a1".into(),
+        known_until: lost.data.at,
+        missing_records: 0,
+        reason: "a fire".into(),
+    };
+    let (actor, index) = (Actor::new(ActorKind::Person, "ann"), index_after(lost.index(), age));
+    RestoreOrder { actor, at, index, logic_version: State::LOGIC_VERSION, pause: None, backup }
+}
+
+/// Restores a backup of this state, which is `age` old, with the members that it had.
+pub(super) fn restored(lost: &State, age: core::time::Duration) -> State {
+    let order = restore_order(lost, age);
+    State::from_backup(lost.snapshot().clone(), &lost.data.membership, &order).0
 }

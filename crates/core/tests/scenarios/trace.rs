@@ -158,6 +158,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         }
         Event::MembershipRequested(change) => format!("requested: {change}"),
         Event::LogicVersionRaised { version } => format!("logic version {version}"),
+        Event::GroupRestored(backup) => format!("restored from index {}", backup.index),
         Event::GroupRecovered { generation, left_out, .. } => recovered(*generation, left_out),
         Event::ZoneSigningChanged { zone, change, tags, .. } => {
             format!("keys of {zone}: {change} {tags:?}")

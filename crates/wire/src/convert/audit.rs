@@ -264,6 +264,7 @@ fn to_kind(event: &Event) -> Kind {
         Event::LogicVersionRaised { version } => {
             Kind::LogicVersionRaised(pb::LogicVersionRaised { version: *version })
         }
+        Event::GroupRestored(backup) => Kind::GroupRestored(super::restoration::to_event(backup)),
         Event::GroupRecovered { generation, survivor, left_out, reason } => {
             Kind::GroupRecovered(pb::GroupRecovered {
                 generation: *generation,
@@ -522,6 +523,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             to: required("after", changed.after)?,
         }),
         Kind::LogicVersionRaised(e) => Ok(Event::LogicVersionRaised { version: e.version }),
+        Kind::GroupRestored(e) => Ok(Event::GroupRestored(super::restoration::from_event(e))),
         Kind::GroupRecovered(e) => Ok(Event::GroupRecovered {
             generation: e.generation,
             survivor: AgentId(e.survivor),

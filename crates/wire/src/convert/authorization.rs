@@ -68,6 +68,7 @@ impl Convert for Withdrawal {
             endpoint: self.endpoint,
             fence: self.fence.map(|call| call.0),
             overdue: self.overdue,
+            restored: self.restored,
         }
     }
 
@@ -78,6 +79,7 @@ impl Convert for Withdrawal {
             endpoint: proto.endpoint,
             fence: proto.fence.map(CallId),
             overdue: proto.overdue,
+            restored: proto.restored,
         })
     }
 }

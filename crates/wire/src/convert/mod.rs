@@ -35,6 +35,7 @@ mod reason;
 mod record;
 mod resilience;
 mod resource;
+mod restoration;
 mod retention;
 mod revision;
 mod run;

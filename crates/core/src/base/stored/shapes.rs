@@ -282,7 +282,8 @@ const SHAPES: &[Shape] = shapes! {
         SecretRead @14 { what } AuditAltered @14 { agent first last reason }
         RetentionChanged @14 { news reason } AuditPruned @14 RecordPruned @14 { class pruning before }
         SealingKeyUsed @14 { key } SecretsResealed @14 { key names } AccessChanged @14 LockdownBegan @14
-        LockdownEnded @14 { incident reason } ]
+        LockdownEnded @14 { incident reason }
+        GroupRestored @14 ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -451,6 +452,7 @@ const SHAPES: &[Shape] = shapes! {
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
         Plan @13 Drill @13 ]
     ResourceState { spec revision }
+    RestoredBackup { generation state_hash index agent known_until missing_records reason }
     Retention { revision rules needs_archive holds pruned streams problem }
     RetentionChange [ Keep { rules needs_archive below_floor } PlaceHold ReleaseHold ForgetStream ]
     RetentionClass [ audit incident alert probe notification ]
@@ -551,7 +553,7 @@ const SHAPES: &[Shape] = shapes! {
     Waiver { approved_by until matchers }
     Watchdog { url interval }
     Weighting [ proportional binary statuspage ]
-    Withdrawal { since agents endpoint fence overdue }
+    Withdrawal { since agents endpoint fence overdue restored @14 }
     Zone { name soa name_servers ttl records client_subnet transfer updates dnssec primaries }
     ZoneAnswers { zone serial negative_ttl mname signing }
     ZoneKey { algorithm public private created }

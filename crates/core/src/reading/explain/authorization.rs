@@ -60,5 +60,15 @@ fn awaited(view: &View, grant: &Authorization, open: &Withdrawal) -> Vec<Reason>
             "waits until the fence hook succeeds; or stop {holder} yourself, then: holdfast endpoint release"
         ),
     });
-    agents.into_iter().chain(endpoint).map(|text| Reason::new("lease", "waits", text)).collect()
+    let restored = open.restored.then(|| {
+        format!(
+            "waits for a person, because any endpoint may be the writer after a restore; stop all but the selected one, \
+             then: holdfast endpoint release SERVICE {holder}"
+        )
+    });
+    agents
+        .into_iter()
+        .chain(restored.or(endpoint))
+        .map(|text| Reason::new("lease", "waits", text))
+        .collect()
 }

@@ -80,6 +80,7 @@ impl Verdicts {
             Event::ObserverHeard { agent } => drop(self.heard.insert(*agent, true)),
             Event::ObserverSilenced { agent } => drop(self.heard.insert(*agent, false)),
             Event::AgentRemoved { agent } => drop(self.heard.remove(agent)),
+            Event::GroupRestored(_) => self.heard.clear(),
             Event::GroupRecovered { left_out, .. } => {
                 self.heard.retain(|agent, _| !left_out.contains(agent));
             }

@@ -353,3 +353,26 @@ fn declarations_that_allow_two_writers_are_refused() {
     let service = exclusive(fenced());
     assert!(group.apply(Command::ApplyService { service, if_revision: None }).is_err());
 }
+
+#[test]
+fn after_a_restore_nobody_writes_and_nobody_is_fenced_until_a_person_says_so() {
+    for rules in [Exclusive::default(), fenced()] {
+        let mut group = Group::with(rules);
+        let lost = group.grant().epoch;
+        group.state = crate::state::testing::restored(&group.state, 60 * SECOND);
+        group.pin("us");
+        group.acknowledge(&[1, 2, 3]);
+        group.expire(lost);
+        group.release("e1").expect("a program may say that it has stopped");
+        assert!(group.state.data.calls.open.is_empty() && group.is_alerted());
+        assert_eq!(group.answer().0, Code::ServerFailure);
+
+        let (service, endpoint) = (service().id, "e1".parse().expect("a name"));
+        let command = Command::ReleaseAuthorization { service, endpoint, epoch: lost };
+        let actor = Actor::new(ActorKind::Person, "ann");
+        let entry = Entry { at: group.at, actor, request_id: None, command };
+        group.state.apply(group.state.index() + 1, &entry).outcome.result.expect("possible");
+        assert_eq!(group.grant().active().map(|one| one.endpoint.as_str()), Some("e2"));
+        assert!(group.grant().epoch.0 > lost.0 + 1_000_000);
+    }
+}

@@ -74,6 +74,21 @@ impl State {
         }
     }
 
+    /// Ends the running drill without leading anything back, and skips the drills that are due.
+    pub(in crate::state) fn drop_drills(&mut self, work: &mut Work<'_>, why: &str) {
+        let at = self.data.at;
+        self.drills_mut().standings.values_mut().for_each(|standing| standing.turned_at = at);
+        self.set_drills_due();
+        let Some(running) = self.data.drills.running() else { return };
+        let mut run = DrillRun::clone(running);
+        for id in run.services.keys() {
+            self.withdraw_fault(work, id, &run.drill);
+        }
+        (run.outcome, run.note) = (DrillOutcome::Interrupted, why.into());
+        self.end_drill(work, &mut run);
+        self.put_drill_run(run);
+    }
+
     fn is_home(&self, run: &DrillRun, id: &ServiceId) -> bool {
         self.placement_of(id).is_none()
             && run.services.get(id).is_some_and(|drilled| !self.has_left(id, drilled))

@@ -497,3 +497,17 @@ fn the_drill_of_an_agent_ends_when_the_agent_is_heard_again() {
     world.ends(DrillOutcome::Succeeded, "", "e1");
     assert_eq!(world.run().times.phases()[0], ("detect", Some(3 * SECOND)));
 }
+
+#[test]
+fn a_restore_ends_the_running_drill_and_starts_none_that_is_due() {
+    let mut world = World::with_drill(json!({ "hold": "1m" }));
+    world.recover();
+    world.plan("drill/lose-eu", &[600]);
+    world.state = crate::state::testing::restored(&world.state, 610 * SECOND);
+    world.at = world.state.data.at;
+    world.wait(30 * SECOND);
+    let run = world.run();
+    assert_eq!((run.stage, run.outcome), (DrillStage::Ended, DrillOutcome::Interrupted));
+    assert!(run.note.contains("restored") && world.state.data.drills.runs.len() == 1);
+    assert!(world.state.data.services.values().all(|one| one.guidance.fault.is_none()));
+}

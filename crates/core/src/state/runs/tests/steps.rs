@@ -204,3 +204,18 @@ fn the_state_keeps_the_last_runs_and_those_in_force_and_never_uses_an_id_again()
     let ids: Vec<u64> = site.state.data.runs.keys().map(|id| id.0).collect();
     assert_eq!(ids, [1].into_iter().chain(8..=206).collect::<Vec<_>>());
 }
+
+#[test]
+fn a_restore_aborts_a_run_with_its_call_and_moves_nothing_on_old_opinions() {
+    let mut site = Site::new();
+    site.go(database());
+    assert_eq!(site.calls().len(), 1);
+    site.state = crate::state::testing::restored(&site.state, MINUTE);
+    (site.now, site.checker) = (site.state.data.at, None);
+    site.pass(10 * MINUTE);
+    site.is(RunState::Aborted, "restored from a backup");
+    assert!(site.calls().is_empty() && site.state.data.agents.is_empty());
+    let mut checks = site.service("db").endpoints.values().flat_map(|one| one.checks.values());
+    assert!(checks.all(|check| check.opinions.is_empty()));
+    assert_eq!(site.serves("db"), "eu");
+}
