@@ -29,7 +29,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("holdfast-notify", &["holdfast-core"]),
     ("holdfast-calendar", &["holdfast-core"]),
-    ("holdfast-backup", &["holdfast-core", "holdfast-notify", "holdfast-seal"]),
+    ("holdfast-backup", &["holdfast-core", "holdfast-notify", "holdfast-seal", "holdfast-wire"]),
     ("holdfast-page", &["holdfast-core"]),
     ("holdfast-console", &["holdfast-core"]),
     ("holdfast-report", &["holdfast-core", "holdfast-calendar"]),

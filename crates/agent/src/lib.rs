@@ -12,6 +12,7 @@
 
 mod agent;
 mod audit_bridge;
+mod backup_source;
 mod calls;
 mod certificate;
 mod collector;

@@ -38,6 +38,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::{AgentSeams, AuditStorage, RunningAgent};
+use crate::backup_source::{ForClients, Taker};
 use crate::calls::CallsDoor;
 use crate::certificate::certificate;
 use crate::config::{AgentConfig, Tls};
@@ -602,7 +603,11 @@ fn serve_api(
     parts: ApiParts<'_>,
     stop: CancellationToken,
 ) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
+    let (cluster, name) = (facts.config().cluster.id.clone(), facts.config().node.name.to_string());
+    let taker =
+        Taker::new(agent.group.clone(), agent.audit.clone(), parts.sealer.clone(), cluster, name);
     let deps = Deps {
+        backups: Arc::new(ForClients::new(taker, stop.clone())),
         agreement: Arc::new(agent.group.clone()),
         audit: agent.audit.clone(),
         facts: Arc::new(facts.clone()),

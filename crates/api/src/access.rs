@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 92] = {
+const NEEDS: [(&str, Need); 93] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -50,6 +50,7 @@ const NEEDS: [(&str, Need); 92] = {
         ("AuthorizationService/WatchAuthorization", May(Read)),
         // The endpoint needs `report`, and a person `order`.
         ("AuthorizationService/ReleaseAuthorization", Change(Read, "service", &[2])),
+        ("BackupService/CreateBackup", On(Administer, "cluster/backups")),
         // Clients find the leader by it.
         ("ClusterService/GetCluster", Judged),
         ("ClusterService/AddMember", On(Administer, "cluster/members")),

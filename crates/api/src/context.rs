@@ -44,6 +44,8 @@ pub struct Deps {
     pub propagation: Arc<dyn Propagation>,
     /// Which rules the members know.
     pub gate: Arc<dyn VersionGate>,
+    /// What takes backups.
+    pub backups: Arc<dyn crate::backup::BackupSource>,
     /// Wall time, for explanations.
     pub clock: Arc<dyn Clock>,
     /// What secrets are sealed with before they are proposed.

@@ -13,6 +13,7 @@ use holdfast_wire::pb;
 use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
 use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
+use holdfast_wire::pb::v1::backup_service_server::BackupServiceServer;
 use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
 use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
 use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
@@ -186,6 +187,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         explain,
         status,
         audit,
+        backup,
         leases,
         cluster,
         dns,
@@ -205,6 +207,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(ExplainServiceServer, explain))
         .add_service(capped!(StatusServiceServer, status))
         .add_service(capped!(AuditServiceServer, audit))
+        .add_service(capped!(BackupServiceServer, backup))
         .add_service(capped!(AuthorizationServiceServer, leases))
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(DnsServiceServer, dns))

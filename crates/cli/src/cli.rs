@@ -138,6 +138,9 @@ pub(crate) enum Command {
     /// Show and change the members of the cluster, and recover or upgrade it.
     #[command(subcommand)]
     Cluster(cluster::Args),
+    /// Take, verify and show backups.
+    #[command(subcommand)]
+    Backup(crate::command::backup::BackupCommand),
     /// Show and change the settings of the whole group.
     #[command(subcommand)]
     Settings(settings::Args),

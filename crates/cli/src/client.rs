@@ -23,6 +23,7 @@ use holdfast_wire::pb::v1::ChangeNote;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
+use holdfast_wire::pb::v1::backup_service_client::BackupServiceClient;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
 use holdfast_wire::pb::v1::drill_service_client::DrillServiceClient;
@@ -145,6 +146,7 @@ stubs! {
     status: StatusServiceClient;
     audit: AuditServiceClient;
     authorizations: AuthorizationServiceClient;
+    backups: BackupServiceClient;
     cluster: ClusterServiceClient;
     dns: DnsServiceClient;
     alerts: AlertServiceClient;

@@ -3,6 +3,7 @@
 mod alerts;
 mod audit;
 mod authorization;
+mod backup;
 mod check_secrets;
 mod cluster;
 mod dns;
@@ -49,7 +50,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 15] = [
+pub(crate) const NAMES: [&str; 16] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
@@ -58,6 +59,7 @@ pub(crate) const NAMES: [&str; 15] = [
     "holdfast.v1.StatusService",
     "holdfast.v1.AuditService",
     "holdfast.v1.AuthorizationService",
+    "holdfast.v1.BackupService",
     "holdfast.v1.ClusterService",
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
@@ -80,6 +82,7 @@ pub(crate) struct Services {
     pub(crate) explain: explain::Explain,
     pub(crate) status: status::Overview,
     pub(crate) audit: audit::Audit,
+    pub(crate) backup: backup::Backups,
     pub(crate) leases: authorization::Leases,
     pub(crate) cluster: cluster::Cluster,
     pub(crate) dns: dns::Dns,
@@ -101,6 +104,7 @@ impl Services {
             explain: explain::Explain(context.clone()),
             status: status::Overview(context.clone()),
             audit: audit::Audit(context.clone()),
+            backup: backup::Backups(context.clone()),
             leases: authorization::Leases(context.clone()),
             cluster: cluster::Cluster(context.clone()),
             dns: dns::Dns(context.clone()),

@@ -124,6 +124,7 @@ AuditService/GetOpinionHistory      .      .         .        .        .        
 AuthorizationService/RenewAuthorization   .      x         x        .        x          .       x       x     .        .
 AuthorizationService/WatchAuthorization   x      x         x        x        x          x       x       x     x        x
 AuthorizationService/ReleaseAuthorization x      x         x        x        x          x       x       x     x        x
+BackupService/CreateBackup          .      .         .        .        .          .       .       x     .        .
 ClusterService/GetCluster           x      x         x        x        x          x       x       x     x        x
 ClusterService/AddMember            .      .         .        .        .          .       .       x     .        .
 ClusterService/PromoteMember        .      .         .        .        .          .       .       x     .        .

@@ -518,6 +518,7 @@ pub(super) fn deps(replica: &Arc<Replica>) -> Deps {
         heartbeats: Arc::<Replica>::clone(replica),
         propagation: Arc::<Replica>::clone(replica),
         gate: Arc::<Replica>::clone(replica),
+        backups: Arc::new(super::backups::Orders),
         clock: Arc::new(Still),
         sealer: Sealer::new(SealingKeys::new([[7; 32]]), Arc::new(Dice)),
         election_timeout: Duration::from_millis(1500),

@@ -4,6 +4,7 @@ mod access;
 mod alerts;
 mod answers;
 mod audit;
+mod backups;
 mod beats;
 mod calendars;
 mod calls;

@@ -8,6 +8,7 @@ pub(crate) mod agent;
 pub(crate) mod alert;
 pub(crate) mod apply;
 pub(crate) mod audit;
+pub(crate) mod backup;
 pub(crate) mod ca;
 pub(crate) mod change;
 pub(crate) mod check;
@@ -110,6 +111,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Pause(args) => pause::pause(args, &session).await,
         Command::Resume(args) => pause::resume(args, &session).await,
         Command::Cluster(args) => cluster::run(args, &session).await,
+        Command::Backup(args) => backup::run(args, &session).await,
         Command::Settings(args) => settings::run(args, &session).await,
         Command::Audit(args) => audit::run(args, &session).await,
         Command::Report(args) => report::run(args, &session).await,

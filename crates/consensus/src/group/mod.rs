@@ -333,6 +333,11 @@ impl Group {
         self.0.machine.marked()
     }
 
+    /// A copy of all replicated data that this agent applied. It shares the large collections.
+    pub fn applied_state(&self) -> Snapshot {
+        self.0.machine.applied_state()
+    }
+
     /// The id of the data directory, by which the other members recognise this agent.
     pub fn directory(&self) -> u128 {
         self.0.link.directory

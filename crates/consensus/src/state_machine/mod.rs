@@ -301,6 +301,11 @@ impl StateMachine {
         self.lock().state.snapshot().membership.is_former(id)
     }
 
+    /// All replicated data, as far as the log is applied.
+    pub(crate) fn applied_state(&self) -> Snapshot {
+        self.lock().state.snapshot().clone()
+    }
+
     /// A copy of the state, and the index of the last entry in it.
     pub(crate) fn copy(&self) -> (State, u64) {
         let machine = self.lock();

@@ -1,0 +1,94 @@
+//! `BackupService`: the node that answers streams a backup of its own state.
+
+use std::time::Duration;
+
+use futures_util::StreamExt as _;
+use futures_util::stream::BoxStream;
+use holdfast_core::audit::Head;
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::backup_service_server::BackupService;
+use tonic::{Code, Request, Response, Status};
+
+use crate::backup::{BackupOrder, BackupPiece, NoBackup, Since};
+use crate::caller::Call;
+use crate::context::{Context, at};
+use crate::refusal::Refusal;
+
+/// How long a quorum may take to confirm the state.
+const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
+
+/// BackupService.
+#[derive(Debug)]
+pub(crate) struct Backups(pub(crate) Context);
+
+#[tonic::async_trait]
+impl BackupService for Backups {
+    type CreateBackupStream = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
+
+    async fn create_backup(
+        &self,
+        request: Request<pb::CreateBackupRequest>,
+    ) -> Result<Response<Self::CreateBackupStream>, Status> {
+        let call = Call::of(request)?;
+        let order = order(&call.body)?;
+        if !call.body.without_quorum {
+            // So the backup has every change that was acknowledged before.
+            self.0.read(call.within.min(CONFIRMED_WITHIN)).await?;
+        }
+        let (index, pieces) = self.0.deps.backups.begin(order).await.map_err(refusal)?;
+        let messages = pieces.map(|piece| piece.map(message).map_err(|why| refusal(why).into()));
+        let closing = self.0.closing.clone().cancelled_owned();
+        Ok(at(index, messages.take_until(closing).boxed()))
+    }
+}
+
+fn order(request: &pb::CreateBackupRequest) -> Result<BackupOrder, Refusal> {
+    let since = match (request.since.clone(), request.without_audit) {
+        (None, false) => Since::Base,
+        (None, true) => Since::Now,
+        (Some(_), true) => return Err(Refusal::field("since", "it excludes without_audit")),
+        (Some(head), false) => Since::Head(
+            Head::from_proto(head).map_err(|error| Refusal::field("since", error.to_string()))?,
+        ),
+    };
+    let sealed = request.sealed || request.recipients.is_empty();
+    Ok(BackupOrder { recipients: request.recipients.clone(), sealed, since })
+}
+
+fn message(piece: BackupPiece) -> pb::CreateBackupResponse {
+    match piece {
+        BackupPiece::Chunk(chunk) => pb::CreateBackupResponse { chunk, end: None },
+        BackupPiece::End { header_json, bytes, sha256 } => {
+            let end = pb::BackupEnd { header_json, size_bytes: bytes, sha256: sha256.0.to_vec() };
+            pb::CreateBackupResponse { chunk: Vec::new(), end: Some(end) }
+        }
+    }
+}
+
+fn refusal(why: NoBackup) -> Refusal {
+    match why {
+        NoBackup::Recipients(why) => Refusal::field("recipients", why),
+        NoBackup::NoKey => Refusal::new(
+            Code::FailedPrecondition,
+            "NO_SEALING_KEY",
+            "a backup is always encrypted, and this agent has no sealing key",
+            "encrypt it to a recipient that `age-keygen` made: --to age1…; or name a key in [secrets] keys",
+        ),
+        NoBackup::NotInChain(why) => Refusal::new(
+            Code::FailedPrecondition,
+            "NOT_IN_CHAIN",
+            why,
+            "take a whole backup, without --since",
+        ),
+        NoBackup::Audit(why) => Refusal::new(
+            Code::Unavailable,
+            "AUDIT_INCOMPLETE",
+            why,
+            "ask another agent, or save the state alone: --without-audit",
+        ),
+        NoBackup::Unable(why) => {
+            Refusal::new(Code::Unavailable, "NO_BACKUP", why, "ask another agent, or try again")
+        }
+    }
+}

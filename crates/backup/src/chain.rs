@@ -1,0 +1,45 @@
+//! Checks the audit records of one backup, for the writer and the reader alike.
+
+use holdfast_core::audit::{Head, Record};
+
+/// Follows records from one head to another.
+#[derive(Debug)]
+pub(crate) struct Chain {
+    at: Head,
+    end: Head,
+}
+
+impl Chain {
+    pub(crate) fn new(after: Head, end: Head) -> Self {
+        Self { at: after, end }
+    }
+
+    /// The sequence number of the next record; `None` at the end.
+    pub(crate) fn wanted(&self) -> Option<u64> {
+        (self.at.length < self.end.length).then(|| self.at.length + 1)
+    }
+
+    /// Takes the next record. Errors: why it is not the next one.
+    pub(crate) fn see(&mut self, record: &Record) -> Result<(), String> {
+        let sequence = record.sequence;
+        if Some(sequence) != self.wanted() {
+            return Err(format!("record {sequence} follows record {}", self.at.length));
+        }
+        if !record.is_intact() {
+            return Err(format!("record {sequence} does not match its hash"));
+        }
+        if record.previous != self.at.hash {
+            return Err(format!("record {sequence} does not link to the one before it"));
+        }
+        self.at = record.head();
+        Ok(())
+    }
+
+    /// Errors: the records do not end with the head of the state.
+    pub(crate) fn finish(self) -> Result<(), String> {
+        if self.at != self.end {
+            return Err(format!("record {} is not the one that the state names", self.end.length));
+        }
+        Ok(())
+    }
+}

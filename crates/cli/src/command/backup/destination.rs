@@ -1,0 +1,156 @@
+//! Where an encrypted file goes: standard output, or a private file that is whole or absent.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, IsTerminal as _, Write};
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
+
+use crate::failure::Failure;
+use crate::output::Page;
+use crate::session::Session;
+
+/// The output of `backup create` and `backup bundle`.
+#[derive(Debug)]
+pub(super) struct Destination {
+    path: PathBuf,
+    overwrite: bool,
+    /// A file beside `path`, which is removed unless it is finished. `None` for standard output.
+    beside: Option<NamedTempFile>,
+}
+
+fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+impl Destination {
+    /// Errors: the file exists, or nothing can be written beside it.
+    pub(super) fn open(path: &Path, overwrite: bool) -> Result<Self, Failure> {
+        let mut this = Self { path: path.to_owned(), overwrite, beside: None };
+        if path == Path::new("-") {
+            if io::stdout().is_terminal() {
+                return Err(Failure::usage("an encrypted file is not written to a terminal")
+                    .next("name a file, or send the output to a program"));
+            }
+            return Ok(this);
+        }
+        let found = path.symlink_metadata().ok();
+        let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/");
+        if is_folder || found.as_ref().is_some_and(|found| !found.is_file()) {
+            return Err(Failure::error(format!("{} is no regular file", path.display()))
+                .next("name a new file, or `-` for standard output"));
+        }
+        if found.is_some() && !overwrite {
+            return Err(this.failure(&ErrorKind::AlreadyExists.into()));
+        }
+        // Its mode is 0600.
+        let beside = tempfile::Builder::new().prefix(".holdfast-").tempfile_in(directory_of(path));
+        this.beside = Some(beside.map_err(|error| this.failure(&error))?);
+        Ok(this)
+    }
+
+    /// The failure for an error in writing.
+    pub(super) fn failure(&self, error: &io::Error) -> Failure {
+        let (why, next) = match error.kind() {
+            ErrorKind::AlreadyExists => {
+                ("it exists".to_owned(), "name another file, or add --overwrite")
+            }
+            ErrorKind::NotFound => {
+                ("its directory does not exist".to_owned(), "make the directory first")
+            }
+            kind @ (ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
+                (kind.to_string(), "make room, or name a file on another disk")
+            }
+            ErrorKind::Other => (error.to_string(), "name another file"),
+            kind => (kind.to_string(), "name a place where you can write"),
+        };
+        Failure::error(format!("cannot write {}: {why}", self.name())).next(next)
+    }
+
+    /// Its name for people.
+    pub(super) fn name(&self) -> String {
+        match self.path.to_str() {
+            Some("-") => "standard output".to_owned(),
+            _ => self.path.display().to_string(),
+        }
+    }
+
+    /// Makes the file durable under its name, and then shows the page.
+    pub(super) fn finish(mut self, session: &Session, page: &Page) -> Result<(), Failure> {
+        if self.keep().map_err(|error| self.failure(&error))? {
+            return session.out.page(page);
+        }
+        session.out.aside(page);
+        Ok(())
+    }
+
+    /// Returns `false` for standard output.
+    fn keep(&mut self) -> io::Result<bool> {
+        let Some(beside) = self.beside.take() else {
+            return io::stdout().flush().map(|()| false);
+        };
+        beside.as_file().sync_all()?;
+        let kept = if self.overwrite {
+            beside.persist(&self.path)
+        } else {
+            beside.persist_noclobber(&self.path)
+        };
+        kept.map_err(|failed| failed.error)?;
+        File::open(directory_of(&self.path))?.sync_all().map(|()| true)
+    }
+}
+
+impl Write for Destination {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        match &mut self.beside {
+            Some(beside) => beside.as_file_mut().write(bytes),
+            None => io::stdout().write(bytes),
+        }
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::PermissionsExt as _;
+
+    use super::*;
+
+    fn begun(path: &Path, overwrite: bool) -> Destination {
+        let mut destination = Destination::open(path, overwrite).expect("it can be written");
+        destination.write_all(b"new").expect("there is room");
+        destination
+    }
+
+    #[test]
+    fn a_file_is_private_and_whole_or_absent() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("b.age");
+        drop(begun(&path, false));
+        assert_eq!(fs::read_dir(folder.path()).expect("it exists").count(), 0);
+        let mut destination = begun(&path, false);
+        assert!(!path.exists());
+        destination.keep().expect("it is kept");
+        assert_eq!(fs::read(&path).expect("it exists"), b"new");
+        assert_eq!(path.metadata().expect("it exists").permissions().mode() & 0o777, 0o600);
+    }
+
+    #[test]
+    fn a_file_is_overwritten_only_on_request_and_by_a_whole_one() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("b.age");
+        let mut late = begun(&path, false);
+        fs::write(&path, "old").expect("it is written meanwhile");
+        assert_eq!(late.keep().expect_err("it came first").kind(), ErrorKind::AlreadyExists);
+        let refused = Destination::open(&path, false).expect_err("it exists");
+        assert!(refused.message().ends_with("it exists"), "{refused:?}");
+        drop(begun(&path, true));
+        assert_eq!(fs::read(&path).expect("it stays"), b"old");
+        begun(&path, true).keep().expect("it is replaced");
+        assert_eq!(fs::read(&path).expect("it exists"), b"new");
+    }
+}

@@ -1,0 +1,60 @@
+//! `holdfast backup`: takes backups, and reads them without a cluster.
+
+mod bundle;
+mod create;
+mod destination;
+mod keys;
+mod verify;
+
+use holdfast_backup::{BackupHeader, SeriesError};
+
+pub(crate) use self::keys::Keys;
+use crate::failure::Failure;
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// Commands for backups.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Save the state and the audit log in an encrypted file, also without a quorum.
+    Create(create::Args),
+    /// Read all of a backup or a series of them, and show what is in it. Needs no cluster.
+    Verify(verify::Args),
+    /// Pack keys, certificates and configuration files into one encrypted file. Needs no cluster.
+    Bundle(bundle::Args),
+}
+
+/// Runs the command.
+pub(crate) async fn run(command: BackupCommand, session: &Session) -> Outcome {
+    match command {
+        BackupCommand::Create(args) => create::run(&args, session).await,
+        BackupCommand::Verify(args) => verify::run(&args, session),
+        BackupCommand::Bundle(args) => bundle::run(&args, session),
+    }
+}
+
+/// The failure for a backup that is refused.
+pub(crate) fn refused(error: SeriesError) -> Failure {
+    Failure::error(format!("cannot use {error}")).next(error.next_step())
+}
+
+/// A warning about a backup that no quorum confirmed.
+fn staleness(header: &BackupHeader) -> Option<String> {
+    (!header.quorum).then(|| {
+        format!(
+            "{} had no quorum: its state is of {}, {} before the backup; later changes may be missing",
+            header.agent,
+            words::moment(header.known_until.0),
+            words::duration(holdfast_core::time::millis(header.age())),
+        )
+    })
+}
+
+/// The audit records of a backup: `audit records 1 to 40`.
+fn records(after: u64, last: u64) -> String {
+    if after == last {
+        "no audit records".to_owned()
+    } else {
+        format!("audit records {} to {last}", after + 1)
+    }
+}
