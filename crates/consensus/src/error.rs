@@ -283,6 +283,26 @@ pub enum RecoverError {
     Storage(std::io::Error),
 }
 
+/// Why a member does not stage or order a restore; nothing is changed then.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// Something is declared in the group.
+    #[error("the cluster is not empty ({0})")]
+    NotEmpty(String),
+    /// The members are changing, or have changed since the backup was staged.
+    #[error("the members of the cluster or its leaders have changed meanwhile")]
+    Changed,
+    /// Another restore has taken the place of this one.
+    #[error("another restore has begun on this agent")]
+    NotStaged,
+    /// The group has stopped on this agent.
+    #[error("the group has stopped on this agent: {0}")]
+    Stopped(String),
+    /// The backup or the order cannot be stored.
+    #[error("the restore cannot be stored: {0}")]
+    Storage(#[from] std::io::Error),
+}
+
 fn more(name: &str, theirs: Option<LogEnd>, own: LogEnd) -> String {
     let (term, index) = (own.term, own.index);
     match theirs {

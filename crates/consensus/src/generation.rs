@@ -8,6 +8,7 @@
 //! 0 ──recovery ordered: durable──▶ T, with the order ──next start: the log has it──▶ T
 //! 0 ──told by a member of T──▶ 0, superseded by T: takes part in nothing until its directory is moved aside
 //! 0 ──nothing stored, and asked to join by T──▶ T
+//! 0 ──a restore of T is staged, and ordered or heard of──▶ T ([`restoration`](crate::restoration))
 //! ```
 //!
 //! One small file, of which there is a copy, says all that, and is replaced whole: the order stands in it from the moment on
@@ -20,9 +21,11 @@ use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::watch;
 
 use crate::config::Storage;
+use crate::error::RestoreError;
 use crate::files::{checked, with_sum};
 use crate::log_store::LogStore;
 use crate::recovery::Recovery;
+use crate::restoration::Restore;
 
 pub(crate) const FILE: &str = "generation";
 /// The same once more: who forgot its generation would follow those that were left behind.
@@ -37,6 +40,8 @@ pub(crate) struct Stored {
     pub(crate) superseded_by: Option<u64>,
     /// What is ordered and not in the log yet.
     pub(crate) recovery: Option<Recovery>,
+    /// The last restore that was staged here. It is ordered once `number` is its generation.
+    pub(crate) restore: Option<Restore>,
 }
 
 impl Stored {
@@ -51,13 +56,16 @@ impl Stored {
     }
 
     fn to_text(&self) -> String {
-        let Self { number, superseded_by, recovery } = self;
+        let Self { number, superseded_by, recovery, restore } = self;
         let mut text = format!("{HEADER}\ngeneration = {number}\n");
         if let Some(by) = superseded_by {
             text += &format!("superseded_by = {by}\n");
         }
         if let Some(recovery) = recovery {
             text += &format!("recovery = {}\n", recovery.to_hex());
+        }
+        if let Some(restore) = restore {
+            text += &format!("restore = {}\n", restore.to_text());
         }
         with_sum(&text)
     }
@@ -73,6 +81,7 @@ impl Stored {
                 ("generation", value) => stored.number = value.parse().ok()?,
                 ("superseded_by", value) => stored.superseded_by = Some(value.parse().ok()?),
                 ("recovery", value) => stored.recovery = Some(Recovery::from_hex(value)?),
+                ("restore", value) => stored.restore = Some(Restore::parse(value)?),
                 _ => return None,
             }
         }
@@ -88,6 +97,8 @@ pub(crate) struct Life {
     number: AtomicU64,
     stored: Mutex<Stored>,
     superseded_by: watch::Sender<Option<u64>>,
+    /// The generation of the staged restore, once another member has spoken in it.
+    called_by: watch::Sender<Option<u64>>,
     /// Whether an agent without a log holds nothing.
     is_blank: AtomicBool,
 }
@@ -102,6 +113,7 @@ impl Life {
             is_blank: AtomicBool::new(false),
             number: AtomicU64::new(stored.number),
             superseded_by: watch::Sender::new(stored.superseded_by),
+            called_by: watch::Sender::new(None),
             stored: Mutex::new(stored),
         })
     }
@@ -139,6 +151,65 @@ impl Life {
     /// The log has what was ordered.
     pub(crate) fn settle(&self) -> io::Result<()> {
         self.change(|stored| stored.recovery = None)
+    }
+
+    /// The generation of the restore that is staged and not ordered.
+    pub(crate) fn staged(&self) -> Option<u64> {
+        let stored = self.lock();
+        stored.restore.as_ref().map(|one| one.generation).filter(|staged| *staged > stored.number)
+    }
+
+    /// The generation of the restore that is ordered and not done.
+    pub(crate) fn ordered_restore(&self) -> Option<u64> {
+        self.restored().filter(|restore| !restore.is_done).map(|restore| restore.generation)
+    }
+
+    /// The restore that is ordered or done.
+    pub(crate) fn restored(&self) -> Option<Restore> {
+        let stored = self.lock();
+        stored.restore.clone().filter(|one| one.is_done || one.generation == stored.number)
+    }
+
+    /// Notes what is staged of a generation. Errors: a later restore is staged, or one is ordered.
+    pub(crate) fn stage(&self, of: u64, restore: Option<Restore>) -> Result<(), RestoreError> {
+        self.change_if(|stored| {
+            let is_in_the_way = |one: &Restore| {
+                one.generation > of || !one.is_done && one.generation == stored.number
+            };
+            let may = of > stored.number && !stored.restore.as_ref().is_some_and(is_in_the_way);
+            stored.restore = restore;
+            may
+        })
+    }
+
+    /// Orders the staged restore: from here on there is no way back. Errors: nothing is ordered.
+    pub(crate) fn order_restore(&self, generation: u64) -> Result<(), RestoreError> {
+        self.change_if(|stored| {
+            let is_staged = stored.restore.as_ref().is_some_and(|one| one.generation == generation);
+            let may = is_staged && stored.number <= generation;
+            (stored.number, stored.superseded_by) = (generation, None);
+            may
+        })
+    }
+
+    /// The snapshot is the seed of the ordered restore.
+    pub(crate) fn settle_restore(&self) -> io::Result<()> {
+        self.change(|stored| stored.restore.iter_mut().for_each(|restore| restore.is_done = true))
+    }
+
+    /// Returns `true` if this is the generation of a restore that waits here, and has it ordered.
+    pub(crate) fn is_called_by(&self, generation: u64) -> bool {
+        let waits = self.staged().or(self.ordered_restore()) == Some(generation)
+            && self.superseded_by.borrow().is_none_or(|by| by < generation);
+        if waits {
+            self.called_by.send_replace(Some(generation));
+        }
+        waits
+    }
+
+    /// The generation of the staged restore, once another member has spoken in it.
+    pub(crate) fn calls(&self) -> watch::Receiver<Option<u64>> {
+        self.called_by.subscribe()
     }
 
     /// Whether nothing was ever stored here, so that no generation can have left this member behind.
@@ -191,6 +262,18 @@ impl Life {
         Ok(())
     }
 
+    /// The same, if `change` returns `true`. Errors: it does not, or the file cannot be written.
+    fn change_if(&self, change: impl FnOnce(&mut Stored) -> bool) -> Result<(), RestoreError> {
+        let mut stored = self.lock();
+        let mut changed = stored.clone();
+        if !change(&mut changed) {
+            return Err(RestoreError::NotStaged);
+        }
+        changed.store(&self.storage)?;
+        *stored = changed;
+        Ok(())
+    }
+
     fn lock(&self) -> MutexGuard<'_, Stored> {
         self.stored.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -208,7 +291,9 @@ mod tests {
         let directory = tempfile::tempdir().expect("a directory");
         let storage = Storage::Directory(directory.path().to_owned());
         assert_eq!(Stored::load(&storage).expect("absent"), Stored::default());
-        let whole = Stored { number: 3, superseded_by: Some(4), recovery: Some(recovery(3)) };
+        let restore = Some(Restore { generation: 2, backup: "abc".into(), is_done: true });
+        let recovery = Some(recovery(3));
+        let whole = Stored { number: 3, superseded_by: Some(4), recovery, restore };
         for stored in [Stored { number: 1, ..Stored::default() }, whole] {
             stored.store(&storage).expect("writable");
             assert_eq!(Stored::load(&storage).expect("readable"), stored);

@@ -28,6 +28,7 @@ mod metrics;
 mod network;
 mod promises;
 mod recovery;
+mod restoration;
 mod room;
 mod rt;
 mod state_machine;
@@ -39,10 +40,13 @@ mod types;
 
 pub use audit_sink::{AuditSink, NoAudit};
 pub use config::{GroupConfig, Listens, Member, Seams, Storage, Timings};
-pub use error::{Attempts, ChangeError, ProposeError, ReadError, RecoverError, StartError};
-pub use group::{Group, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder};
+pub use error::{
+    Attempts, ChangeError, ProposeError, ReadError, RecoverError, RestoreError, StartError,
+};
+pub use group::{Group, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace};
 pub use groups::Groups;
 pub use identity::Rules;
 pub use log_store::{Damage, DiskTrouble, Fatal, MemoryDisk, SyncPolicy};
 pub use metrics::describe_metrics;
+pub use restoration::ordered_restore;
 pub use rt::{at_length, with_seed};

@@ -64,9 +64,11 @@ impl Teller {
         let former = self.machine.former();
         let recent = former.into_iter().filter(|(_, former)| former.since + TELL_FOR > now);
         let asks = recent.map(|(id, former)| async move {
+            // After a restore, a member may have the number of a lost one, and move to its address.
+            let kind = if self.machine.has_member(id) { IDENTIFY } else { FAREWELL };
             let peer = PeerAddress { id, address: former.peer_address };
             // Most are gone; and one of an older generation refuses, having heard it.
-            let _ = self.link.ask(&peer, FAREWELL, Bytes::new(), PATIENCE).await;
+            let _ = self.link.ask(&peer, kind, Bytes::new(), PATIENCE).await;
         });
         futures_util::future::join_all(asks).await;
     }

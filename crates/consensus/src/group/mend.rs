@@ -237,7 +237,7 @@ pub(super) async fn learn_term(log: &LogStore, snapshot: Option<LogId>) -> io::R
 }
 
 /// Writes to the log, and returns when the write is durable.
-pub(super) async fn perform(io: &dyn LogIo, write: Write) -> io::Result<()> {
+pub(crate) async fn perform(io: &dyn LogIo, write: Write) -> io::Result<()> {
     let (sender, durable) = oneshot::channel();
     let done = Box::new(move || sender.send(()).unwrap_or_default());
     io.write(Job { write, done }).await;

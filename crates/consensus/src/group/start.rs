@@ -27,6 +27,7 @@ use super::notes::Notes;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
 use super::recover::leave_when_superseded;
 use super::relay::Relay;
+use super::restore::Restoring;
 use super::status::{GroupStatus, Reporter};
 use super::steady;
 use super::ticker::Ticker;
@@ -46,6 +47,7 @@ use crate::log_store::{
 };
 use crate::network::{Gate, IDENTIFY, Link, Network, Places};
 use crate::promises::{self, Promise, Promises};
+use crate::restoration;
 use crate::rt::Rt;
 use crate::state_machine::{SnapshotIo, StateMachine};
 
@@ -120,6 +122,8 @@ impl Group {
         // The vote and the last index are told once the log is known to be whole.
         let blank = Promises::new(config.me.id, identity.boot, Promise::default());
         let link = link(&config, seams, &identity, blank)?;
+        let restored = restoration::carry_out(&link.generation, &config.storage, &*io).await;
+        restored.map_err(|error| storage_error(&config, "the staged backup", error))?;
         let snapshots = SnapshotIo::of(&config.storage);
         let mut snapshot = None;
         if fresh {
@@ -327,8 +331,7 @@ impl Parts {
             begin_duties((&link, &config), proposer, fresh, &stop);
         }
         begin_beside_raft((&link, &machine, &config), &status, &relayed, &stop);
-        let (generation, leaving) = (link.generation.clone(), machine.clone());
-        drop(Rt::spawn(leave_when_superseded(generation, leaving, stop.clone())));
+        let renewal = heed_generations((&link, &machine, &config), log.is_some(), &stop);
         let steady = steady::begin(machine.view(), stop.clone());
         permit_journal(log.clone(), machine.view(), stop.clone());
         let is_open = !(fresh && config.opens_when_told);
@@ -351,10 +354,28 @@ impl Parts {
             boot,
             rules: rules.expect("they are noted at each start"),
             is_open: watch::Sender::new(is_open),
-            renewal: CancellationToken::new(),
+            renewal,
             stop,
         }))
     }
+}
+
+/// Stops the group when a later generation goes on without it, or follows a restore that is staged here.
+///
+/// Returns the token that is cancelled when the group has to be started again.
+fn heed_generations(
+    (link, machine, config): (&Arc<Link>, &StateMachine, &GroupConfig),
+    has_log: bool,
+    stop: &CancellationToken,
+) -> CancellationToken {
+    let (link, machine, renewal) = (link.clone(), machine.clone(), CancellationToken::new());
+    drop(Rt::spawn(leave_when_superseded(link.generation.clone(), machine.clone(), stop.clone())));
+    if has_log {
+        let storage = config.storage.clone();
+        let restoring = Restoring { link, machine, storage, renewal: renewal.clone() };
+        drop(Rt::spawn(restoring.follow(stop.clone())));
+    }
+    renewal
 }
 
 /// Begins what a member does while its Raft runs.

@@ -151,6 +151,9 @@ impl Link {
 
     /// A member speaks in this generation.
     pub(crate) fn hear_generation(&self, theirs: u64) {
+        if self.generation.is_called_by(theirs) {
+            return;
+        }
         // Who holds nothing was left behind by nobody.
         if theirs > self.generation.number() && !self.generation.adopt(theirs) {
             self.dismissed.now();

@@ -68,6 +68,11 @@ impl SnapshotIo {
         bytes.map(|bytes| unframe(&bytes)).transpose()
     }
 
+    /// The bytes of a snapshot's file.
+    pub(crate) fn file(meta: &SnapshotMeta, body: &[u8]) -> Bytes {
+        frame(meta, body).into()
+    }
+
     /// What the bytes of a snapshot's file say. Errors: they are damaged.
     pub(crate) fn read(file: &Bytes) -> io::Result<(SnapshotMeta, Bytes)> {
         unframe(file)

@@ -1,0 +1,76 @@
+//! How the directory of an empty group becomes that of a restored one.
+//!
+//! ```text
+//! staged: the seed lies beside the log ─order─▶ ordered: the generation is the seed's ─next start─▶ done: it is the snapshot
+//! ```
+//!
+//! The seed is a snapshot of the restored state, at a term and an index beyond the empty group's log.
+//! The next start installs it before Raft opens the log, as one that a leader had sent. Every member
+//! has the same seed, so any of them can lead.
+//!
+//! Invariant: the power may fail at any point. A seed without the order changes nothing. With the
+//! order, every start completes the restore, and Raft runs only after it is noted as done.
+
+use std::io::{self, Error, ErrorKind};
+
+use bytes::Bytes;
+
+use crate::codec;
+use crate::config::Storage;
+use crate::generation::Life;
+use crate::group::perform;
+use crate::log_store::{LogIo, Write};
+use crate::state_machine::SnapshotIo;
+use crate::types::SnapshotMeta;
+
+/// The file with the seed, in the format of a snapshot.
+pub(crate) const SEED: &str = "restore";
+
+/// A restore, as the generation file notes it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Restore {
+    /// The generation of the seed.
+    pub(crate) generation: u64,
+    /// The hash of the backup's state.
+    pub(crate) backup: String,
+    /// True once the seed is the snapshot.
+    pub(crate) is_done: bool,
+}
+
+impl Restore {
+    pub(crate) fn to_text(&self) -> String {
+        format!("{} {} {}", self.generation, self.backup, self.is_done)
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut words = text.split(' ');
+        let (generation, backup) = (words.next()?.parse().ok()?, words.next()?.to_owned());
+        Some(Self { generation, backup, is_done: words.next()?.parse().ok()? })
+    }
+}
+
+/// The generation of the restore that the next start of the group completes, if one is ordered.
+///
+/// The audit store of that generation must be in place before that start.
+pub fn ordered_restore(storage: &Storage) -> io::Result<Option<u64>> {
+    Ok(Life::load(storage)?.ordered_restore())
+}
+
+/// Reads the seed. Errors: it is gone or damaged.
+pub(crate) fn seed(storage: &Storage) -> io::Result<(SnapshotMeta, Bytes)> {
+    let gone = || Error::new(ErrorKind::NotFound, "the staged backup is gone");
+    SnapshotIo::read(&storage.read(SEED)?.ok_or_else(gone)?)
+}
+
+/// Completes the restore that is ordered, if there is one; durable when it returns.
+pub(crate) async fn carry_out(life: &Life, storage: &Storage, log: &dyn LogIo) -> io::Result<()> {
+    if life.ordered_restore().is_some() {
+        let (meta, body) = seed(storage)?;
+        let last = meta.last_log_id.ok_or(ErrorKind::InvalidData)?;
+        SnapshotIo::of(storage).save(meta, body).await?;
+        let mark = codec::seal(&codec::encode_log_id(&last));
+        perform(log, Write::Purge { upto: last.index, mark }).await?;
+        life.settle_restore()?;
+    }
+    if life.restored().is_some() { storage.remove(SEED) } else { Ok(()) }
+}
