@@ -197,6 +197,10 @@ fn detail(event: &Event) -> String {
         Event::RecordPruned(e) => {
             format!("class {}, by pruning {}", retention::class(e.class), e.pruning)
         }
+        Event::CertificateRevoked(e) => {
+            with_reason(format!("{} {}", e.serial, e.holder).trim_end().to_owned(), &e.reason)
+        }
+        Event::JoinChanged(e) => with_reason(format!("{} (agent {})", e.name, e.agent), &e.note),
         Event::DrillSigned(e) => with_reason(format!("run {}", e.run), &e.comment),
         Event::FailoverConverged(e) => convergence::summary(e),
         Event::ZoneApplied(e) => format!("{} ({})", e.zone, short(&e.digest)),

@@ -25,6 +25,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::command::{Actor, ActorKind, Command, Rejection};
+use crate::credentials::CredentialChange;
 use crate::drill::DrillChange;
 use crate::elevation::AccessChange;
 use crate::id::{EndpointName, ResourceName, ServiceId};
@@ -227,6 +228,12 @@ impl Ask {
             }
             C::DeleteResource { key, .. } => Self::to_declare(key.kind.noun(), &key.name),
             C::RequestMembership(_) => Self::new(Administer, "cluster", "members"),
+            // The token is the right.
+            C::ChangeCredentials(CredentialChange::Claim { .. }) => return None,
+            C::ChangeCredentials(CredentialChange::Revoke { .. }) => {
+                Self::new(Administer, "cluster", "certificates")
+            }
+            C::ChangeCredentials(_) => Self::new(Administer, "cluster", "members"),
             C::ChangeSettings(_) => Self::new(Administer, "cluster", "settings"),
             C::RaiseLogicVersion { .. } => Self::new(Administer, "cluster", "upgrade"),
             C::UpdateZone(_)

@@ -20,6 +20,7 @@ use crate::attestation::Attestation;
 use crate::authorization::GrantKey;
 use crate::call::{CallChange, CallId, HookTest};
 use crate::copied::Fetched;
+use crate::credentials::CredentialChange;
 use crate::drill::{DrillChange, DrillSight};
 use crate::guidance::SteerRequest;
 use crate::id::{
@@ -512,6 +513,8 @@ pub enum Command {
     },
     /// Prunes audit records, or records how far a stream has sent them.
     ReportRetention(RetentionReport),
+    /// Revokes certificates, or changes a join token.
+    ChangeCredentials(CredentialChange),
     /// Starts, aborts or signs off a drill; the reply to a start has the number of the run.
     ChangeDrill(DrillChange),
     /// Records that DNS gives the new answers of a drill.
@@ -556,6 +559,7 @@ impl Command {
             // One request of a client, whose refusals are recorded alike.
             Self::ApplyZone { .. } | Self::PatchZone { .. } => "apply_zone",
             Self::DeleteZone { .. } => "delete_zone",
+            Self::ChangeCredentials(change) => change.label(),
             Self::ChangeDrill(change) => change.label(),
             Self::ChangeSealing(change) => change.label(),
             Self::ChangeAccess(change) => change.label(),

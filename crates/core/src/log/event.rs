@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::alert::{AlertKey, Severity};
 use crate::authorization::AuthorizationStep;
 use crate::call::CallResult;
+use crate::credentials::{JoinStep, Revocation};
 use crate::decision::{BlockReason, Cause, Selection};
 use crate::drill::DrillRun;
 use crate::guidance::GuidanceChange;
@@ -525,6 +526,19 @@ pub enum Event {
         /// Digest of the stub before this one in the same pruning, in hexadecimal.
         before: String,
     },
+    /// A certificate was revoked.
+    CertificateRevoked(Revocation),
+    /// Something happened to the token by which an agent joins.
+    JoinChanged {
+        /// Id that the agent gets.
+        agent: AgentId,
+        /// Name of the agent.
+        name: String,
+        /// What happened.
+        step: JoinStep,
+        /// Details; may be empty.
+        note: String,
+    },
     /// A drill began.
     DrillStarted {
         /// Number of the run.
@@ -607,6 +621,8 @@ impl Event {
             Self::DrillStarted { .. } => "drill.started",
             Self::DrillSkipped { .. } => "drill.skipped",
             Self::DrillEnded(_) => "drill.ended",
+            Self::CertificateRevoked(_) => "certificate.revoked",
+            Self::JoinChanged { step, .. } => step.kind(),
             Self::DrillSigned { .. } => "drill.signed",
             Self::ServiceApplied { .. } => "service.applied",
             Self::ServiceDeleted => "service.deleted",

@@ -65,6 +65,7 @@ impl Command {
             | Self::RemoveAgent { .. }
             | Self::RequestMembership(_)
             | Self::ChangeRetention { .. }
+            | Self::ChangeCredentials(_)
             | Self::ChangeSettings(_)
             | Self::RaiseLogicVersion { .. }
             | Self::RecoverGroup { .. } => CommandFamily::Group,

@@ -5,6 +5,7 @@ pub mod access;
 pub mod attestation;
 pub mod audit;
 pub mod command;
+pub mod credentials;
 pub mod drill;
 pub mod elevation;
 pub mod event;

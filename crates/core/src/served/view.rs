@@ -280,6 +280,8 @@ pub struct View {
     pub sealing: Arc<crate::sealing::SealingState>,
     /// Keys of each signed zone, also of one that has no copy to serve yet.
     pub zone_keys: SharedMap<DnsName, Vec<crate::signing::ZoneKey>>,
+    /// Revoked certificates and join tokens.
+    pub credentials: Arc<crate::credentials::Credentials>,
     /// Revisions of each declaration, by a name such as `service/shop`.
     pub revisions: SharedMap<String, Revisions>,
     /// Owner of the set to which a declaration belongs, if it has one.

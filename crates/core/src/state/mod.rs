@@ -22,6 +22,7 @@ mod calls;
 mod causes;
 mod change_notices;
 mod conditions;
+mod credentials;
 mod drills;
 mod evaluate;
 mod follow_ups;
@@ -232,6 +233,8 @@ impl State {
         let end = end.into_iter().chain(call);
         let lockdown = self.data.elevations.lockdown.as_ref().map(|one| one.expires_at);
         let end = end.chain(lockdown.map(|at| Deadline { at, reason: "the lockdown ends" }));
+        let token = self.data.credentials.due;
+        let end = end.chain(token.map(|at| Deadline { at, reason: "a token or revocation ends" }));
         let pending = self.first_pending();
         let pending = pending.map(|at| Deadline { at, reason: "nobody has confirmed a change" });
         let warning = self.next_warning();
@@ -463,6 +466,7 @@ impl State {
                 self.change_retention(work, change, reason)
             }
             Command::ReportRetention(report) => self.report_retention(work, report),
+            Command::ChangeCredentials(change) => self.change_credentials(work, change),
             Command::ChangeDrill(change) => self.change_drill(work, change),
             Command::ChangeSealing(change) => self.change_sealing(work, change),
             Command::ChangeAccess(change) => self.change_access(work, change),
@@ -487,6 +491,7 @@ impl State {
         self.expire_orders(work, at);
         self.expire_resources(work, at);
         self.expire_lockdown(work);
+        self.expire_credentials(work);
         self.turn_windows(work);
         self.take_back_overdue(work);
         self.tell_ready_keys(work);

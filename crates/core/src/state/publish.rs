@@ -187,6 +187,7 @@ impl Published {
             elevations: data.elevations.clone(),
             sealing: data.sealing.clone(),
             zone_keys,
+            credentials: data.credentials.clone(),
             revisions: data.revisions.clone(),
             owners: data.owners.clone(),
             pending: data.pending.clone(),

@@ -18,6 +18,7 @@ use crate::authorization::Authorizations;
 use crate::call::HookCalls;
 use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
+use crate::credentials::Credentials;
 use crate::decision::{Selection, Step};
 use crate::drill::Drills;
 use crate::guidance::Guidance;
@@ -161,6 +162,8 @@ pub struct Snapshot {
     pub sealing: Arc<crate::sealing::SealingState>,
     /// Requests for access, and the lockdown.
     pub elevations: Arc<crate::elevation::Elevations>,
+    /// Revoked certificates and join tokens.
+    pub credentials: Arc<Credentials>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -388,6 +391,7 @@ impl Snapshot {
             bindings_used: Arc::default(),
             sealing: Arc::default(),
             elevations: Arc::default(),
+            credentials: Arc::default(),
             revisions: SharedMap::new(),
             owners: SharedMap::new(),
             pending: Arc::default(),

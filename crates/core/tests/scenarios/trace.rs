@@ -170,6 +170,8 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         }
         Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
+        Event::CertificateRevoked(one) => format!("certificate {} is revoked", one.serial),
+        Event::JoinChanged { name, step, .. } => format!("{} {name}", step.kind()),
         Event::DrillSigned { run, .. } => format!("run {run} of a drill is signed off"),
         Event::SealingKeyUsed { key } => format!("key {key} seals"),
         Event::SecretsResealed { names, .. } => format!("sealed anew: {}", names.join(" ")),

@@ -189,6 +189,13 @@ fn to_kind(event: &Event) -> Kind {
             Kind::RecordPruned(pb::RecordPruned { class, pruning, before })
         }
         Event::DrillEnded(run) => Kind::DrillEnded(run.as_ref().to_proto()),
+        Event::CertificateRevoked(revoked) => Kind::CertificateRevoked(revoked.to_proto()),
+        Event::JoinChanged { agent, name, step, note } => Kind::JoinChanged(pb::JoinChanged {
+            agent: agent.0,
+            name: name.clone(),
+            step: step.to_proto(),
+            note: note.clone(),
+        }),
         Event::DrillSigned { run, comment } => {
             Kind::DrillSigned(pb::DrillSigned { run: *run, comment: comment.clone() })
         }
@@ -467,6 +474,10 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             Ok(Event::RecordPruned { class: enumerated("class", class)?, pruning, before })
         }
         Kind::DrillEnded(run) => Ok(Event::DrillEnded(Box::new(Convert::from_proto(run)?))),
+        Kind::CertificateRevoked(e) => Convert::from_proto(e).map(Event::CertificateRevoked),
+        Kind::JoinChanged(pb::JoinChanged { agent, name, step, note }) => {
+            Ok(Event::JoinChanged { agent: AgentId(agent), name, step: enumerated("step", step)?, note })
+        }
         Kind::DrillSigned(pb::DrillSigned { run, comment }) => {
             Ok(Event::DrillSigned { run, comment })
         }

@@ -200,6 +200,7 @@ fn to_kind(command: &Command) -> Kind {
             Kind::ChangeRetention(super::retention::change(change, reason))
         }
         Command::ReportRetention(report) => Kind::ReportRetention(report.to_proto()),
+        Command::ChangeCredentials(change) => Kind::ChangeCredentials(change.to_proto()),
         Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
         Command::ChangeSealing(change) => Kind::ChangeSealing(change.to_proto()),
         Command::ChangeAccess(change) => Kind::ChangeAccess(change.to_proto()),
@@ -440,6 +441,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         }
         Kind::ChangeRetention(change) => super::retention_command(change),
         Kind::ReportRetention(report) => Convert::from_proto(report).map(Command::ReportRetention),
+        Kind::ChangeCredentials(change) => Convert::from_proto(change).map(Command::ChangeCredentials),
         Kind::ChangeDrill(change) => Convert::from_proto(change).map(Command::ChangeDrill),
         Kind::ChangeSealing(change) => Convert::from_proto(change).map(Command::ChangeSealing),
         Kind::ChangeAccess(change) => Convert::from_proto(change).map(Command::ChangeAccess),
@@ -560,6 +562,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::RecordPlan(_) => "record_plan",
         Kind::ChangeRetention(_) => "change_retention",
         Kind::ReportRetention(_) => "report_retention",
+        Kind::ChangeCredentials(_) => "change_credentials",
         Kind::ChangeDrill(_) => "change_drill",
         Kind::ChangeSealing(_) => "change_sealing",
         Kind::ChangeAccess(_) => "change_access",

@@ -13,6 +13,7 @@ mod check;
 mod command;
 mod convergence;
 mod copied;
+mod credentials;
 mod drill;
 mod elevation;
 mod guidance;

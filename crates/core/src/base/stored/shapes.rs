@@ -214,11 +214,14 @@ const SHAPES: &[Shape] = shapes! {
         ReplaySpool @14
         Attest @14
         ChangeRetention @14 { change reason } ReportRetention @14
-        ChangeSealing @14 ChangeAccess @14 ]
+        ChangeSealing @14 ChangeAccess @14
+        ChangeCredentials @14 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
     Copied { index at serial from mname zone }
+    CredentialChange [ Revoke { certificates if_revision } Invite Cancel { name } Claim { digest claim } Finish { digest problem } ]
+    Credentials { revoked revision tokens due }
     Declaration [ Zone Service Resource ]
     DeclaredEscalation { after receiver }
     DeclaredRoute { matchers continue receiver group_by group_wait group_interval repeat_interval quiet escalation
@@ -283,7 +286,8 @@ const SHAPES: &[Shape] = shapes! {
         RetentionChanged @14 { news reason } AuditPruned @14 RecordPruned @14 { class pruning before }
         SealingKeyUsed @14 { key } SecretsResealed @14 { key names } AccessChanged @14 LockdownBegan @14
         LockdownEnded @14 { incident reason }
-        GroupRestored @14 ]
+        GroupRestored @14
+        CertificateRevoked @14 JoinChanged @14 { agent name step note } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -341,6 +345,9 @@ const SHAPES: &[Shape] = shapes! {
     IncidentStatus [ Investigating Identified Monitoring Resolved ]
     Indicator [ time latency events prometheus ]
     InjectedFault { drill endpoints until }
+    Invitation { member voter digest parcel serial certificate_ends lasting }
+    JoinStep [ Invited Claimed Joined Ended ]
+    JoinToken { id invitation expires_at claim }
     Journey { services at_least percent weights alerts }
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
@@ -459,6 +466,7 @@ const SHAPES: &[Shape] = shapes! {
     RetentionNews [ Kept { rules needs_archive } HoldPlaced HoldReleased StreamForgotten ]
     RetentionReport [ Prune Stream Problem ]
     Revision { revision at actor reason ticket created deleted declared bytes }
+    Revocation { serial holder until reason }
     Risk [ low medium high ]
     Role { allow }
     RoleBinding { role subjects on until }
@@ -507,7 +515,8 @@ const SHAPES: &[Shape] = shapes! {
         runs @13 headroom @13 fired @13 drills @13 readiness @13
         offline @14
         retention @14
-        sealing @14 elevations @14 }
+        sealing @14 elevations @14
+        credentials @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

@@ -109,6 +109,7 @@ split_snapshot! {
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,
     alerts_dropped: u64,
+    credentials: Arc<crate::credentials::Credentials>,
     outbox: Arc<Outbox>,
     incidents: Incidents,
     retention: Arc<crate::retention::Retention>,

@@ -1,0 +1,160 @@
+//! Revoked certificates and join tokens.
+
+use holdfast_core::credentials::{
+    CredentialChange, Credentials, Invitation, JoinStep, JoinToken, Revocation,
+};
+use holdfast_core::hash::Hash;
+use holdfast_core::membership::Member;
+use holdfast_core::{AgentId, Timestamp};
+
+use super::Convert;
+use super::primitive::{enumeration, from_list, from_ms, list, ms, required};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as internal;
+use crate::pb::internal::v1::change_credentials::Change;
+use crate::pb::v1 as pb;
+
+enumeration!(JoinStep, JoinStep { Invited, Claimed, Joined, Ended });
+
+fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
+    bytes.try_into().map(Hash).map_err(|_| DecodeError::invalid(field, "must have 32 bytes"))
+}
+
+impl Convert for Revocation {
+    type Proto = pb::Revocation;
+
+    fn to_proto(&self) -> pb::Revocation {
+        let Self { serial, holder, until, reason } = self.clone();
+        pb::Revocation { serial, holder, until_ms: until.0, reason }
+    }
+
+    fn from_proto(proto: pb::Revocation) -> Result<Self, DecodeError> {
+        let pb::Revocation { serial, holder, until_ms, reason } = proto;
+        Ok(Self { serial, holder, until: Timestamp(until_ms), reason })
+    }
+}
+
+impl Convert for Invitation {
+    type Proto = pb::Invitation;
+
+    fn to_proto(&self) -> pb::Invitation {
+        pb::Invitation {
+            member: Some((AgentId(0), self.member.clone()).to_proto()),
+            voter: self.voter,
+            digest: self.digest.0.to_vec(),
+            parcel: self.parcel.clone(),
+            serial: self.serial.clone(),
+            certificate_ends_at_ms: self.certificate_ends.0,
+            lasting_ms: ms(self.lasting),
+        }
+    }
+
+    fn from_proto(proto: pb::Invitation) -> Result<Self, DecodeError> {
+        let (_, member) = required::<(AgentId, Member)>("member", proto.member)?;
+        Ok(Self {
+            member,
+            voter: proto.voter,
+            digest: hash("digest", &proto.digest)?,
+            parcel: proto.parcel,
+            serial: proto.serial,
+            certificate_ends: Timestamp(proto.certificate_ends_at_ms),
+            lasting: from_ms(proto.lasting_ms),
+        })
+    }
+}
+
+impl Convert for JoinToken {
+    type Proto = internal::JoinToken;
+
+    fn to_proto(&self) -> internal::JoinToken {
+        internal::JoinToken {
+            id: self.id.0,
+            invitation: Some(self.invitation.to_proto()),
+            expires_at_ms: self.expires_at.0,
+            claim: self.claim.map(|claim| claim.0.to_vec()),
+        }
+    }
+
+    fn from_proto(proto: internal::JoinToken) -> Result<Self, DecodeError> {
+        Ok(Self {
+            id: AgentId(proto.id),
+            invitation: required("invitation", proto.invitation)?,
+            expires_at: Timestamp(proto.expires_at_ms),
+            claim: proto.claim.map(|claim| hash("claim", &claim)).transpose()?,
+        })
+    }
+}
+
+impl Convert for Credentials {
+    type Proto = internal::Credentials;
+
+    fn to_proto(&self) -> internal::Credentials {
+        internal::Credentials {
+            revoked: self.revoked.values().map(Convert::to_proto).collect(),
+            revision: self.revision,
+            tokens: self.tokens.values().map(Convert::to_proto).collect(),
+            due_ms: self.due.map(|due| due.0),
+        }
+    }
+
+    fn from_proto(proto: internal::Credentials) -> Result<Self, DecodeError> {
+        let revoked: Vec<Revocation> = from_list("revoked", proto.revoked)?;
+        let tokens: Vec<JoinToken> = from_list("tokens", proto.tokens)?;
+        let named = |token: JoinToken| (token.invitation.member.name.clone(), token);
+        Ok(Self {
+            revoked: revoked.into_iter().map(|one| (one.serial.clone(), one)).collect(),
+            revision: proto.revision,
+            tokens: tokens.into_iter().map(named).collect(),
+            due: proto.due_ms.map(Timestamp),
+        })
+    }
+}
+
+/// The credentials in a snapshot; absent while nothing was ever revoked and no token is open.
+pub(super) fn state(credentials: &Credentials) -> Option<internal::Credentials> {
+    (*credentials != Credentials::default()).then(|| credentials.to_proto())
+}
+
+impl Convert for CredentialChange {
+    type Proto = internal::ChangeCredentials;
+
+    fn to_proto(&self) -> internal::ChangeCredentials {
+        let change = match self {
+            Self::Revoke { certificates, if_revision } => {
+                Change::Revoke(internal::RevokeCertificates {
+                    certificates: list(certificates),
+                    if_revision: *if_revision,
+                })
+            }
+            Self::Invite(invitation) => Change::Invite(invitation.to_proto()),
+            Self::Cancel { name } => Change::Cancel(name.clone()),
+            Self::Claim { digest, claim } => Change::Claim(internal::ClaimToken {
+                digest: digest.0.to_vec(),
+                claim: claim.0.to_vec(),
+            }),
+            Self::Finish { digest, problem } => Change::Finish(internal::FinishJoin {
+                digest: digest.0.to_vec(),
+                problem: problem.clone(),
+            }),
+        };
+        internal::ChangeCredentials { change: Some(change) }
+    }
+
+    fn from_proto(proto: internal::ChangeCredentials) -> Result<Self, DecodeError> {
+        Ok(match proto.change.ok_or_else(|| DecodeError::missing("change"))? {
+            Change::Revoke(revoke) => Self::Revoke {
+                certificates: from_list("certificates", revoke.certificates)?,
+                if_revision: revoke.if_revision,
+            },
+            Change::Invite(invitation) => Self::Invite(Invitation::from_proto(invitation)?),
+            Change::Cancel(name) => Self::Cancel { name },
+            Change::Claim(claim) => Self::Claim {
+                digest: hash("digest", &claim.digest)?,
+                claim: hash("claim", &claim.claim)?,
+            },
+            Change::Finish(finish) => {
+                Self::Finish { digest: hash("digest", &finish.digest)?, problem: finish.problem }
+            }
+        })
+    }
+}
