@@ -7,20 +7,22 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use holdfast_core::{Timestamp, pem};
+use holdfast_core::{ActorKind, Timestamp, pem};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    KeyUsagePurpose, SanType, SerialNumber,
+    KeyUsagePurpose, PublicKeyData, SanType, SerialNumber, SubjectPublicKeyInfo,
 };
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+use crate::tls::CertificateFacts;
+
 /// The longest validity, in days: a hundred years.
 pub const MAX_VALIDITY_DAYS: u32 = 36_500;
-/// Certificates begin a little before they are issued, for clocks that are behind.
-const BACKDATED: Duration = Duration::from_secs(300);
+/// Certificates begin an hour before they are issued, for clocks that are behind.
+const BACKDATED: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// What a certificate entitles to.
@@ -88,8 +90,8 @@ pub enum CaError {
     Authority(String),
     /// It has ended.
     #[error(
-        "the authority's certificate ended at {0}, and nobody takes what it signs; `holdfast ca init` makes a new one, which needs new \
-         certificates for all"
+        "the authority's certificate ended at {0}, and nobody takes what it signs; `holdfast ca rotate` replaces it and all \
+         certificates"
     )]
     Ended(Timestamp),
     /// A name cannot stand in a certificate.
@@ -126,9 +128,19 @@ impl std::fmt::Debug for Authority {
 impl Authority {
     /// Makes an authority for a cluster. Errors: the name or the validity is not possible.
     pub fn create(cluster: &str, now: Timestamp, days: u32) -> Result<Self, CaError> {
+        Self::named(cluster, &format!("holdfast CA {cluster}"), now, days)
+    }
+
+    /// Makes the authority that replaces this one, under a name of its own. Errors: the validity is not possible.
+    pub fn successor(&self, now: Timestamp, days: u32) -> Result<Self, CaError> {
+        let mark = data_encoding::HEXLOWER.encode(&serial()?.to_bytes()[..4]);
+        Self::named(&self.cluster, &format!("holdfast CA {mark} {:.43}", self.cluster), now, days)
+    }
+
+    fn named(cluster: &str, name: &str, now: Timestamp, days: u32) -> Result<Self, CaError> {
         check_name("the cluster's name", cluster)?;
         let key = KeyPair::generate().map_err(library)?;
-        let (mut params, _) = parameters(&format!("holdfast CA {cluster}"), now, days)?;
+        let (mut params, _) = parameters(name, now, days)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(format!("spiffe://{cluster}"))?];
@@ -136,17 +148,21 @@ impl Authority {
         Ok(Self { cluster: cluster.to_owned(), cert_pem, issuer: Issuer::new(params, key) })
     }
 
-    /// Takes up an authority that was made before. Errors: the texts are not one.
+    /// Takes up an authority that was made before; of a bundle, the one with this key. Errors: the texts are not one.
     pub fn load(cert_pem: &str, key_pem: &str) -> Result<Self, CaError> {
         let wrong = |why: String| CaError::Authority(why);
         let key = KeyPair::from_pem(key_pem)
             .map_err(|error| wrong(format!("its key: {}", why_no_key(key_pem, &error))))?;
+        let bundle = CertificateFacts::all_in(cert_pem.as_bytes(), "").unwrap_or_default();
+        let own = bundle.iter().find(|one| one.public_key.ends_with(key.der_bytes()));
+        let own = own.map(CertificateFacts::pem);
+        let cert_pem = own.as_deref().unwrap_or(cert_pem);
         let der = certificate(cert_pem).map_err(|why| wrong(format!("its certificate: {why}")))?;
         let (_, parsed) = X509Certificate::from_der(&der).map_err(|e| wrong(e.to_string()))?;
         if !parsed.is_ca() {
             return Err(wrong("its certificate may not sign others".to_owned()));
         }
-        if parsed.public_key().subject_public_key.as_ref() != rcgen::PublicKeyData::der_bytes(&key)
+        if parsed.public_key().subject_public_key.as_ref() != key.der_bytes()
         {
             return Err(wrong("its key does not belong to its certificate".to_owned()));
         }
@@ -171,23 +187,43 @@ impl Authority {
         self.issuer.key().serialize_pem()
     }
 
-    /// When its own certificate ends.
-    fn ends(&self) -> Result<Timestamp, CaError> {
-        let unreadable = |why: String| CaError::Authority(why);
-        let der = certificate(&self.cert_pem).map_err(|why| unreadable(why.to_owned()))?;
-        let (_, parsed) = x509_parser::parse_x509_certificate(&der)
-            .map_err(|error| unreadable(error.to_string()))?;
-        let seconds = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
-        Ok(Timestamp(seconds.saturating_mul(1000)))
+    /// What its own certificate says. Errors: it cannot be read.
+    pub fn facts(&self) -> Result<CertificateFacts, CaError> {
+        let der = certificate(&self.cert_pem).map_err(|why| CaError::Authority(why.to_owned()))?;
+        CertificateFacts::of(&der)
+            .ok_or_else(|| CaError::Authority("its certificate is damaged".to_owned()))
     }
 
     /// Makes a key and signs a certificate for it, which ends with the authority's at the latest. Errors: a name or the
     /// validity is not possible, or the authority has ended.
     pub fn issue(&self, subject: &Subject, now: Timestamp, days: u32) -> Result<Issued, CaError> {
-        check_name("the holder's name", &subject.name)?;
         let key = KeyPair::generate().map_err(library)?;
+        let (cert_pem, expires) = self.sign(subject, &key, now, days)?;
+        Ok(Issued { cert_pem, key_pem: key.serialize_pem(), expires })
+    }
+
+    /// As [`Authority::issue`], for a public key in DER whose private key stays with its holder. Returns the certificate.
+    pub fn certify(
+        &self,
+        subject: &Subject,
+        public_key: &[u8],
+        now: Timestamp,
+        days: u32,
+    ) -> Result<String, CaError> {
+        let key = SubjectPublicKeyInfo::from_der(public_key).map_err(library)?;
+        Ok(self.sign(subject, &key, now, days)?.0)
+    }
+
+    fn sign(
+        &self,
+        subject: &Subject,
+        key: &impl PublicKeyData,
+        now: Timestamp,
+        days: u32,
+    ) -> Result<(String, Timestamp), CaError> {
+        check_name("the holder's name", &subject.name)?;
         let (mut params, mut expires) = parameters(&subject.name, now, days)?;
-        let ends = self.ends()?;
+        let ends = self.facts()?.ends;
         if ends <= now {
             return Err(CaError::Ended(ends));
         }
@@ -214,8 +250,40 @@ impl Authority {
             params.subject_alt_names.push(dns_name(name)?);
         }
         params.subject_alt_names.extend(subject.addresses.iter().map(|ip| SanType::IpAddress(*ip)));
-        let certificate = params.signed_by(&key, &self.issuer).map_err(library)?;
-        Ok(Issued { cert_pem: certificate.pem(), key_pem: key.serialize_pem(), expires })
+        let certificate = params.signed_by(key, &self.issuer).map_err(library)?;
+        Ok((certificate.pem(), expires))
+    }
+}
+
+impl Subject {
+    /// Whom a certificate is for, so that another can say the same; `None` if no certificate of ours could.
+    pub fn of(certificate: &CertificateFacts) -> Option<Self> {
+        let identity = certificate.identity.clone()?;
+        let role = match identity.kind {
+            // The subject of a new certificate has room for one group.
+            _ if identity.cluster.is_none() || identity.groups.len() > 1 => return None,
+            ActorKind::Agent => CertificateRole::Agent,
+            ActorKind::Person => CertificateRole::User,
+            ActorKind::Workload => CertificateRole::Workload,
+            ActorKind::System => return None,
+        };
+        let (_, parsed) = X509Certificate::from_der(certificate.der()).ok()?;
+        let (mut dns_names, mut addresses) = (Vec::new(), Vec::new());
+        for name in &parsed.subject_alternative_name().ok()??.value.general_names {
+            match name {
+                GeneralName::DNSName(name)
+                    if role != CertificateRole::Agent || *name != identity.name =>
+                {
+                    dns_names.push((*name).to_owned());
+                }
+                GeneralName::IPAddress(octets) => {
+                    let v4 = <[u8; 4]>::try_from(*octets).map(IpAddr::from);
+                    addresses.push(v4.or(<[u8; 16]>::try_from(*octets).map(IpAddr::from)).ok()?);
+                }
+                _ => {}
+            }
+        }
+        Some(Self { role, name: identity.name, groups: identity.groups, dns_names, addresses })
     }
 }
 

@@ -26,6 +26,7 @@ pub mod pb;
 pub mod peer;
 pub mod shares;
 pub mod tls;
+pub mod token;
 
 pub use codec::{command, entry, outcome, report, snapshot};
 pub use convert::Convert;

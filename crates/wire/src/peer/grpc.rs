@@ -24,7 +24,7 @@ use futures_util::{Stream, StreamExt as _};
 use holdfast_core::AgentId;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
-use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
+use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Status};
 use tonic_prost::ProstCodec;
 
@@ -36,7 +36,7 @@ use super::{
 };
 use crate::pb::internal::v1 as pb;
 use crate::pb::internal::v1::peer_service_client::PeerServiceClient;
-use crate::tls::ClientTls;
+use crate::tls::{ClientTls, Dialler};
 
 /// The most peers with open connections. A further peer closes the connections of another.
 const MAX_PEERS: usize = 256;
@@ -69,8 +69,8 @@ pub struct GrpcWire {
 #[derive(Debug)]
 struct Peer {
     address: String,
-    /// The TLS settings of the connections. After a renewal, new connections replace them.
-    tls: Option<Arc<ClientTlsConfig>>,
+    /// The TLS settings of the connections. After a renewal or revocation, new connections replace them.
+    tls: Option<Arc<Dialler>>,
     calls: Grpc<Channel>,
     /// The connection for messages that are too large for a line.
     bulk: Grpc<Channel>,
@@ -124,7 +124,7 @@ impl GrpcWire {
 }
 
 /// Makes a connection that is opened by its first message.
-fn channel(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Channel, WireError> {
+fn channel(address: &str, tls: Option<&Dialler>) -> Result<Channel, WireError> {
     let scheme = if tls.is_some() { "https" } else { "http" };
     let wrong = |e: tonic::transport::Error| {
         WireError::Unreachable(format!("{address:?} is not usable: {}", chain(&e)))
@@ -139,7 +139,7 @@ fn channel(address: &str, tls: Option<&ClientTlsConfig>) -> Result<Channel, Wire
         .initial_stream_window_size(STREAM_WINDOW)
         .initial_connection_window_size(CONNECTION_WINDOW);
     if let Some(tls) = tls {
-        endpoint = endpoint.tls_config(tls.clone()).map_err(wrong)?;
+        endpoint = tls.secure(endpoint).map_err(wrong)?;
     }
     Ok(endpoint.connect_lazy())
 }
@@ -309,6 +309,9 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
             text.push_str(&more);
         }
         source = cause.source();
+    }
+    if text.contains("invalid peer certificate: Revoked") {
+        return "its certificate is revoked; give it a new one with `holdfast ca renew`".to_owned();
     }
     if FOREIGN.iter().any(|why| text.contains(why)) {
         return "its certificate is not signed by the authority in our tls.ca; make all certificates of a cluster with one \

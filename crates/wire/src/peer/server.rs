@@ -35,7 +35,7 @@ use super::{
 use crate::door::{ConnectionLimits, Door, Port};
 use crate::pb::internal::v1 as pb;
 use crate::pb::internal::v1::peer_service_server::{PeerService, PeerServiceServer};
-use crate::tls::{Identity, ServerTls};
+use crate::tls::{CertificateFacts, Identity, ServerTls};
 
 /// The time between two keep-alive pings on a silent connection.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
@@ -125,13 +125,13 @@ pub async fn serve(
         .initial_connection_window_size(CONNECTION_WINDOW);
     let (closing, open) = watch::channel(());
     let peers = Peers { handler, open, places: Arc::default() };
-    let identified = tls.is_some();
+    let trust = tls.clone();
     let incoming = Door::new(listener, Port::Peers, CONNECTIONS, SILENCE).incoming();
     let service = PeerServiceServer::new(peers)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let service = InterceptedService::new(service, move |mut request: Request<()>| {
-        let entitled = Entitled::of(&request, identified).map_err(Status::permission_denied)?;
+        let entitled = Entitled::of(&request, trust.as_ref()).map_err(Status::permission_denied)?;
         request.extensions_mut().insert(entitled);
         Ok(request)
     });
@@ -153,23 +153,26 @@ struct Entitled {
     sender: Sender,
     /// The cluster of the certificate. `None` without TLS allows any cluster.
     cluster: Option<String>,
+    /// The serial of the certificate, and who knows whether it is revoked by now.
+    serial: Option<(String, ServerTls)>,
 }
 
 impl Entitled {
     /// Reads the certificate of a connection. Errors: the reason why the peer may not send
     /// messages.
     ///
-    /// `identified` requires the certificate of an agent.
-    fn of(request: &Request<()>, identified: bool) -> Result<Self, String> {
-        if !identified {
-            return Ok(Self { sender: Sender::Unproven, cluster: None });
-        }
+    /// `tls` requires the certificate of an agent.
+    fn of(request: &Request<()>, tls: Option<&ServerTls>) -> Result<Self, String> {
+        let Some(tls) = tls else {
+            return Ok(Self { sender: Sender::Unproven, cluster: None, serial: None });
+        };
         let certificates = request.peer_certs();
         let leaf = certificates.as_deref().and_then(|chain| chain.first());
         let leaf = leaf.ok_or("the connection shows no certificate")?;
         let Identity { kind, name, cluster, .. } = Identity::of(leaf).map_err(|e| e.to_string())?;
+        let serial = CertificateFacts::of(leaf).map(|facts| (facts.serial, tls.clone()));
         match kind {
-            ActorKind::Agent => Ok(Self { sender: Sender::Certified(name), cluster }),
+            ActorKind::Agent => Ok(Self { sender: Sender::Certified(name), cluster, serial }),
             _ => Err(format!(
                 "the certificate of {name} is no agent's; only agents may use the peers' port"
             )),
@@ -182,6 +185,12 @@ impl Entitled {
     }
 
     fn check(&self, head: &pb::PeerMessage) -> Result<(), PeerRefusal> {
+        if let Some((serial, _)) = self.serial.as_ref().filter(|(one, tls)| tls.has_revoked(one)) {
+            let why = format!(
+                "the sender's certificate {serial} is revoked; give it a new one with `holdfast ca renew`"
+            );
+            return Err(PeerRefusal::new(RefusalReason::Denied, why));
+        }
         match &self.cluster {
             Some(cluster) if *cluster != head.cluster => {
                 let why = format!(

@@ -1,27 +1,33 @@
-//! Certificates that are renewed while connections go on.
+//! Certificates that are renewed and revoked while connections go on.
 //!
 //! ```text
 //! TlsMaterial ─▶ LiveTls ──renew──▶ server: every handshake from then on    client: every connection from then on
+//!     serials ─▶         ──revoke─▶ server: every request and connection    client: every connection from then on
 //! ```
 //!
-//! A connection keeps what its handshake showed, so a renewal ends none. Whoever dials asks [`ClientTls::current`] each time
-//! that it needs a connection.
+//! A connection keeps what its handshake showed, so a renewal ends none whose authority stays. Whoever dials asks
+//! [`ClientTls::current`] each time that it needs a connection.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use rustls::ServerConfig;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
-use tonic::transport::ClientTlsConfig;
+use tokio::time::{Instant, timeout_at};
+use tokio_rustls::LazyConfigAcceptor;
+use tonic::transport::{ClientTlsConfig, Endpoint};
 
-use super::TlsMaterial;
 use super::material::HANDSHAKE_TIMEOUT;
+use super::trust::{Secured, Seen, Trust, Unrevoked};
+use super::{CertificateFacts, JoinDesk, TlsMaterial, join};
+use crate::pb::v1::SeenClient;
 
 /// The pause after an accept that failed, as for want of descriptors: what waits keeps the listener readable.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
@@ -29,44 +35,98 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(10);
 /// Both sides' configurations, and the way to renew them.
 #[derive(Debug)]
 pub struct LiveTls {
-    material: watch::Sender<TlsMaterial>,
-    server: watch::Sender<Arc<ServerConfig>>,
-    client: watch::Sender<Arc<ClientTlsConfig>>,
+    trust: watch::Sender<Trust>,
+    client: watch::Sender<Arc<Dialler>>,
+    seen: Arc<Seen>,
 }
 
 /// What a server shows and asks for, now.
 #[derive(Debug, Clone)]
-pub struct ServerTls(watch::Receiver<Arc<ServerConfig>>);
+pub struct ServerTls {
+    source: Source,
+    desk: Option<Arc<dyn JoinDesk>>,
+}
+
+#[derive(Debug, Clone)]
+enum Source {
+    /// A server that judges certificates in the handshake alone, if at all.
+    Plain(watch::Receiver<Arc<ServerConfig>>),
+    Live(watch::Receiver<Trust>, Arc<Seen>),
+}
 
 /// What a client shows and expects, now.
 #[derive(Debug, Clone)]
-pub struct ClientTls(watch::Receiver<Arc<ClientTlsConfig>>);
+pub struct ClientTls(watch::Receiver<Arc<Dialler>>);
+
+/// What a client shows and expects in one connection.
+#[derive(Debug)]
+pub(crate) struct Dialler {
+    config: ClientTlsConfig,
+    /// Judges servers in place of the authorities in `config`.
+    verifier: Option<Arc<dyn ServerCertVerifier>>,
+}
+
+impl Dialler {
+    fn of(Trust { material, revoked }: &Trust) -> Arc<Self> {
+        Arc::new(match material.client_parts() {
+            Some((config, usual)) => {
+                let verifier = Unrevoked { usual, revoked: revoked.clone() };
+                Self { config, verifier: Some(Arc::new(verifier)) }
+            }
+            // Without an authority it takes no server.
+            None => Self { config: ClientTlsConfig::new(), verifier: None },
+        })
+    }
+
+    /// Has an endpoint connect in this way.
+    pub(crate) fn secure(&self, endpoint: Endpoint) -> Result<Endpoint, tonic::transport::Error> {
+        match self.verifier.clone() {
+            Some(verifier) => endpoint.tls_config_with_verifier(self.config.clone(), verifier),
+            None => endpoint.tls_config(self.config.clone()),
+        }
+    }
+}
 
 impl LiveTls {
     /// Begins with this.
     pub fn new(material: TlsMaterial) -> Self {
-        Self {
-            server: watch::Sender::new(material.server_config()),
-            client: watch::Sender::new(Arc::new(material.client(None))),
-            material: watch::Sender::new(material),
-        }
+        let trust = Trust { material, revoked: Arc::default() };
+        let client = watch::Sender::new(Dialler::of(&trust));
+        Self { trust: watch::Sender::new(trust), client, seen: Arc::default() }
     }
 
     /// From here on, new connections are made with this.
     pub fn renew(&self, material: TlsMaterial) {
-        self.server.send_replace(material.server_config());
-        self.client.send_replace(Arc::new(material.client(None)));
-        self.material.send_replace(material);
+        self.change(|trust| trust.material = material);
+    }
+
+    /// From here on, the certificates with these serials are refused, and no others.
+    pub fn revoke(&self, serials: BTreeSet<String>) {
+        if *self.revoked() != serials {
+            self.change(|trust| trust.revoked = Arc::new(serials));
+        }
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Trust)) {
+        self.trust.send_modify(|trust| {
+            change(trust);
+            self.client.send_replace(Dialler::of(trust));
+        });
+    }
+
+    /// The serials that are refused.
+    pub fn revoked(&self) -> Arc<BTreeSet<String>> {
+        self.trust.borrow().revoked.clone()
     }
 
     /// What is in use.
     pub fn material(&self) -> TlsMaterial {
-        self.material.borrow().clone()
+        self.trust.borrow().material.clone()
     }
 
     /// For servers.
     pub fn server(&self) -> ServerTls {
-        ServerTls(self.server.subscribe())
+        ServerTls { source: Source::Live(self.trust.subscribe(), self.seen.clone()), desk: None }
     }
 
     /// For clients.
@@ -77,7 +137,7 @@ impl LiveTls {
 
 impl ClientTls {
     /// What a new connection is made with.
-    pub fn current(&self) -> Arc<ClientTlsConfig> {
+    pub(crate) fn current(&self) -> Arc<Dialler> {
         self.0.borrow().clone()
     }
 }
@@ -85,19 +145,50 @@ impl ClientTls {
 impl From<ClientTlsConfig> for ClientTls {
     /// One that stays.
     fn from(config: ClientTlsConfig) -> Self {
-        Self(watch::Sender::new(Arc::new(config)).subscribe())
+        Self(watch::Sender::new(Arc::new(Dialler { config, verifier: None })).subscribe())
     }
 }
 
 impl ServerTls {
     /// One that stays.
     pub(super) fn fixed(config: Arc<ServerConfig>) -> Self {
-        Self(watch::Sender::new(config).subscribe())
+        Self::following(watch::Sender::new(config).subscribe())
     }
 
     /// One that is renewed elsewhere.
     pub(super) fn following(config: watch::Receiver<Arc<ServerConfig>>) -> Self {
-        Self(config)
+        Self { source: Source::Plain(config), desk: None }
+    }
+
+    /// The same, and machines without a certificate can redeem join tokens at this desk.
+    #[must_use]
+    pub fn with_desk(self, desk: Arc<dyn JoinDesk>) -> Self {
+        Self { desk: Some(desk), ..self }
+    }
+
+    /// What is in use, if it comes from a [`LiveTls`].
+    pub fn material(&self) -> Option<TlsMaterial> {
+        let Source::Live(trust, _) = &self.source else { return None };
+        Some(trust.borrow().material.clone())
+    }
+
+    /// The users and workloads that have connected.
+    pub fn clients(&self) -> Vec<SeenClient> {
+        let Source::Live(trust, seen) = &self.source else { return Vec::new() };
+        let material = trust.borrow().material.clone();
+        seen.clients(material.authorities())
+    }
+
+    /// Whether the certificate with this serial is revoked.
+    pub fn has_revoked(&self, serial: &str) -> bool {
+        matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.contains(serial))
+    }
+
+    /// What a certificate in DER says of itself, if it is revoked.
+    pub fn revoked(&self, certificate: &[u8]) -> Option<CertificateFacts> {
+        let Source::Live(trust, _) = &self.source else { return None };
+        let revoked = Some(trust.borrow().revoked.clone()).filter(|all| !all.is_empty())?;
+        CertificateFacts::of(certificate).filter(|facts| revoked.contains(&facts.serial))
     }
 
     /// The connections that come in and complete a handshake, in the order in which they do. Each shows what is in use
@@ -105,7 +196,7 @@ impl ServerTls {
     pub fn secure<IO>(
         self,
         incoming: impl Stream<Item = io::Result<IO>> + Send + 'static,
-    ) -> impl Stream<Item = io::Result<TlsStream<IO>>> + Send
+    ) -> impl Stream<Item = io::Result<Secured<IO>>> + Send
     where
         IO: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
@@ -121,7 +212,7 @@ impl ServerTls {
                         }
                     }
                     connection = incoming.next() => match connection {
-                        Some(Ok(connection)) => drop(handshakes.spawn(tls.accept(connection))),
+                        Some(Ok(connection)) => drop(handshakes.spawn(tls.clone().accept(connection))),
                         Some(Err(_)) => tokio::time::sleep(ACCEPT_PAUSE).await,
                         None if handshakes.is_empty() => return None,
                         None => {}
@@ -131,14 +222,30 @@ impl ServerTls {
         })
     }
 
-    fn accept<IO>(&self, connection: IO) -> impl Future<Output = Option<TlsStream<IO>>> + use<IO>
-    where
-        IO: AsyncRead + AsyncWrite + Unpin,
-    {
-        let acceptor = TlsAcceptor::from(self.0.borrow().clone());
-        async move {
-            let handshake = acceptor.accept(connection);
-            tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.ok()?.ok()
+    async fn accept<IO: AsyncRead + AsyncWrite + Unpin>(
+        self,
+        connection: IO,
+    ) -> Option<Secured<IO>> {
+        let until = Instant::now() + HANDSHAKE_TIMEOUT;
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), connection);
+        let start = timeout_at(until, hello).await.ok()?.ok()?;
+        let (trust, seen) = match self.source {
+            Source::Live(trust, seen) => (trust, seen),
+            Source::Plain(config) => {
+                let config = config.borrow().clone();
+                let stream = timeout_at(until, start.into_stream(config)).await.ok()?.ok()?;
+                return Some(Secured::lasting(stream));
+            }
+        };
+        let material = trust.borrow().material.clone();
+        let joins =
+            start.client_hello().alpn().is_some_and(|mut all| all.any(|one| one == join::PROTOCOL));
+        if let Some(desk) = self.desk.filter(|_| joins) {
+            join::answer(start, &material, &*desk).await;
+            return None;
         }
+        let handshake = start.into_stream(material.server_config());
+        let stream = timeout_at(until, handshake).await.ok()?.ok()?;
+        Some(Secured::watched(stream, material, trust, &seen))
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::{Timestamp, pem};
+use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
@@ -17,7 +18,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Identity as TonicIdentity};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
 
-use super::{Identity, ServerTls, TlsError};
+use super::{CertificateFacts, Identity, ServerTls, TlsError};
 
 /// What some editors put before a text.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
@@ -42,8 +43,14 @@ pub struct TlsMaterial {
     pub(super) key_pem: Vec<u8>,
     ca_pem: Vec<u8>,
     server: Arc<ServerConfig>,
+    verifier: Arc<dyn ClientCertVerifier>,
     identity: Identity,
     expires: Timestamp,
+    certificate: Arc<CertificateFacts>,
+    /// Those of the bundle that had not ended when it was read.
+    authorities: Arc<[CertificateFacts]>,
+    /// The one of them that vouches for the certificate.
+    signer: Arc<CertificateFacts>,
 }
 
 impl std::fmt::Debug for TlsMaterial {
@@ -93,24 +100,73 @@ impl TlsMaterial {
         let chain = certificates(&cert_pem, &names.cert)?;
         let roots = certificates(&ca_pem, &names.ca)?;
         let key = private_key(&key_pem, &names.key)?;
-        let mut authorities_end = Timestamp(0);
-        for root in &roots {
-            let ends = check_validity(root, &names.ca, now).map_err(|error| match error {
-                TlsError::Expired { file, expired } => TlsError::AuthorityEnded { file, expired },
-                other => other,
-            })?;
-            authorities_end = authorities_end.max(ends);
-        }
-        // Without its authority nobody takes it.
-        let expires = check_validity(&chain[0], &names.cert, now)?.min(authorities_end);
+        let signs = |root: &&CertificateDer<'static>| {
+            check_signer(&chain, std::slice::from_ref(*root), names, now).is_ok()
+        };
+        // An authority that has ended or not begun matters only if the certificate has no other.
+        check_some_authority(roots.iter(), names, now)?;
+        check_some_authority(roots.iter().filter(signs), names, now)?;
+        let ends = check_validity(&chain[0], &names.cert, now)?;
         check_version(&chain[0], &names.cert)?;
         check_pair(chain.clone(), key.clone_key(), names)?;
+        let mut authorities = CertificateFacts::all_in(&ca_pem, &names.ca)?;
+        authorities.retain(|authority| now <= authority.ends);
+        let roots: Vec<_> = authorities.iter().map(|one| one.der().to_vec().into()).collect();
         let verifier = check_signer(&chain, &roots, names, now)?;
+        let signers = authorities.iter().zip(&roots).filter(|(_, root)| signs(root));
+        let signer = signers.map(|(one, _)| one).max_by_key(|one| one.ends);
+        let signer = Arc::new(signer.unwrap_or(&authorities[0]).clone());
         let identity = Identity::of(&chain[0])
             .map_err(|why| TlsError::Identity { file: names.cert.clone(), why })?;
-        let server = server_config(verifier, chain, key)
+        let server = server_config(verifier.clone(), chain, key)
             .map_err(|error| TlsError::Key { file: names.key.clone(), why: error.to_string() })?;
-        Ok(Self { cert_pem, key_pem, ca_pem, server, identity, expires })
+        Ok(Self {
+            certificate: Arc::new(CertificateFacts::all_in(&cert_pem, &names.cert)?.remove(0)),
+            ca_pem: authorities.iter().map(CertificateFacts::pem).collect::<String>().into(),
+            authorities: authorities.into(),
+            // Without its authority nobody takes it.
+            expires: ends.min(signer.ends),
+            cert_pem,
+            key_pem,
+            server,
+            verifier,
+            identity,
+            signer,
+        })
+    }
+
+    /// The certificate.
+    pub fn certificate(&self) -> &CertificateFacts {
+        &self.certificate
+    }
+
+    /// The trusted authorities.
+    pub fn authorities(&self) -> &[CertificateFacts] {
+        &self.authorities
+    }
+
+    /// The authority that vouches for the certificate.
+    pub fn signer(&self) -> &CertificateFacts {
+        &self.signer
+    }
+
+    /// Whether a handshake at that time would take this chain.
+    pub(super) fn accepts(&self, chain: &[CertificateDer<'_>], at: UnixTime) -> bool {
+        let verify = |(leaf, others)| self.verifier.verify_client_cert(leaf, others, at);
+        chain.split_first().is_some_and(|chain| verify(chain).is_ok())
+    }
+
+    /// The two halves of [`TlsMaterial::client`], for a client that asks more of servers.
+    pub(super) fn client_parts(&self) -> Option<(ClientTlsConfig, Arc<WebPkiServerVerifier>)> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(self.authorities.iter().map(|one| one.der().into()));
+        let verifier = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider());
+        Some((self.shown(), verifier.build().ok()?))
+    }
+
+    fn shown(&self) -> ClientTlsConfig {
+        let identity = TonicIdentity::from_pem(&self.cert_pem, &self.key_pem);
+        ClientTlsConfig::new().identity(identity).timeout(HANDSHAKE_TIMEOUT)
     }
 
     /// Whom the certificate names.
@@ -155,10 +211,7 @@ impl TlsMaterial {
     /// For clients: shows our certificate, and expects one of our authorities' that names the address dialled, or
     /// `server_name` where given.
     pub fn client(&self, server_name: Option<&str>) -> ClientTlsConfig {
-        let config = ClientTlsConfig::new()
-            .identity(TonicIdentity::from_pem(&self.cert_pem, &self.key_pem))
-            .ca_certificate(Certificate::from_pem(&self.ca_pem))
-            .timeout(HANDSHAKE_TIMEOUT);
+        let config = self.shown().ca_certificate(Certificate::from_pem(&self.ca_pem));
         match server_name {
             Some(name) => config.domain_name(name),
             None => config,
@@ -250,6 +303,19 @@ pub(super) fn check_validity(
         return Err(TlsError::Expired { file: file.to_owned(), expired: expires });
     }
     Ok(expires)
+}
+
+/// Errors: there are authorities, and none is within its time.
+fn check_some_authority<'a>(
+    authorities: impl Iterator<Item = &'a CertificateDer<'static>>,
+    names: &Names,
+    now: Timestamp,
+) -> Result<(), TlsError> {
+    let checked = authorities.map(|one| check_validity(one, &names.ca, now).map(drop));
+    checked.reduce(Result::or).unwrap_or(Ok(())).map_err(|error| match error {
+        TlsError::Expired { file, expired } => TlsError::AuthorityEnded { file, expired },
+        other => other,
+    })
 }
 
 /// Errors: extensions, by which others judge a certificate, came with version 3.

@@ -6,19 +6,26 @@
 //!
 //! What it does not do: watch files. Whoever sees new ones loads them and renews what is in use ([`LiveTls`]).
 
+mod facts;
 mod identity;
+mod join;
 mod live;
 mod material;
 mod open;
 mod signature;
+mod trust;
 
 use std::path::PathBuf;
 
+pub use facts::CertificateFacts;
 pub use identity::{Identity, IdentityError};
+pub use join::{JoinDesk, redeem_token};
+pub(crate) use live::Dialler;
 pub use live::{ClientTls, LiveTls, ServerTls};
 pub use material::{TlsFiles, TlsMaterial};
 pub use open::OpenTls;
 pub use signature::DocumentSignature;
+pub use trust::Secured;
 
 /// Why files do not make a TLS configuration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +63,7 @@ pub enum TlsError {
     },
     /// A certificate is past its end.
     #[error(
-        "the certificate in {file} expired at {expired}; issue a new one with `holdfast ca issue`"
+        "the certificate in {file} expired at {expired}; make a new one with `holdfast ca renew` or `holdfast ca issue`"
     )]
     Expired {
         /// The file.
@@ -66,8 +73,8 @@ pub enum TlsError {
     },
     /// An authority's certificate is past its end, and with it all that it signed.
     #[error(
-        "the authority in {file} ended at {expired}, and nobody takes what it signed; make a new one with `holdfast ca init`, and with it \
-         new certificates for all"
+        "the authority in {file} ended at {expired}, and nobody takes what it signed; replace it and all certificates with \
+         `holdfast ca rotate`"
     )]
     AuthorityEnded {
         /// The file.

@@ -1,0 +1,204 @@
+//! The way by which a machine without a certificate redeems a join token, at the API's port.
+//!
+//! ```text
+//! machine ── TLS 1.3, ALPN holdfast-join/1 ──▶ agent: shows its certificate and its authorities
+//!         ── proof (32 bytes), claim (32) ───▶ JoinDesk
+//!         ◀─ length (4), JoinReply ───────────
+//! ```
+//!
+//! The machine says nothing before it has seen an agent of the authority that the token pins. Such
+//! a connection never reaches gRPC: it carries 64 bytes within the time of a handshake, and ends.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use holdfast_core::hash::Hash;
+use holdfast_core::{ActorKind, Timestamp};
+use prost::Message as _;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, ServerConfig,
+    SignatureScheme,
+};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::{StartHandshake, TlsConnector};
+
+use super::material::{
+    HANDSHAKE_TIMEOUT, Names, certificates, check_signer, private_key, provider,
+};
+use super::{Identity, TlsMaterial};
+use crate::pb::internal::v1::{JoinGrant, JoinRefusal, JoinReply};
+use crate::token::JoinSecret;
+
+/// The protocol that a machine names in its handshake.
+pub(super) const PROTOCOL: &[u8] = b"holdfast-join/1";
+/// Largest reply, in bytes.
+const LARGEST_REPLY: u32 = 1024 * 1024;
+/// Time for a whole exchange.
+const PATIENCE: Duration = Duration::from_secs(15);
+
+/// Decides about tokens.
+#[async_trait]
+pub trait JoinDesk: std::fmt::Debug + Send + Sync + 'static {
+    /// Redeems the token that the state knows by `digest`, for the machine with this claim.
+    async fn redeem(&self, digest: Hash, claim: Hash) -> Result<JoinGrant, JoinRefusal>;
+}
+
+/// Answers one machine; `None` if it did not hear the answer.
+pub(super) async fn answer<IO: AsyncRead + AsyncWrite + Unpin>(
+    start: StartHandshake<IO>,
+    material: &TlsMaterial,
+    desk: &dyn JoinDesk,
+) -> Option<()> {
+    let config = server_config(material)?;
+    let (mut proof, mut claim) = ([0; 32], [0; 32]);
+    let asked = async {
+        let mut stream = start.into_stream(config).await.ok()?;
+        stream.read_exact(&mut proof).await.ok()?;
+        stream.read_exact(&mut claim).await.ok()?;
+        Some(stream)
+    };
+    let mut stream = timeout(HANDSHAKE_TIMEOUT, asked).await.ok()??;
+    let reply = match desk.redeem(Hash::of(&proof), Hash::of(&claim)).await {
+        Ok(grant) => JoinReply { grant: Some(grant), refusal: None },
+        Err(refusal) => JoinReply { grant: None, refusal: Some(refusal) },
+    };
+    let reply = reply.encode_to_vec();
+    let told = async {
+        stream.write_u32(u32::try_from(reply.len()).ok()?).await.ok()?;
+        stream.write_all(&reply).await.ok()?;
+        stream.shutdown().await.ok()
+    };
+    timeout(HANDSHAKE_TIMEOUT, told).await.ok()?
+}
+
+fn server_config(material: &TlsMaterial) -> Option<Arc<ServerConfig>> {
+    let mut chain = certificates(&material.cert_pem, "").ok()?;
+    chain.extend(material.authorities().iter().map(|one| CertificateDer::from(one.der().to_vec())));
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .ok()?
+        .with_no_client_auth()
+        .with_single_cert(chain, private_key(&material.key_pem, "").ok()?)
+        .ok()?;
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    config.send_tls13_tickets = 0;
+    Some(Arc::new(config))
+}
+
+/// Redeems a token at an agent's API. `claim` is the machine's own secret, and the same in each try.
+///
+/// Errors: the agent's refusal, or why it was not asked.
+pub async fn redeem_token(
+    address: SocketAddr,
+    token: &JoinSecret,
+    claim: &[u8; 32],
+) -> Result<JoinGrant, JoinRefusal> {
+    let asked = timeout(PATIENCE, ask(address, token, claim)).await;
+    let reply = asked.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into()));
+    match reply.map_err(|error| unanswered(address, &error))? {
+        JoinReply { grant: Some(grant), .. } => Ok(grant),
+        JoinReply { refusal, .. } => Err(refusal.unwrap_or_default()),
+    }
+}
+
+async fn ask(
+    address: SocketAddr,
+    token: &JoinSecret,
+    claim: &[u8; 32],
+) -> std::io::Result<JoinReply> {
+    let mut config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(std::io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Pinned(token.pin())))
+        .with_no_client_auth();
+    config.alpn_protocols = vec![PROTOCOL.to_vec()];
+    let connection = TcpStream::connect(address).await?;
+    let connector = TlsConnector::from(Arc::new(config));
+    let mut stream = connector.connect(ServerName::from(address.ip()), connection).await?;
+    stream.write_all(&[token.proof(), *claim].concat()).await?;
+    stream.flush().await?;
+    let length = stream.read_u32().await?;
+    if length > LARGEST_REPLY {
+        return Err(std::io::Error::other("its answer is too large"));
+    }
+    let mut reply = vec![0; length as usize];
+    stream.read_exact(&mut reply).await?;
+    JoinReply::decode(reply.as_slice()).map_err(std::io::Error::other)
+}
+
+fn unanswered(address: SocketAddr, error: &std::io::Error) -> JoinRefusal {
+    let of_tls = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    let port = "name an agent's listen.api, as `holdfast cluster status` shows it";
+    let (problem, next_step) = match of_tls {
+        Some(rustls::Error::InvalidCertificate(_)) => (
+            "it shows no valid agent's certificate of the token's authority, so it was not told the token"
+                .to_owned(),
+            "check the address and this machine's clock; after `holdfast ca rotate`, make a new token",
+        ),
+        Some(rustls::Error::AlertReceived(AlertDescription::NoApplicationProtocol)) => {
+            ("this port takes no tokens".to_owned(), port)
+        }
+        _ => (error.to_string(), port),
+    };
+    let problem = format!("cannot join at {address}: {problem}");
+    JoinRefusal { problem, next_step: next_step.to_owned(), again: of_tls.is_none() }
+}
+
+/// Takes agents of the authority with this fingerprint, at whatever address.
+#[derive(Debug)]
+struct Pinned(Hash);
+
+impl ServerCertVerifier for Pinned {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        others: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let shown = std::iter::once(leaf.clone().into_owned());
+        let shown = shown.chain(others.iter().map(|one| one.clone().into_owned()));
+        let (pinned, chain): (Vec<_>, Vec<_>) = shown.partition(|one| Hash::of(one) == self.0);
+        let names = Names { cert: String::new(), key: String::new(), ca: String::new() };
+        let now = Timestamp(now.as_secs().saturating_mul(1000));
+        let is_agent = Identity::of(leaf).is_ok_and(|identity| identity.kind == ActorKind::Agent);
+        let is_first = chain.first().is_some_and(|first| first.as_ref() == leaf.as_ref());
+        match is_agent && is_first && check_signer(&chain, &pinned, &names, now).is_ok() {
+            true => Ok(ServerCertVerified::assertion()),
+            false => Err(CertificateError::UnknownIssuer.into()),
+        }
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let known = provider().signature_verification_algorithms;
+        verify_tls12_signature(message, certificate, signature, &known)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        let known = provider().signature_verification_algorithms;
+        verify_tls13_signature(message, certificate, signature, &known)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        provider().signature_verification_algorithms.supported_schemes()
+    }
+}

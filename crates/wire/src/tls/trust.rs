@@ -1,0 +1,227 @@
+//! Whom an agent trusts now: its authorities, less the revoked certificates.
+//!
+//! A handshake does not look at revocations, so that each request can be refused with its reason.
+//! But no connection outlasts the trust in its certificate by more than [`LAST_WORDS`]. This also
+//! holds when its authority leaves the bundle. A certificate that merely ends closes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
+use holdfast_core::{ActorKind, Timestamp};
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::{CertificateError, DigitallySignedStruct, SignatureScheme};
+use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::watch;
+use tokio_rustls::server::TlsStream;
+use tonic::transport::server::Connected;
+
+use super::{CertificateFacts, TlsMaterial};
+use crate::pb::v1 as pb;
+
+/// Time in which a connection that is no longer trusted can still hear why.
+const LAST_WORDS: Duration = Duration::from_secs(1);
+/// Most clients whose last connection is remembered; the oldest goes first.
+const MOST_SEEN: usize = 1024;
+
+/// Serials of revoked certificates.
+pub(super) type Serials = Arc<BTreeSet<String>>;
+
+/// Whom an agent trusts.
+#[derive(Debug, Clone)]
+pub(super) struct Trust {
+    pub(super) material: TlsMaterial,
+    pub(super) revoked: Serials,
+}
+
+/// The last connection of each user and workload.
+#[derive(Debug, Default)]
+pub(super) struct Seen(Mutex<BTreeMap<String, (Timestamp, CertificateFacts)>>);
+
+impl Seen {
+    fn note(&self, facts: &CertificateFacts, at: UnixTime) {
+        if facts.identity.as_ref().is_none_or(|identity| identity.kind == ActorKind::Agent) {
+            return;
+        }
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.insert(facts.holder.clone(), (Timestamp(at.as_secs() * 1000), facts.clone()));
+        if seen.len() > MOST_SEEN {
+            let oldest = seen.iter().min_by_key(|(_, (at, _))| *at).map(|(name, _)| name.clone());
+            seen.remove(&oldest.unwrap_or_default());
+        }
+    }
+
+    /// The clients, each with the one of these authorities that signed its certificate.
+    pub(super) fn clients(&self, authorities: &[CertificateFacts]) -> Vec<pb::SeenClient> {
+        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let client = |(at, facts): (Timestamp, CertificateFacts)| {
+            let signer = authorities.iter().find(|authority| facts.is_signed_by(authority));
+            pb::SeenClient { certificate: Some(facts.info(signer)), connected_at_ms: at.0 }
+        };
+        seen.into_values().map(client).collect()
+    }
+}
+
+/// A connection after its handshake, which fails once its certificate is no longer trusted.
+pub struct Secured<IO> {
+    stream: TlsStream<IO>,
+    /// Ends when the connection must; `None` afterwards.
+    trusted: Option<BoxFuture<'static, ()>>,
+}
+
+impl<IO> std::fmt::Debug for Secured<IO> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Secured").field("trusted", &self.trusted.is_some()).finish_non_exhaustive()
+    }
+}
+
+impl<IO> Secured<IO> {
+    /// A connection that nothing ends.
+    pub(super) fn lasting(stream: TlsStream<IO>) -> Self {
+        Self { stream, trusted: Some(std::future::pending().boxed()) }
+    }
+
+    /// A connection whose handshake was judged by the material `shaken`.
+    pub(super) fn watched(
+        stream: TlsStream<IO>,
+        shaken: TlsMaterial,
+        mut trust: watch::Receiver<Trust>,
+        seen: &Seen,
+    ) -> Self {
+        let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+        let Some(facts) = chain.first().and_then(|leaf| CertificateFacts::of(leaf)) else {
+            return Self { stream, trusted: None };
+        };
+        let at = UnixTime::now();
+        if !trust.borrow().revoked.contains(&facts.serial) {
+            seen.note(&facts, at);
+        }
+        let trusted = async move {
+            let has_ended = |now: &Trust| {
+                now.revoked.contains(&facts.serial)
+                    || now.material.authorities() != shaken.authorities()
+                        && !now.material.accepts(&chain, at)
+            };
+            let is_orphan = trust.wait_for(has_ended).await.is_err();
+            if is_orphan {
+                std::future::pending::<()>().await;
+            }
+            tokio::time::sleep(LAST_WORDS).await;
+        };
+        Self { stream, trusted: Some(trusted.boxed()) }
+    }
+
+    fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        if self.trusted.as_mut().is_some_and(|trusted| trusted.poll_unpin(context).is_pending()) {
+            return Ok(());
+        }
+        self.trusted = None;
+        Err(io::Error::new(io::ErrorKind::ConnectionAborted, "its certificate is no longer trusted"))
+    }
+}
+
+impl<IO: Connected> Connected for Secured<IO> {
+    type ConnectInfo = <TlsStream<IO> as Connected>::ConnectInfo;
+
+    fn connect_info(&self) -> Self::ConnectInfo {
+        self.stream.connect_info()
+    }
+}
+
+impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secured<IO> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        this.check(context)?;
+        Pin::new(&mut this.stream).poll_read(context, buffer)
+    }
+}
+
+impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<IO> {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        this.check(context)?;
+        Pin::new(&mut this.stream).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        this.check(context)?;
+        Pin::new(&mut this.stream).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().stream).poll_shutdown(context)
+    }
+}
+
+/// Verifies servers as usual, and refuses those with a revoked certificate.
+#[derive(Debug)]
+pub(super) struct Unrevoked {
+    pub(super) usual: Arc<WebPkiServerVerifier>,
+    pub(super) revoked: Serials,
+}
+
+impl ServerCertVerifier for Unrevoked {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        if CertificateFacts::of(leaf).is_none_or(|facts| self.revoked.contains(&facts.serial)) {
+            return Err(CertificateError::Revoked.into());
+        }
+        self.usual.verify_server_cert(leaf, intermediates, name, ocsp, now)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.usual.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        self.usual.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.usual.supported_verify_schemes()
+    }
+}
