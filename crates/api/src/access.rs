@@ -31,7 +31,7 @@ use crate::caller::Caller;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 93] = {
+const NEEDS: [(&str, Need); 97] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -61,6 +61,10 @@ const NEEDS: [(&str, Need); 93] = {
         ("ClusterService/RecoverCluster", Recover),
         ("ClusterService/ChangeSettings", On(Administer, "cluster/settings")),
         ("ClusterService/FinalizeUpgrade", On(Administer, "cluster/upgrade")),
+        ("CredentialService/GetCredentials", May(Read)),
+        ("CredentialService/RevokeCertificates", On(Administer, "cluster/certificates")),
+        ("CredentialService/CreateJoinToken", On(Administer, "cluster/members")),
+        ("CredentialService/CancelJoinToken", On(Administer, "cluster/members")),
         ("DnsService/PreviewAnswer", May(Read)),
         ("DnsService/DumpAnswers", May(Read)),
         ("DnsService/CheckPropagation", May(Read)),

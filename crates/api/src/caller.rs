@@ -1,7 +1,7 @@
 //! Who asks, and whether they may ask once more: decided before any service sees the request.
 //!
-//! With TLS, the actor is the client's certificate. One of another cluster's authority is refused, and so is that of an agent
-//! that was removed. One that is no member yet may ask to be let in, with its own certificate. In clear text, which is served on
+//! With TLS, the actor is the client's certificate. One of another cluster's authority is refused, and so are a revoked one and
+//! that of an agent that was removed. One that is no member yet may ask to be let in, with its own certificate. In clear text, which is served on
 //! loopback alone, the client names itself.
 
 use std::fmt;
@@ -12,7 +12,7 @@ use holdfast_core::revision::Note;
 use holdfast_core::{Actor, ActorKind};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1::ChangeNote;
-use holdfast_wire::tls::Identity;
+use holdfast_wire::tls::{Identity, ServerTls};
 use prost::Message as _;
 use tokio::time::Instant;
 use tonic::service::Interceptor;
@@ -103,6 +103,8 @@ pub(crate) struct Gate {
     pub(crate) cluster: Option<String>,
     /// Whether a certificate without our URI stands for the person of its common name.
     pub(crate) common_names: bool,
+    /// Knows the revoked certificates.
+    pub(crate) tls: Option<ServerTls>,
     pub(crate) limiter: Arc<Limiter>,
     /// Knows the members.
     pub(crate) agreement: Arc<dyn Consensus>,
@@ -112,6 +114,7 @@ impl Interceptor for Gate {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let caller = match &self.cluster {
             Some(cluster) => {
+                self.check_revocation(&request)?;
                 let caller = certified(&request, cluster, self.common_names)?;
                 self.check_member(&caller.actor)?;
                 caller
@@ -134,6 +137,18 @@ impl Interceptor for Gate {
 }
 
 impl Gate {
+    /// Errors: the certificate is revoked.
+    fn check_revocation(&self, request: &Request<()>) -> Result<(), Refusal> {
+        let revoked = || self.tls.as_ref()?.revoked(request.peer_certs()?.first()?);
+        let Some(facts) = revoked() else { return Ok(()) };
+        Err(Refusal::new(
+            Code::Unauthenticated,
+            "CERTIFICATE_REVOKED",
+            format!("certificate {} of {} is revoked", facts.serial, facts.holder),
+            "ask for a new one, which `holdfast ca renew` makes",
+        ))
+    }
+
     /// Errors: the certificate is of an agent that was a member.
     fn check_member(&self, actor: &Actor) -> Result<(), Refusal> {
         if actor.kind != ActorKind::Agent {

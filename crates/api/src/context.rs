@@ -70,6 +70,8 @@ pub(crate) struct Context {
     pub(crate) closing: CancellationToken,
     pub(crate) readers: Arc<Readers>,
     pub(crate) large: Arc<Turns>,
+    /// What the API shows and trusts; `None` in clear text.
+    pub(crate) tls: Option<holdfast_wire::tls::ServerTls>,
 }
 
 /// What a change came to.
@@ -92,7 +94,7 @@ impl Changed {
 impl Context {
     pub(crate) fn new(deps: Deps, feed: Arc<Feed>, closing: CancellationToken) -> Self {
         let readers = Arc::new(Readers::new(deps.audit.clone()));
-        Self { deps, feed, closing, readers, large: Arc::new(Turns::new(LARGE_ZONES)) }
+        Self { deps, feed, closing, readers, tls: None, large: Arc::new(Turns::new(LARGE_ZONES)) }
     }
 
     /// Has a command agreed on. Errors: each with the request's id.

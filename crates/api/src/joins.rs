@@ -46,7 +46,8 @@ impl Desk {
             return Ok(token);
         }
         // The stranger learns nothing about the group.
-        let view = self.context.read(PATIENCE).await.map_err(|_| later("the agent has no quorum"))?;
+        let view =
+            self.context.read(PATIENCE).await.map_err(|_| later("the agent has no quorum"))?;
         view.credentials.token(digest).cloned().ok_or_else(unknown)
     }
 
@@ -109,5 +110,9 @@ fn unknown() -> JoinRefusal {
 
 fn later(why: &str) -> JoinRefusal {
     let next_step = "run the same command again, also with another agent's address".into();
-    JoinRefusal { problem: format!("the token cannot be redeemed now: {why}"), next_step, again: true }
+    JoinRefusal {
+        problem: format!("the token cannot be redeemed now: {why}"),
+        next_step,
+        again: true,
+    }
 }

@@ -24,6 +24,7 @@ mod feed;
 mod gate;
 mod group;
 mod intake;
+mod joins;
 mod limit;
 mod metrics;
 mod native;
@@ -40,7 +41,7 @@ pub use caller::ACTOR_METADATA;
 pub use calls::{CallerToken, CallsConfig, CallsDeps, serve_calls};
 pub use context::{Deps, INDEX_METADATA};
 pub use holdfast_wire::door::ConnectionLimits;
-pub use node::{HeartbeatSink, HoldsBack, NodeFacts, Undelivered, Upgrade, VersionGate};
+pub use node::{HeartbeatSink, HoldsBack, Newcomer, NodeFacts, Undelivered, Upgrade, VersionGate};
 pub use refusal::DOMAIN;
 pub use server::{ApiConfig, ApiServerError, MAX_REQUEST_BYTES, serve};
 

@@ -75,6 +75,17 @@ pub struct NodeIdentity {
     pub anchors: u32,
 }
 
+/// What an agent that joins takes over from the node that it asks.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Newcomer {
+    /// Parts of its configuration, in TOML.
+    pub settings: String,
+    /// What its operator has to add.
+    pub notes: Vec<String>,
+    /// Whether a command fetches the sealing keys, which then belong into no file.
+    pub fetches_keys: bool,
+}
+
 /// Facts about the node that answers.
 pub trait NodeFacts: Send + Sync + 'static {
     /// What never changes while it runs.
@@ -111,6 +122,11 @@ pub trait NodeFacts: Send + Sync + 'static {
     /// URL at which people read the manual; `None` without one.
     fn manual(&self) -> Option<String> {
         None
+    }
+    /// What an agent that joins at this address takes over.
+    fn for_newcomer(&self, address: IpAddr) -> Newcomer {
+        let _ = address;
+        Newcomer::default()
     }
     /// What the group adds to every failover.
     fn group_times(&self) -> GroupTimes;

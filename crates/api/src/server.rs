@@ -15,6 +15,7 @@ use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
 use holdfast_wire::pb::v1::backup_service_server::BackupServiceServer;
 use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
+use holdfast_wire::pb::v1::credential_service_server::CredentialServiceServer;
 use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
 use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
 use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
@@ -38,6 +39,7 @@ use crate::caller::Gate;
 use crate::context::{Context, Deps};
 use crate::feed::Feed;
 use crate::intake::IntakeLayer;
+use crate::joins::Desk;
 use crate::limit::{Limiter, Rate};
 use crate::native::ExplainLayer;
 use crate::services;
@@ -127,11 +129,14 @@ pub async fn serve(
     let cluster = config.tls.as_ref().map(|_| deps.facts.identity().cluster);
     let agreement = Arc::clone(&deps.agreement);
     let context = Context::new(deps, Arc::clone(&feed), closing.clone());
+    let context = Context { tls: config.tls.clone(), ..context };
+    let tls = config.tls.clone().map(|tls| tls.with_desk(Arc::new(Desk::new(context.clone()))));
     let rate = Rate { per_second: config.requests_per_second, burst: config.burst };
     let limiter = Arc::new(Limiter::new(rate));
     let gate = Gate {
         cluster,
         common_names: config.common_names,
+        tls: config.tls.clone(),
         limiter,
         agreement: Arc::clone(&agreement),
     };
@@ -153,7 +158,7 @@ pub async fn serve(
         .layer(IntakeLayer::default())
         .add_routes(routes);
     let serving = async {
-        match config.tls {
+        match tls {
             Some(tls) => router.serve_with_incoming_shutdown(tls.secure(incoming), stop).await,
             None => router.serve_with_incoming_shutdown(incoming, stop).await,
         }
@@ -191,6 +196,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         leases,
         cluster,
         dns,
+        credentials,
         alerts,
         hooks,
         drills,
@@ -210,6 +216,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(BackupServiceServer, backup))
         .add_service(capped!(AuthorizationServiceServer, leases))
         .add_service(capped!(ClusterServiceServer, cluster))
+        .add_service(capped!(CredentialServiceServer, credentials))
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))
         .add_service(capped!(HookServiceServer, hooks))

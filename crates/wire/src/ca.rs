@@ -162,8 +162,7 @@ impl Authority {
         if !parsed.is_ca() {
             return Err(wrong("its certificate may not sign others".to_owned()));
         }
-        if parsed.public_key().subject_public_key.as_ref() != key.der_bytes()
-        {
+        if parsed.public_key().subject_public_key.as_ref() != key.der_bytes() {
             return Err(wrong("its key does not belong to its certificate".to_owned()));
         }
         let cluster = cluster_of(&parsed)

@@ -130,7 +130,8 @@ mod tests {
         for saved in [format!("\u{feff}{text}\r\n"), format!(" {head}\n{tail}")] {
             assert_eq!(JoinSecret::parse(&saved), Ok(token.clone()));
         }
-        for damaged in [head.to_owned(), format!("{head}AAAA{}", &tail[4..]), format!("{text}AAAA")] {
+        for damaged in [head.to_owned(), format!("{head}AAAA{}", &tail[4..]), format!("{text}AAAA")]
+        {
             assert_eq!(JoinSecret::parse(&damaged), Err("it is cut or mistyped"));
         }
         assert_eq!(JoinSecret::parse("\n"), Err("it is empty"));

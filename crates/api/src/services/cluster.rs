@@ -11,13 +11,14 @@ use holdfast_wire::Convert as _;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::cluster_service_server::ClusterService;
+use holdfast_wire::tls::ServerTls;
 use tonic::{Code, Request, Response, Status};
 
 use super::{named, recovery};
 use crate::agreement::{GroupMember, GroupOverview, MemberRole, NewMember};
 use crate::caller::Call;
 use crate::context::{Changed, Context, at};
-use crate::node::{NodeFacts, ReadinessPart, Task, Upgrade};
+use crate::node::{ReadinessPart, Task, Upgrade};
 use crate::refusal::Refusal;
 
 /// From these rules on, an agent that no other hears can be removed wherever its vote is.
@@ -253,7 +254,7 @@ fn page(context: &Context, overview: &GroupOverview, view: &Arc<View>) -> pb::Ge
         cluster: context.deps.facts.identity().cluster,
         group: overview.group.0,
         generation: overview.generation,
-        node: Some(node(&*context.deps.facts, overview)),
+        node: Some(node(context, overview)),
         members: overview.members.iter().map(|m| member(m, overview, view)).collect(),
         leader: overview.leader.map_or(0, |id| id.0),
         term: overview.term,
@@ -292,7 +293,9 @@ fn upgrade(next: &Upgrade, view: &View) -> pb::Upgrade {
     }
 }
 
-fn node(facts: &dyn NodeFacts, overview: &GroupOverview) -> pb::Node {
+fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
+    let (facts, tls) = (&context.deps.facts, context.tls.as_ref().and_then(ServerTls::material));
+    let authorities = tls.iter().flat_map(|tls| tls.authorities());
     let identity = facts.identity();
     let readiness = facts.readiness();
     let role = match overview.role {
@@ -317,6 +320,8 @@ fn node(facts: &dyn NodeFacts, overview: &GroupOverview) -> pb::Node {
         http_address: identity.addresses.http,
         certificate_expires_at_ms: facts.certificate_expires().map(|at| at.0),
         certificate_problem: facts.certificate_problem().unwrap_or_default(),
+        certificate: tls.as_ref().map(|tls| tls.certificate().info(Some(tls.signer()))),
+        authorities: authorities.map(|one| one.info(None)).collect(),
         disk_problem: facts.disk_problem().unwrap_or_default(),
         audit_alteration: facts.audit_alteration().unwrap_or_default(),
         checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),

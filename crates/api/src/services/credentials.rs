@@ -67,8 +67,9 @@ impl CredentialService for Keeper {
     ) -> Result<Response<pb::CancelJoinTokenResponse>, Status> {
         let call = Call::of(request)?;
         let name = super::named::<holdfast_core::AgentName>("name", &call.body.name);
-        let command = name
-            .map(|name| Command::ChangeCredentials(CredentialChange::Cancel { name: name.to_string() }));
+        let command = name.map(|name| {
+            Command::ChangeCredentials(CredentialChange::Cancel { name: name.to_string() })
+        });
         let done = self.0.change(&call, &call.body.request_id, command).await?;
         Ok(at(done.index, pb::CancelJoinTokenResponse {}))
     }

@@ -6,6 +6,7 @@ mod authorization;
 mod backup;
 mod check_secrets;
 mod cluster;
+mod credentials;
 mod dns;
 mod drills;
 mod explain;
@@ -50,7 +51,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 16] = [
+pub(crate) const NAMES: [&str; 17] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
@@ -61,6 +62,7 @@ pub(crate) const NAMES: [&str; 16] = [
     "holdfast.v1.AuthorizationService",
     "holdfast.v1.BackupService",
     "holdfast.v1.ClusterService",
+    "holdfast.v1.CredentialService",
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
     "holdfast.v1.HookService",
@@ -85,6 +87,7 @@ pub(crate) struct Services {
     pub(crate) backup: backup::Backups,
     pub(crate) leases: authorization::Leases,
     pub(crate) cluster: cluster::Cluster,
+    pub(crate) credentials: credentials::Keeper,
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
     pub(crate) hooks: hooks::Hooks,
@@ -107,6 +110,7 @@ impl Services {
             backup: backup::Backups(context.clone()),
             leases: authorization::Leases(context.clone()),
             cluster: cluster::Cluster(context.clone()),
+            credentials: credentials::Keeper(context.clone()),
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),
             hooks: hooks::Hooks(context.clone()),

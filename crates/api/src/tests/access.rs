@@ -134,6 +134,10 @@ ClusterService/UpdateMember         .      .         .        .        .        
 ClusterService/RecoverCluster       .      .         .        .        .          .       .       x     .        x
 ClusterService/ChangeSettings       .      .         .        .        .          .       .       x     .        .
 ClusterService/FinalizeUpgrade      .      .         .        .        .          .       .       x     .        .
+CredentialService/GetCredentials    x      x         x        x        x          x       x       x     x        x
+CredentialService/RevokeCertificates .     .         .        .        .          .       .       x     .        .
+CredentialService/CreateJoinToken   .      .         .        .        .          .       .       x     .        .
+CredentialService/CancelJoinToken   .      .         .        .        .          .       .       x     .        .
 DnsService/PreviewAnswer            x      x         x        x        x          x       x       x     x        x
 DnsService/DumpAnswers              x      x         x        x        x          x       x       x     x        x
 DnsService/CheckPropagation         x      x         x        x        x          x       x       x     x        x

@@ -80,7 +80,8 @@ pub fn canonical_serial(text: &str) -> Option<String> {
     let text = text.trim();
     let text = text.strip_prefix("serial=").or(text.strip_prefix("0x")).unwrap_or(text);
     let digits = text.replace(':', "").to_ascii_lowercase();
-    let is_serial = (1..=64).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_hexdigit());
+    let is_serial =
+        (1..=64).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_hexdigit());
     is_serial.then(|| match digits.trim_start_matches('0') {
         "" => "0".into(),
         rest => rest.into(),

@@ -211,7 +211,7 @@ impl State {
 
     fn token(&self, digest: &Hash) -> Result<JoinToken, Rejection> {
         let token = self.data.credentials.token(digest).cloned();
-        token.ok_or_else(|| not_found("join token", format!("{:.8}", digest.to_string())))
+        token.ok_or_else(|| not_found("join token", &digest.to_string()[..8]))
     }
 
     fn has_joined(&self, token: &JoinToken) -> bool {
@@ -235,7 +235,10 @@ fn revocation_of(invitation: &Invitation, reason: &str) -> Revocation {
 
 fn check_revocation(one: &Revocation, now: Timestamp) -> Result<(), Rejection> {
     if canonical_serial(&one.serial).as_ref() != Some(&one.serial) {
-        return Err(invalid("serial", "write 1 to 64 hexadecimal digits, as `holdfast ca list` does"));
+        return Err(invalid(
+            "serial",
+            "write 1 to 64 hexadecimal digits, as `holdfast ca list` does",
+        ));
     }
     if one.holder.len() > LONGEST_HOLDER {
         return Err(invalid("holder", "it is longer than 200 bytes"));

@@ -475,9 +475,12 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         }
         Kind::DrillEnded(run) => Ok(Event::DrillEnded(Box::new(Convert::from_proto(run)?))),
         Kind::CertificateRevoked(e) => Convert::from_proto(e).map(Event::CertificateRevoked),
-        Kind::JoinChanged(pb::JoinChanged { agent, name, step, note }) => {
-            Ok(Event::JoinChanged { agent: AgentId(agent), name, step: enumerated("step", step)?, note })
-        }
+        Kind::JoinChanged(pb::JoinChanged { agent, name, step, note }) => Ok(Event::JoinChanged {
+            agent: AgentId(agent),
+            name,
+            step: enumerated("step", step)?,
+            note,
+        }),
         Kind::DrillSigned(pb::DrillSigned { run, comment }) => {
             Ok(Event::DrillSigned { run, comment })
         }

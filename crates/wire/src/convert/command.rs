@@ -441,7 +441,9 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         }
         Kind::ChangeRetention(change) => super::retention_command(change),
         Kind::ReportRetention(report) => Convert::from_proto(report).map(Command::ReportRetention),
-        Kind::ChangeCredentials(change) => Convert::from_proto(change).map(Command::ChangeCredentials),
+        Kind::ChangeCredentials(change) => {
+            Convert::from_proto(change).map(Command::ChangeCredentials)
+        }
         Kind::ChangeDrill(change) => Convert::from_proto(change).map(Command::ChangeDrill),
         Kind::ChangeSealing(change) => Convert::from_proto(change).map(Command::ChangeSealing),
         Kind::ChangeAccess(change) => Convert::from_proto(change).map(Command::ChangeAccess),

@@ -143,7 +143,7 @@ fn what_is_wrong_is_said() {
         addresses: vec![],
     };
     let ended = short.issue(&subject, Timestamp(NOW.0 + 11 * DAY_MS), 5).expect_err("it has ended");
-    assert!(ended.to_string().contains("holdfast ca init"), "{ended}");
+    assert!(ended.to_string().contains("holdfast ca rotate"), "{ended}");
     let early = pem(cert, key, ca, Timestamp(NOW.0 - DAY_MS)).expect_err("not yet valid");
     assert!(matches!(early, TlsError::NotYetValid { .. }), "{early}");
     let mixed = pem(cert, &other.key_pem, ca, NOW).expect_err("another key");

@@ -77,8 +77,8 @@ impl CertificateFacts {
             return false;
         };
         let key: &[u8] = &signer.public_key().subject_public_key.data;
-        let (signed, signature): (&[u8], &[u8]) =
-            (own.tbs_certificate.as_ref(), &own.signature_value.data);
+        let signed: &[u8] = own.tbs_certificate.as_ref();
+        let signature: &[u8] = &own.signature_value.data;
         let known = super::material::provider().signature_verification_algorithms.all;
         own.issuer().as_raw() == signer.subject().as_raw()
             && known.iter().any(|one| one.verify_signature(key, signed, signature).is_ok())

@@ -123,7 +123,10 @@ impl<IO> Secured<IO> {
             return Ok(());
         }
         self.trusted = None;
-        Err(io::Error::new(io::ErrorKind::ConnectionAborted, "its certificate is no longer trusted"))
+        Err(io::Error::new(
+            io::ErrorKind::ConnectionAborted,
+            "its certificate is no longer trusted",
+        ))
     }
 }
 
