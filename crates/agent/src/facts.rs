@@ -21,6 +21,7 @@ use crate::disk::Disk;
 use crate::http::HealthPart;
 use crate::margin::quorum_margin;
 use crate::objectives::Indicators;
+use crate::offline::Desk;
 use crate::outlook::Outlook;
 use crate::renewal::Renewal;
 use crate::replicas::Replicas;
@@ -72,6 +73,8 @@ pub(crate) struct Sources {
     pub(crate) certificate: Option<Arc<Renewal>>,
     /// What came of the questions to Prometheus.
     pub(crate) indicators: Indicators,
+    /// Its offline orders and its spool.
+    pub(crate) offline: Desk,
 }
 
 impl AgentFacts {
@@ -133,6 +136,11 @@ impl AgentFacts {
     /// What came of the questions to Prometheus.
     pub(crate) fn indicators(&self) -> &Indicators {
         &self.sources.indicators
+    }
+
+    /// Its offline orders and its spool.
+    pub(crate) fn offline(&self) -> &Desk {
+        &self.sources.offline
     }
 
     /// The group.

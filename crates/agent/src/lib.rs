@@ -36,6 +36,7 @@ mod margin;
 mod objectives;
 mod observatory;
 mod observe;
+mod offline;
 mod onlooker;
 mod outlook;
 mod pages;

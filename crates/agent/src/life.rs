@@ -50,6 +50,7 @@ use crate::handover::{Station, Successor, Waits, released};
 use crate::http;
 use crate::late::Starting;
 use crate::observe::heartbeats::Heartbeats;
+use crate::offline::{Desk, Offline};
 use crate::onlooker::Onlooker;
 use crate::pages;
 use crate::renewal::Renewal;
@@ -88,6 +89,7 @@ pub(crate) struct Inside<'a> {
     pub(crate) keys: SealingKeys,
     pub(crate) transfers: Arc<Transfers>,
     pub(crate) started_at: Timestamp,
+    pub(crate) offline: Arc<Offline>,
     pub(crate) clock: Arc<SystemClock>,
 }
 
@@ -334,6 +336,7 @@ impl Inside<'_> {
             started_at: self.started_at,
             certificate: tls.clone(),
             indicators,
+            offline: Desk::open(&self.offline, &agent, config),
         });
         troubles::begin(&agent.tasks, &facts, self.clock.clone());
         crate::telemetry::push::begin(&facts, self.clock.clone());
@@ -613,6 +616,7 @@ fn serve_api(
         facts: Arc::new(facts.clone()),
         heartbeats: Arc::new(Beats(agent.heartbeats.clone())),
         propagation: agent.observatory.clone(),
+        offline: Arc::new(facts.offline().clone()),
         gate: agent.gate.clone(),
         clock: parts.clock,
         sealer: parts.sealer,

@@ -28,6 +28,7 @@ use crate::facts::AgentFacts;
 use crate::handover::{self, Given, HandoverError, Predecessor, Start, Waits};
 use crate::http;
 use crate::life::{FIRST_PAUSE, Inside, LONGEST_PAUSE};
+use crate::offline::Offline;
 use crate::privileges::{Account, PrivilegeError};
 use crate::publishing::removed_file;
 use crate::seams::{SystemClock, SystemEntropy};
@@ -142,6 +143,7 @@ pub async fn run(
     let signing = SigningContext { keys: keys.clone(), clock: clock.clone() };
     let (publisher, answers) = holdfast_dns::signing_channel(signing);
     publisher.withhold(removed_file(&config.node.data_dir).exists());
+    let offline = Offline::load(&config, publisher.clone(), clock.clone());
     let dns_stop = CancellationToken::new();
     let _dns_guard = dns_stop.clone().drop_guard();
     tokio::spawn(end_dns_in_time(shutdown.clone(), dns_stop.clone()));
@@ -177,9 +179,13 @@ pub async fn run(
         transfers,
         started_at,
         clock,
+        offline: offline.clone(),
     };
     let ended = match take_over(account, predecessor).await {
-        Ok(()) => inside.live(shutdown).await,
+        Ok(()) => {
+            tokio::spawn(offline.keep_time(dns_stop.clone()));
+            inside.live(shutdown).await
+        }
         Err(error) => Err(error),
     };
     dns_stop.cancel();

@@ -4,7 +4,7 @@
 //! `apply`, in the log's order.
 //!
 //! Denials become part of the audit log: each denied change with its method and object, and reads once in [`QUIET`] for each caller
-//! and verb. So does, once a day, that a binding was used.
+//! and verb. So does, once a day, that a binding was used. A denial that the group cannot record waits in the node's spool.
 
 mod object;
 
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use holdfast_core::access::{Ask, ROLES, is_use_news};
 use holdfast_core::resource::Verb;
+use holdfast_core::spool::Deed;
 use holdfast_core::{Actor, Command};
 use holdfast_wire::command::Proposal;
 use http_body::Frame;
@@ -28,10 +29,11 @@ use tower::Layer;
 
 use crate::agreement::Consensus;
 use crate::caller::Caller;
+use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 97] = {
+const NEEDS: [(&str, Need); 99] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -82,6 +84,9 @@ const NEEDS: [(&str, Need); 97] = {
         ("IncidentService/ListOutsideChanges", May(Read)),
         ("IncidentService/BeginOutsideChange", Change(Report, "service", &[2])),
         ("IncidentService/EndOutsideChange", Change(Report, "outside_change", &[2])),
+        // The signature is the right: bindings may be out of date or out of reach.
+        ("OfflineService/DeliverOrder", Judged),
+        ("OfflineService/GetOfflineState", May(Read)),
         ("OverrideService/SetOverride", Change(Order, "service", &[2])),
         ("OverrideService/ClearOverride", Change(Order, "override", &[2])),
         ("OverrideService/ListOverrides", May(Read)),
@@ -201,12 +206,13 @@ pub(crate) struct AccessLayer(Arc<Access>);
 
 struct Access {
     agreement: Arc<dyn Consensus>,
+    offline: Arc<dyn OfflineDesk>,
     recorded: Mutex<BTreeMap<(String, Verb), Instant>>,
 }
 
 impl AccessLayer {
-    pub(crate) fn new(agreement: Arc<dyn Consensus>) -> Self {
-        Self(Arc::new(Access { agreement, recorded: Mutex::default() }))
+    pub(crate) fn new(agreement: Arc<dyn Consensus>, offline: Arc<dyn OfflineDesk>) -> Self {
+        Self(Arc::new(Access { agreement, offline, recorded: Mutex::default() }))
     }
 }
 
@@ -272,9 +278,19 @@ impl Access {
         if logic_version < ROLES {
             return;
         }
-        let proposal = Proposal { request_id: None, actor, command: Command::CheckRight(ask) };
-        if let Err(error) = self.agreement.propose(proposal, PATIENCE).await {
-            tracing::debug!(%error, "a denial, or the use of a binding, was not recorded");
+        let denial = self.agreement.view().borrow().rights.check(&actor, &ask).err();
+        let command = Command::CheckRight(ask);
+        let label = command.label().to_owned();
+        let proposal = Proposal { request_id: None, actor: actor.clone(), command };
+        let asks_group = denial.is_none() || self.agreement.overview().quorum;
+        if asks_group && self.agreement.propose(proposal, PATIENCE).await.is_ok() {
+            return;
+        }
+        let Some(denial) = denial else { return };
+        let (reason, message) = (denial.reason().to_owned(), denial.to_string());
+        let deed = Deed::Refused { command: label, reason, message };
+        if let Err(why) = self.offline.record(actor, deed).await {
+            tracing::debug!(?why, "a denial is only counted");
         }
     }
 }

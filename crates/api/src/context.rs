@@ -6,8 +6,9 @@ use std::time::Duration;
 use holdfast_audit::AuditLog;
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::{Check, Endpoint, SpecError};
+use holdfast_core::spool::Deed;
 use holdfast_core::view::Answers;
-use holdfast_core::{Command, Reply, View};
+use holdfast_core::{Actor, Command, Reply, View};
 use holdfast_seal::Sealer;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::convert::request_id;
@@ -19,6 +20,7 @@ use crate::agreement::{AgreementError, AgreementErrorKind, Consensus};
 use crate::caller::Call;
 use crate::feed::Feed;
 use crate::node::{HeartbeatSink, NodeFacts, Propagation, VersionGate};
+use crate::offline::OfflineDesk;
 use crate::readers::Readers;
 use crate::refusal::Refusal;
 use crate::turns::Turns;
@@ -46,6 +48,8 @@ pub struct Deps {
     pub gate: Arc<dyn VersionGate>,
     /// What takes backups.
     pub backups: Arc<dyn crate::backup::BackupSource>,
+    /// The node's offline orders, and its spool of audit events.
+    pub offline: Arc<dyn OfflineDesk>,
     /// Wall time, for explanations.
     pub clock: Arc<dyn Clock>,
     /// What secrets are sealed with before they are proposed.
@@ -131,6 +135,12 @@ impl Context {
         Ok(Changed { index: outcome.index, reply })
     }
 
+    /// Has an event recorded exactly once, with or without a quorum; it is durable on return. Errors: the spool is full or
+    /// cannot be written, so the request must be refused.
+    pub(crate) async fn spool(&self, actor: &Actor, deed: Deed) -> Result<(), Refusal> {
+        Ok(self.deps.offline.record(actor.clone(), deed).await?)
+    }
+
     /// A refusal that says who leads, and who holds newer rules back where they are needed.
     pub(crate) fn unavailable(&self, mut error: AgreementError) -> Refusal {
         let upgrade = self.deps.gate.upgrade().filter(|_| error.kind == AgreementErrorKind::Gated);
@@ -186,6 +196,10 @@ impl Context {
             // An agent without its log answers from a file.
             Ok(answers) if place(&answers) > place(&view.answers) => {
                 (Arc::new(View { answers, ..View::default() }), None)
+            }
+            // They may have offline orders laid over them.
+            Ok(answers) if place(&answers) == place(&view.answers) => {
+                (Arc::new(View { answers, ..View::clone(&view) }), None)
             }
             Ok(_) => (view, None),
             Err(why) => (view, Some(why)),

@@ -29,6 +29,7 @@ mod limit;
 mod metrics;
 mod native;
 pub mod node;
+pub mod offline;
 mod places;
 mod readers;
 mod refusal;

@@ -84,6 +84,11 @@ impl Refusal {
         self
     }
 
+    /// The stable code.
+    pub(crate) fn reason(&self) -> &'static str {
+        self.0.reason
+    }
+
     /// Whether the state was another one than the command was made for.
     pub(crate) fn is_superseded(&self) -> bool {
         self.0.reason == "SUPERSEDED"

@@ -21,6 +21,7 @@ use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
 use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
 use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
 use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
+use holdfast_wire::pb::v1::offline_service_server::OfflineServiceServer;
 use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
 use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
@@ -153,7 +154,7 @@ pub async fn serve(
     let incoming = Door::new(listener, Port::Api, config.connections, SILENCE).incoming();
     let router = server
         .layer(InterceptorLayer::new(gate))
-        .layer(AccessLayer::new(agreement))
+        .layer(AccessLayer::new(agreement, Arc::clone(&context.deps.offline)))
         .layer(ExplainLayer)
         .layer(IntakeLayer::default())
         .add_routes(routes);
@@ -188,6 +189,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         registry,
         resources,
         overrides,
+        offline,
         runs,
         explain,
         status,
@@ -209,6 +211,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(RegistryServiceServer, registry))
         .add_service(capped!(ResourceServiceServer, resources))
         .add_service(capped!(OverrideServiceServer, overrides))
+        .add_service(capped!(OfflineServiceServer, offline))
         .add_service(capped!(PlanServiceServer, runs))
         .add_service(capped!(ExplainServiceServer, explain))
         .add_service(capped!(StatusServiceServer, status))

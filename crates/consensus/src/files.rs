@@ -190,7 +190,7 @@ pub(crate) fn put_in_place(finished: &Path, path: &Path) -> io::Result<()> {
 }
 
 /// Writes a file so that a crash leaves the old content or the new one; on a full disk in room that was kept back.
-pub(crate) fn replace_file(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+pub fn replace_file(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     let temporary = directory.join(format!("{name}.new"));
     let write = || {
         let mut file = File::create(&temporary)?;

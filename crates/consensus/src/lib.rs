@@ -43,6 +43,7 @@ pub use config::{GroupConfig, Listens, Member, Seams, Storage, Timings};
 pub use error::{
     Attempts, ChangeError, ProposeError, ReadError, RecoverError, RestoreError, StartError,
 };
+pub use files::replace_file;
 pub use group::{Group, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace};
 pub use groups::Groups;
 pub use identity::Rules;

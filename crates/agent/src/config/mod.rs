@@ -12,6 +12,7 @@ mod encrypted;
 mod filter;
 mod hooks;
 pub mod mistakes;
+mod offline;
 mod propagation;
 mod raw;
 pub mod saved;
@@ -66,6 +67,8 @@ pub struct AgentConfig {
     pub otlp_metrics: Option<CollectorConfig>,
     /// Which programs it runs for hooks.
     pub hooks: HookCommands,
+    /// Whose orders it follows without a quorum.
+    pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
 }
 
 /// Who an agent is.

@@ -56,6 +56,8 @@ pub(super) struct Raw {
     otlp_metrics: RawCollector,
     #[serde(default)]
     hooks: RawHooks,
+    #[serde(default)]
+    offline: super::offline::RawOffline,
 }
 
 #[derive(Debug, Deserialize)]
@@ -252,6 +254,7 @@ impl Raw {
             traces: self.traces.check(base, "traces", "traces")?,
             otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
             hooks: self.hooks.check()?,
+            offline_keys: self.offline.check()?,
             dns: Dns {
                 version: self.dns.version,
                 hostname: self.dns.hostname,

@@ -13,6 +13,8 @@ pub(super) fn describe() {
         ("holdfast_build_info", "1, with the version of the agent"),
         ("holdfast_ready", "1 while a part of the agent is ready"),
         ("holdfast_quorum_margin", "Voters that the group can lose; -1 without a quorum"),
+        ("holdfast_offline_orders", "Offline orders that this agent follows by itself"),
+        ("holdfast_offline_events", "Audit events that wait on this agent for the group"),
         ("holdfast_services", "Declared services"),
         ("holdfast_services_all_down", "Services with nothing up"),
         ("holdfast_services_undecidable", "Services whose failure the group could not decide"),

@@ -68,6 +68,9 @@ impl ExplainService for Explain {
         if let Some(change) = last_change {
             reason.children.insert(0, change);
         }
+        if let Some(order) = super::offline::explained(&self.0, &id) {
+            reason.children.insert(0, order);
+        }
         if let Some(status) = view.services.get(&id) {
             let times = self.0.deps.facts.group_times();
             reason.children.push(predicted_recovery(status, times, now));

@@ -22,9 +22,10 @@ use crate::context::{Context, closing};
 use crate::refusal::Refusal;
 
 /// Services that answer without a quorum.
-const FROM_MEMORY: [&str; 4] = [
+const FROM_MEMORY: [&str; 5] = [
     "holdfast.v1.StatusService",
     "holdfast.v1.ExplainService",
+    "holdfast.v1.OfflineService",
     "holdfast.v1.AuditService",
     "holdfast.v1.DnsService",
 ];

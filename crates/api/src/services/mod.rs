@@ -16,6 +16,7 @@ mod heartbeat;
 mod hooks;
 mod incidents;
 mod journeys;
+mod offline;
 mod overrides;
 mod own_calls;
 mod pages;
@@ -51,10 +52,11 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 17] = [
+pub(crate) const NAMES: [&str; 18] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.OverrideService",
+    "holdfast.v1.OfflineService",
     "holdfast.v1.PlanService",
     "holdfast.v1.ExplainService",
     "holdfast.v1.StatusService",
@@ -80,6 +82,7 @@ pub(crate) struct Services {
     pub(crate) registry: registry::Registry,
     pub(crate) resources: resources::Declarations,
     pub(crate) overrides: overrides::Overrides,
+    pub(crate) offline: offline::Offline,
     pub(crate) runs: runs::Runs,
     pub(crate) explain: explain::Explain,
     pub(crate) status: status::Overview,
@@ -103,6 +106,7 @@ impl Services {
             registry: registry::Registry(context.clone()),
             resources: resources::Declarations(context.clone()),
             overrides: overrides::Overrides(context.clone()),
+            offline: offline::Offline(context.clone()),
             runs: runs::Runs(context.clone()),
             explain: explain::Explain(context.clone()),
             status: status::Overview(context.clone()),

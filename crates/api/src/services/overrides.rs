@@ -86,7 +86,7 @@ fn resumed(body: &pb::EndPauseRequest) -> Result<Command, Refusal> {
 }
 
 /// The answers of a name as clients get them.
-fn answer(answers: &NameAnswers) -> pb::NameAnswer {
+pub(super) fn answer(answers: &NameAnswers) -> pb::NameAnswer {
     let ttl_ms = answers.sets.iter().map(|set| millis(set.ttl)).max().unwrap_or_default();
     pb::NameAnswer { records: AnswerChange::ways(answers), ttl_ms }
 }
@@ -176,7 +176,9 @@ impl OverrideService for Overrides {
             overrides: wanted.map(holdfast_wire::Convert::to_proto).collect(),
             pause: view.pause.as_ref().map(holdfast_wire::Convert::to_proto),
             index,
-            offline_orders: Vec::new(),
+            offline_orders: super::offline::orders(&self.0, |id| {
+                only.as_ref().is_none_or(|only| only == id)
+            }),
             pauses: view.pauses.iter().map(part_pause).collect(),
         };
         Ok(at(index, response))

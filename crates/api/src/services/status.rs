@@ -73,7 +73,9 @@ impl StatusService for Overview {
             open_incidents: count(view.incidents.values().filter(|one| one.is_open()).count()),
             changes_refused: self.0.deps.facts.changes_refused().unwrap_or_default(),
             journeys: journeys::lines(&view, &call.body.namespace),
-            offline_orders: Vec::new(),
+            offline_orders: super::offline::orders(&self.0, |id| {
+                in_namespace(id, &call.body.namespace)
+            }),
             unheard_alerts: unheard,
             runs: runs::list(&view, self.0.deps.agreement.time(), PlanRun::is_open),
         };

@@ -155,6 +155,8 @@ IncidentService/ChangeIncident      .      .         .        x        x        
 IncidentService/ListOutsideChanges  x      x         x        x        x          x       x       x     x        x
 IncidentService/BeginOutsideChange  .      x         x        .        x          .       x       x     .        .
 IncidentService/EndOutsideChange    .      x         x        .        x          .       x       x     .        .
+OfflineService/DeliverOrder         x      x         x        x        x          x       x       x     x        x
+OfflineService/GetOfflineState      x      x         x        x        x          x       x       x     x        x
 OverrideService/SetOverride         .      .         .        x        x          .       x       x     .        x
 OverrideService/ClearOverride       .      .         .        x        x          .       x       x     .        x
 OverrideService/ListOverrides       x      x         x        x        x          x       x       x     x        x

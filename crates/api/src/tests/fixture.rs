@@ -519,6 +519,7 @@ pub(super) fn deps(replica: &Arc<Replica>) -> Deps {
         propagation: Arc::<Replica>::clone(replica),
         gate: Arc::<Replica>::clone(replica),
         backups: Arc::new(super::backups::Orders),
+        offline: Arc::new(super::offline::Desk::default()),
         clock: Arc::new(Still),
         sealer: Sealer::new(SealingKeys::new([[7; 32]]), Arc::new(Dice)),
         election_timeout: Duration::from_millis(1500),

@@ -20,6 +20,7 @@ mod keys;
 mod leases;
 mod maintenance;
 mod membership;
+mod offline;
 mod pages;
 mod patches;
 mod recovery_time;

@@ -45,7 +45,7 @@ use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
 use holdfast_core::stored::needed_for;
 use holdfast_core::{
     Actor, AgentId, BootId, Command, DnsName, GroupId, Outcome, Rejection, RequestId, ServiceId,
-    Timestamp, View,
+    State, Timestamp, View,
 };
 use holdfast_wire::command::Proposal;
 use openraft::EntryPayload;
@@ -93,6 +93,8 @@ struct Inner {
     denials: Denials,
     /// The views that other members gave while this member did not hear the leader.
     relayed: watch::Sender<Arc<View>>,
+    /// The state behind these views.
+    copied: relay::CopiedState,
     /// The views for tasks that follow the state beside requests.
     steady: watch::Receiver<Arc<View>>,
     /// The time until which this member does not take part in Raft.
@@ -297,6 +299,15 @@ impl Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.0.machine.preview_order(service, order, lasting)
+    }
+
+    /// Reads the newest state that this member knows: its own, or the one that others reported.
+    pub fn read_newest<T>(&self, read: impl Fn(&State) -> T) -> T {
+        let place = |view: &View| (view.answers.generation, view.answers.index);
+        let own = place(&self.view().borrow());
+        let relayed = place(&self.0.relayed.borrow());
+        let copied = (relayed > own).then(|| self.0.copied.read_at(relayed.1, &read));
+        copied.flatten().unwrap_or_else(|| self.0.machine.read_state(&read))
     }
 
     /// Computes what a run would do now, and changes nothing. Errors: the reason of a refusal.

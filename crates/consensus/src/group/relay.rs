@@ -13,7 +13,7 @@
 //! acknowledges nothing. So it equals the state that the replica will have once it hears the leader
 //! again.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use holdfast_core::{Command, State, View};
@@ -47,7 +47,21 @@ pub(super) struct Relay {
     pub(super) status: watch::Receiver<GroupStatus>,
     /// Publishes the views of the copy.
     pub(super) views: watch::Sender<Arc<View>>,
+    pub(super) copied: CopiedState,
     pub(super) stop: CancellationToken,
+}
+
+/// Gives readers the copy, while there is one.
+#[derive(Debug, Clone, Default)]
+pub(super) struct CopiedState(Arc<Mutex<Weak<Mutex<Copy>>>>);
+
+impl CopiedState {
+    /// Reads the copy, if it is at this index.
+    pub(super) fn read_at<T>(&self, index: u64, read: impl FnOnce(&State) -> T) -> Option<T> {
+        let copy = self.0.lock().unwrap_or_else(PoisonError::into_inner).upgrade()?;
+        let copy = copy.lock().unwrap_or_else(PoisonError::into_inner);
+        (copy.state.index() == index).then(|| read(&copy.state))
+    }
 }
 
 /// A copy of the state that is newer than the replica.
@@ -86,7 +100,8 @@ impl Relay {
     /// others.
     async fn follow(&mut self) {
         let stopped = self.status.borrow().role == RaftRole::Stopped;
-        let copy = Mutex::new(if stopped { self.nothing() } else { self.copy() });
+        let copy = Arc::new(Mutex::new(if stopped { self.nothing() } else { self.copy() }));
+        *self.copied.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&copy);
         let others = self.others();
         let follow = others.iter().map(|peer| self.follow_one(peer, &copy));
         let follow = async {

@@ -26,7 +26,7 @@ use super::mend::{Mender, learn_term, perform};
 use super::notes::Notes;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
 use super::recover::leave_when_superseded;
-use super::relay::Relay;
+use super::relay::{CopiedState, Relay};
 use super::restore::Restoring;
 use super::status::{GroupStatus, Reporter};
 use super::steady;
@@ -330,7 +330,7 @@ impl Parts {
             drop(Rt::spawn(reporter.run()));
             begin_duties((&link, &config), proposer, fresh, &stop);
         }
-        begin_beside_raft((&link, &machine, &config), &status, &relayed, &stop);
+        let copied = begin_beside_raft((&link, &machine, &config), &status, &relayed, &stop);
         let renewal = heed_generations((&link, &machine, &config), log.is_some(), &stop);
         let steady = steady::begin(machine.view(), stop.clone());
         permit_journal(log.clone(), machine.view(), stop.clone());
@@ -348,6 +348,7 @@ impl Parts {
             heard,
             denials: Denials::default(),
             relayed,
+            copied,
             steady,
             hold_until,
             label,
@@ -430,7 +431,8 @@ fn begin_beside_raft(
     status: &watch::Receiver<GroupStatus>,
     views: &watch::Sender<Arc<View>>,
     stop: &CancellationToken,
-) {
+) -> CopiedState {
+    let copied = CopiedState::default();
     let peers = &config.peers;
     let keeper = Keeper::new(&config.storage, &BESIDE_THE_LOG);
     drop(Rt::spawn(keeper.run(stop.clone())));
@@ -440,6 +442,7 @@ fn begin_beside_raft(
         peers: peers.iter().map(Member::peer).collect(),
         status: status.clone(),
         views: views.clone(),
+        copied: copied.clone(),
         stop: stop.clone(),
     };
     drop(Rt::spawn(relay.run()));
@@ -459,6 +462,7 @@ fn begin_beside_raft(
         stop: stop.clone(),
     };
     drop(Rt::spawn(teller.run()));
+    copied
 }
 
 fn place(config: &GroupConfig) -> String {

@@ -228,6 +228,11 @@ impl StateMachine {
         self.lock().state.preview_order(service, order, lasting)
     }
 
+    /// Reads the state, as far as the log is applied.
+    pub(crate) fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.lock().state)
+    }
+
     /// What a run would do, as far as the log is applied.
     pub(crate) fn dry_run(&self, request: &RunRequest) -> std::result::Result<DryRun, Rejection> {
         let dry_run = self.lock().state.dry_runner();

@@ -143,7 +143,7 @@ mod tests {
     const ANSWERED: (ResponseCode, Class) = (ResponseCode::NoError, Class::Positive);
 
     fn at(index: u64) -> Option<Position> {
-        Some(Position { generation: 0, index, live: true })
+        Some(Position { generation: 0, index, live: true, overlay: 0 })
     }
 
     fn question(limit: u16) -> MemoryKey<'static> {

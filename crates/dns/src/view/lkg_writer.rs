@@ -169,7 +169,7 @@ impl LkgWriter {
     fn answers_otherwise(&self) -> bool {
         let Some(newest) = self.newest() else { return false };
         let (newest, written) =
-            (newest.answers(), self.written.as_ref().map(|(_, answers)| answers));
+            (newest.agreed(), self.written.as_ref().map(|(_, answers)| answers));
         written.is_none_or(|on_disk| on_disk.names != newest.names || on_disk.zones != newest.zones)
     }
 
@@ -182,7 +182,7 @@ impl LkgWriter {
         });
         match self.write(Arc::clone(&newest)).await {
             Ok(()) => {
-                self.written = Some((newest.position(), Arc::clone(newest.answers())));
+                self.written = Some((newest.position(), Arc::clone(newest.agreed())));
                 let written = Some(newest.position());
                 self.status.send_replace(LkgStatus { written, ..LkgStatus::default() });
                 self.failures = 0;
@@ -203,7 +203,7 @@ impl LkgWriter {
 
     async fn write(&self, newest: Arc<Published>) -> Result<(), LkgError> {
         let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
-        let write = move || lkg::save(&path, &cluster, newest.answers());
+        let write = move || lkg::save(&path, &cluster, newest.agreed());
         let written = tokio::task::spawn_blocking(write).await;
         written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
     }

@@ -10,6 +10,9 @@
 //!
 //! Replaced views are kept while a reader uses them (`retired`). So the last reference is dropped
 //! here, and not in a thread that answers queries.
+//!
+//! Offline orders are laid over each view before it is compiled. Queries get the result. The
+//! last-known-good file and zone transfers get the group's own answers, whose serials they carry.
 
 mod large;
 
@@ -18,9 +21,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use arc_swap::{ArcSwapOption, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use holdfast_core::seam::Clock;
-use holdfast_core::view::{Answers, ServiceStatus};
+use holdfast_core::view::{Answers, NameAnswers, ServiceStatus};
 use holdfast_core::{DnsName, ServiceId, SharedMap, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -44,12 +47,14 @@ pub struct Position {
     pub index: u64,
     /// True if the view came from the group, and false if it came from disk.
     pub live: bool,
+    /// The number of times that this process has changed its offline orders.
+    pub overlay: u64,
 }
 
 impl Position {
     /// The position of answers that came from the group.
     pub fn of(answers: &Answers) -> Self {
-        Self { generation: answers.generation, index: answers.index, live: true }
+        Self { generation: answers.generation, index: answers.index, live: true, overlay: 0 }
     }
 }
 
@@ -57,6 +62,7 @@ impl Position {
 #[derive(Debug)]
 pub struct Published {
     answers: Arc<Answers>,
+    agreed: Arc<Answers>,
     position: Position,
     since: Instant,
     counters: Arc<QueryCounters>,
@@ -75,7 +81,12 @@ pub struct Published {
 type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 
 impl Published {
-    /// The answers of the view.
+    /// The answers of the view as the group decided them, without offline orders.
+    pub fn agreed(&self) -> &Arc<Answers> {
+        &self.agreed
+    }
+
+    /// The answers that queries get.
     pub fn answers(&self) -> &Arc<Answers> {
         &self.answers
     }
@@ -137,9 +148,17 @@ pub enum PublishOutcome {
 /// The function that makes a view's table from the previous view and its table.
 type Compile = fn(Option<(&Answers, &Table)>, &Answers) -> Table;
 
+/// The data that offline orders give names.
+#[derive(Debug, Default)]
+struct Overlay {
+    number: u64,
+    names: Vec<(DnsName, NameAnswers)>,
+}
+
 #[derive(Debug)]
 struct Shared {
     current: ArcSwapOption<Published>,
+    overlay: ArcSwap<Overlay>,
     /// True while servers answer SERVFAIL although there is a view.
     withheld: AtomicBool,
     /// The names, in wire form, that the group may have declared although the view lacks them.
@@ -166,6 +185,7 @@ pub fn signing_channel(signing: SigningContext) -> (Publisher, AnswersSource) {
 fn make_channel(signing: Option<SigningContext>, compile: Compile) -> (Publisher, AnswersSource) {
     let shared = Arc::new(Shared {
         current: ArcSwapOption::empty(),
+        overlay: ArcSwap::default(),
         withheld: AtomicBool::new(false),
         unsure: ArcSwapOption::empty(),
         retired: Retired::default(),
@@ -195,6 +215,17 @@ impl Publisher {
     /// later.
     pub fn publish_view(&self, view: &View) -> PublishOutcome {
         self.shared.publish(Arc::clone(&view.answers), view.services.clone(), true)
+    }
+
+    /// Has queries get this data at these names, in this view and all later ones.
+    ///
+    /// It replaces what was laid before. One caller at a time may do this.
+    pub fn lay(&self, names: Vec<(DnsName, NameAnswers)>) {
+        let before = self.shared.overlay.load_full();
+        if before.names != names {
+            self.shared.overlay.store(Arc::new(Overlay { number: before.number + 1, names }));
+            self.shared.catch_up_with_overlay();
+        }
     }
 
     /// Renews the lease of exclusive names by a read that a quorum confirmed.
@@ -311,7 +342,23 @@ impl AnswersSource {
 
 impl Shared {
     fn publish(&self, answers: Arc<Answers>, services: Services, live: bool) -> PublishOutcome {
-        let position = Position { generation: answers.generation, index: answers.index, live };
+        let outcome = self.swap_in(&answers, &services, live);
+        self.catch_up_with_overlay();
+        outcome
+    }
+
+    /// Publishes the served view again if the overlay has changed since it was made.
+    fn catch_up_with_overlay(&self) {
+        let is_behind = |view: &Arc<Published>| view.position.overlay < self.overlay.load().number;
+        // Each further turn is another publisher's success, or another overlay.
+        while let Some(current) = self.current.load_full().filter(is_behind) {
+            self.swap_in(&current.agreed, &current.services, current.position.live);
+        }
+    }
+
+    fn swap_in(&self, agreed: &Arc<Answers>, services: &Services, live: bool) -> PublishOutcome {
+        let overlay = self.overlay.load_full();
+        let position = Position { live, overlay: overlay.number, ..Position::of(agreed) };
         let mut next: Option<Arc<Published>> = None;
         // Each turn of this loop is another publisher's success, so it ends with theirs.
         loop {
@@ -321,6 +368,10 @@ impl Shared {
             }
             let current_view = current.as_deref();
             let next = next.get_or_insert_with(|| {
+                let answers = match overlay.names.is_empty() {
+                    true => Arc::clone(agreed),
+                    false => Arc::new(agreed.overlaid(&overlay.names, services)),
+                };
                 let table = self.table(current_view, &answers);
                 let counters = counters(current_view, &answers);
                 let (signers, refused) = self.ready(current_view, &answers);
@@ -330,9 +381,10 @@ impl Shared {
                     numbered: numbered(current_view, table.as_ref(), &counters),
                     table,
                     counters,
-                    history: attempt("history", || history(current_view, &answers))
+                    history: attempt("history", || history(current_view, agreed))
                         .unwrap_or_default(),
-                    answers: Arc::clone(&answers),
+                    answers,
+                    agreed: Arc::clone(agreed),
                     services: services.clone(),
                     leases: Arc::clone(&self.leases),
                     position,
@@ -396,7 +448,7 @@ impl Shared {
 
 fn history(current: Option<&Published>, answers: &Answers) -> History {
     match current {
-        Some(current) => current.history.after(&current.answers, answers),
+        Some(current) => current.history.after(&current.agreed, answers),
         None => History::of(answers),
     }
 }

@@ -182,7 +182,11 @@ fn every_default_is_what_the_parser_gives_without_the_key() {
 /// The values at the bounds that the page tells, which are taken, and those beyond, which are not.
 fn bounds(key: &str, value: &str) -> Vec<(Value, bool)> {
     if let Some((_, most)) = value.split_once(", at most ") {
-        let one = if key == "secrets.keys" { "file:seal.key" } else { "192.0.2.1:53" };
+        let one = match key {
+            "secrets.keys" => "file:seal.key",
+            "offline.keys" => "ed25519:11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=",
+            _ => "192.0.2.1:53",
+        };
         let most: usize = most.parse().expect("a number");
         return vec![(json!(vec![one; most]), true), (json!(vec![one; most + 1]), false)];
     }

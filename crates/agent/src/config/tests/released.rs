@@ -113,6 +113,7 @@ fn meant(base: &Path) -> AgentConfig {
         traces: None,
         otlp_metrics: None,
         hooks: HookCommands::new(),
+        offline_keys: Vec::new(),
     }
 }
 

@@ -37,7 +37,7 @@ impl Outgoing {
         if !is_newer(zone.serial, serial) {
             return Self::soa(zone);
         }
-        let (answers, apex): (_, &DnsName) = (published.answers(), &zone.zone.name);
+        let (answers, apex): (_, &DnsName) = (published.agreed(), &zone.zone.name);
         let history = published.history();
         let known = history.find(apex, serial).zip(history.aliases());
         match known.and_then(|(old, aliases)| Delta::between(old, (answers, aliases), apex)) {

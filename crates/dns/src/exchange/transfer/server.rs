@@ -252,7 +252,7 @@ impl Transfers {
             return refuse(ResponseCode::ServFail, None);
         };
         let outgoing = match since {
-            None => Outgoing::whole(published.answers(), zone),
+            None => Outgoing::whole(published.agreed(), zone),
             Some(serial) => Outgoing::since(published, zone, serial),
         };
         count(since, outgoing.label());
