@@ -53,6 +53,7 @@ const NEEDS: [(&str, Need); 99] = {
         // The endpoint needs `report`, and a person `order`.
         ("AuthorizationService/ReleaseAuthorization", Change(Read, "service", &[2])),
         ("BackupService/CreateBackup", On(Administer, "cluster/backups")),
+        ("BackupService/GetBackups", May(Read)),
         // Clients find the leader by it.
         ("ClusterService/GetCluster", Judged),
         ("ClusterService/AddMember", On(Administer, "cluster/members")),

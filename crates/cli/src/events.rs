@@ -1,5 +1,6 @@
 //! One line per fact, for people: when, about what, what kind, and what came of what.
 
+pub(crate) mod backups;
 mod convergence;
 pub(crate) mod custody;
 pub(crate) mod retention;
@@ -201,6 +202,7 @@ fn detail(event: &Event) -> String {
             with_reason(format!("{} {}", e.serial, e.holder).trim_end().to_owned(), &e.reason)
         }
         Event::JoinChanged(e) => with_reason(format!("{} (agent {})", e.name, e.agent), &e.note),
+        Event::Backup(e) => backups::told(e),
         Event::DrillSigned(e) => with_reason(format!("run {}", e.run), &e.comment),
         Event::FailoverConverged(e) => convergence::summary(e),
         Event::ZoneApplied(e) => format!("{} ({})", e.zone, short(&e.digest)),

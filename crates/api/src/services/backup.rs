@@ -26,6 +26,17 @@ pub(crate) struct Backups(pub(crate) Context);
 impl BackupService for Backups {
     type CreateBackupStream = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 
+    async fn get_backups(
+        &self,
+        request: Request<pb::GetBackupsRequest>,
+    ) -> Result<Response<pb::GetBackupsResponse>, Status> {
+        let call = self.0.call(request)?;
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        let (ledger, index) = (Some(view.backups.to_proto()), view.answers.index);
+        let now_ms = self.0.deps.agreement.time().0;
+        Ok(at(index, pb::GetBackupsResponse { ledger, now_ms, index }))
+    }
+
     async fn create_backup(
         &self,
         request: Request<pb::CreateBackupRequest>,

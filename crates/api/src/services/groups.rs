@@ -43,6 +43,7 @@ to_group! {
     RetryNotificationsRequest
     TestReceiverRequest
     TestHookRequest
+    GetBackupsRequest
     ListDrillsRequest
     GetDrillRunRequest
     StartDrillRequest

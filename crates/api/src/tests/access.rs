@@ -125,6 +125,7 @@ AuthorizationService/RenewAuthorization   .      x         x        .        x  
 AuthorizationService/WatchAuthorization   x      x         x        x        x          x       x       x     x        x
 AuthorizationService/ReleaseAuthorization x      x         x        x        x          x       x       x     x        x
 BackupService/CreateBackup          .      .         .        .        .          .       .       x     .        .
+BackupService/GetBackups            x      x         x        x        x          x       x       x     x        x
 ClusterService/GetCluster           x      x         x        x        x          x       x       x     x        x
 ClusterService/AddMember            .      .         .        .        .          .       .       x     .        .
 ClusterService/PromoteMember        .      .         .        .        .          .       .       x     .        .

@@ -111,6 +111,9 @@ fn check_forwarded(
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
+        Command::ReportBackup { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} reports a backup of agent {agent}; every agent reports its own"
+        ))),
         Command::ChangeCall { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} speaks about a call as agent {agent}; every agent claims its own"
         ))),
@@ -133,6 +136,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     | Command::ReportConditions { .. }
                     | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
+                    | Command::ReportBackup { .. }
                     | Command::ChangeCall { .. }
                     | Command::AcknowledgeWithdrawals { .. }
                     | Command::ReleaseAuthorization { .. }

@@ -37,6 +37,10 @@ pub enum AlertFamily {
     AuditStoreFails,
     /// Somebody paused automatic moves a while ago, and they are still paused.
     AutomationPaused,
+    /// An agent cannot write scheduled backups, or not delete old ones.
+    BackupFails,
+    /// Two periods have passed without a scheduled backup.
+    BackupOverdue,
     /// Somebody used the role breakglass.
     BreakglassUsed,
     /// The error budget of an objective burns so fast that somebody must look at once.
@@ -89,6 +93,8 @@ pub enum AlertFamily {
     RegionDown,
     /// An evacuation keeps services away from a region.
     RegionEvacuated,
+    /// The last rehearsal could not restore its backup.
+    RehearsalFailed,
     /// An incident is open for longer than its rule allows.
     ResolutionLate,
     /// Nobody has responded to an incident within the time of its rule.
@@ -113,12 +119,14 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 41] = [
+    pub const ALL: [Self; 44] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditAltered,
         Self::AuditStoreFails,
         Self::AutomationPaused,
+        Self::BackupFails,
+        Self::BackupOverdue,
         Self::BreakglassUsed,
         Self::BudgetBurnsFast,
         Self::BudgetBurnsSlowly,
@@ -145,6 +153,7 @@ impl AlertFamily {
         Self::RedundancyLost,
         Self::RegionDown,
         Self::RegionEvacuated,
+        Self::RehearsalFailed,
         Self::ResolutionLate,
         Self::ResponseLate,
         Self::RunFailed,
@@ -203,6 +212,8 @@ impl AlertFamily {
             Self::AuditAltered => "AuditAltered",
             Self::AuditStoreFails => "AuditStoreFails",
             Self::AutomationPaused => "AutomationPaused",
+            Self::BackupFails => "BackupFails",
+            Self::BackupOverdue => "BackupOverdue",
             Self::BreakglassUsed => "BreakglassUsed",
             Self::BudgetBurnsFast => "BudgetBurnsFast",
             Self::BudgetBurnsSlowly => "BudgetBurnsSlowly",
@@ -229,6 +240,7 @@ impl AlertFamily {
             Self::RedundancyLost => "RedundancyLost",
             Self::RegionDown => "RegionDown",
             Self::RegionEvacuated => "RegionEvacuated",
+            Self::RehearsalFailed => "RehearsalFailed",
             Self::ResolutionLate => "ResolutionLate",
             Self::ResponseLate => "ResponseLate",
             Self::RunFailed => "RunFailed",
@@ -250,6 +262,7 @@ impl AlertFamily {
             Self::AuditAltered => "docs/runbooks/audit-altered.md",
             Self::AuditStoreFails => "docs/runbooks/audit-store-fails.md",
             Self::AutomationPaused => "docs/runbooks/automation-paused.md",
+            Self::BackupFails | Self::BackupOverdue => "docs/runbooks/backup-fails.md",
             Self::BreakglassUsed => "docs/runbooks/breakglass-used.md",
             Self::BudgetBurnsFast | Self::BudgetBurnsSlowly => "docs/runbooks/budget-burns.md",
             Self::CertificateEnds => "docs/runbooks/certificate-ends.md",
@@ -275,6 +288,7 @@ impl AlertFamily {
             Self::RedundancyLost => "docs/runbooks/redundancy-lost.md",
             Self::RegionDown => "docs/runbooks/region-down.md",
             Self::RegionEvacuated => "docs/runbooks/region-evacuated.md",
+            Self::RehearsalFailed => "docs/runbooks/rehearsal-failed.md",
             Self::ResolutionLate | Self::ResponseLate => "docs/runbooks/incident-late.md",
             Self::RunFailed | Self::RunNotice | Self::RunWaits => "docs/runbooks/run-stopped.md",
             Self::SealingKeysFail => "docs/runbooks/sealing-keys-fail.md",
@@ -323,6 +337,9 @@ impl AlertFamily {
             | Self::AuditAltered
             | Self::AuditStoreFails
             | Self::AutomationPaused
+            | Self::BackupFails
+            | Self::BackupOverdue
+            | Self::RehearsalFailed
             | Self::BreakglassUsed
             | Self::CertificateEnds
             | Self::ClockOff
@@ -372,6 +389,8 @@ impl AlertFamily {
             Self::AlertsDropped
             | Self::AuditAltered
             | Self::AuditStoreFails
+            | Self::BackupOverdue
+            | Self::RehearsalFailed
             | Self::DiskHangs
             | Self::DrillFailed
             | Self::QuorumAtRisk
@@ -381,6 +400,7 @@ impl AlertFamily {
             | Self::SealingKeysFail
             | Self::ZoneStale => Severity::Error,
             Self::AutomationPaused
+            | Self::BackupFails
             | Self::BudgetBurnsSlowly
             | Self::CertificateEnds
             | Self::ClockOff

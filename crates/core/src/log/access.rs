@@ -237,6 +237,7 @@ impl Ask {
             C::ChangeSettings(_) => Self::new(Administer, "cluster", "settings"),
             C::RaiseLogicVersion { .. } => Self::new(Administer, "cluster", "upgrade"),
             C::UpdateZone(_)
+            | C::ReportBackup { .. }
             | C::RecordDrillSight { .. }
             | C::RecordZoneCopy { .. }
             | C::RecordZoneSource { .. }

@@ -530,6 +530,13 @@ pub enum Command {
     ChangeSealing(crate::sealing::SealingChange),
     /// Asks for a role, decides about that, or begins or ends a lockdown.
     ChangeAccess(crate::elevation::AccessChange),
+    /// Plans, claims or ends a scheduled backup or its rehearsal.
+    ReportBackup {
+        /// Id of the agent that reports.
+        agent: AgentId,
+        /// The report.
+        report: crate::backups::BackupReport,
+    },
 }
 
 impl Command {
@@ -614,6 +621,7 @@ impl Command {
             Self::KeepWatch => "keep_watch",
             Self::StartRun(_) => "start_run",
             Self::ChangeRun { .. } => "change_run",
+            Self::ReportBackup { .. } => "report_backup",
             Self::ReportHeadroom { .. } => "report_headroom",
             Self::RecordSeen { .. } => "record_seen",
             Self::ChangeCall { .. } => "change_call",

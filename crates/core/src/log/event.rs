@@ -539,6 +539,8 @@ pub enum Event {
         /// Details; may be empty.
         note: String,
     },
+    /// An agent took, deleted or rehearsed scheduled backups, or failed to.
+    Backup(Box<crate::backups::BackupNews>),
     /// A drill began.
     DrillStarted {
         /// Number of the run.
@@ -619,6 +621,7 @@ impl Event {
             Self::AuditPruned(_) => "audit.pruned",
             Self::RecordPruned { .. } => "record.pruned",
             Self::DrillStarted { .. } => "drill.started",
+            Self::Backup(news) => news.kind(),
             Self::DrillSkipped { .. } => "drill.skipped",
             Self::DrillEnded(_) => "drill.ended",
             Self::CertificateRevoked(_) => "certificate.revoked",

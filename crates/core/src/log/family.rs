@@ -80,6 +80,7 @@ impl Command {
             | Self::ReportConditions { .. }
             | Self::RecordEvents { .. }
             | Self::ReplaySpool(_)
+            | Self::ReportBackup { .. }
             | Self::ReportHeadroom { .. }
             | Self::RecordSeen { .. }
             | Self::ReportAlerts { .. } => CommandFamily::Observe,

@@ -4,6 +4,7 @@
 pub mod access;
 pub mod attestation;
 pub mod audit;
+pub mod backups;
 pub mod command;
 pub mod credentials;
 pub mod drill;

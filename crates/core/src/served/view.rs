@@ -322,6 +322,8 @@ pub struct View {
     pub incidents: Incidents,
     /// Retention of audit records.
     pub retention: Arc<crate::retention::Retention>,
+    /// Record of scheduled backups.
+    pub backups: Arc<crate::backups::BackupLedger>,
     /// Runs and schedules of drills.
     pub drills: Arc<Drills>,
     /// Latest changes from outside.

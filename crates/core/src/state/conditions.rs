@@ -399,6 +399,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     holding.extend(data.incidents.iter().flat_map(|(id, one)| of_incident(data, *id, one)));
     holding.extend(breakglass::conditions(data));
     holding.extend(super::runs::conditions(data));
+    holding.extend(super::backups::conditions(data));
     holding.extend(super::drills::conditions(data));
     holding
 }

@@ -17,6 +17,7 @@ mod announcing;
 mod apply;
 mod arming;
 mod authorizations;
+mod backups;
 mod breakglass;
 mod calls;
 mod causes;
@@ -259,6 +260,8 @@ impl State {
         let overdue = overdue.map(|at| Deadline { at, reason: "a follow-up is overdue" });
         let drill = self.next_drill_turn().map(|at| Deadline { at, reason: "a drill goes on" });
         let late = late.into_iter().chain(overdue).chain(drill);
+        let backup = self.data.backups.overdue_at().filter(|at| *at > self.data.at);
+        let late = late.chain(backup.map(|at| Deadline { at, reason: "a backup is overdue" }));
         let used = breakglass::next_end(&self.data);
         let used = used.map(|at| Deadline { at, reason: "the use of a role was long ago" });
         let orders = order.into_iter().chain(pause).chain(pending).chain(warning).chain(silence);
@@ -450,6 +453,7 @@ impl State {
             Command::ReportHeadroom { service, pool, percent } => {
                 self.report_headroom((service, pool), *percent)
             }
+            Command::ReportBackup { agent, report } => self.report_backup(work, *agent, report),
             Command::RecordSeen { run, seen } => Ok(self.record_seen(*run, seen)),
             Command::ChangeCall { agent, id, change } => {
                 self.change_call(work, (*agent, *id), change)
@@ -496,6 +500,7 @@ impl State {
         self.take_back_overdue(work);
         self.tell_ready_keys(work);
         self.start_due_drills(work);
+        self.forget_schedules();
         for (_, id) in self.index.due.iter().take_while(|(due, _)| *due <= at) {
             work.touch(id, Touch::Observed);
         }

@@ -208,6 +208,7 @@ impl Published {
             plans: data.plans.clone(),
             incidents: data.incidents.clone(),
             retention: data.retention.clone(),
+            backups: data.backups.clone(),
             drills: data.drills.clone(),
             changes: data.changes.clone(),
             outages: data.outages.clone(),

@@ -164,6 +164,8 @@ pub struct Snapshot {
     pub elevations: Arc<crate::elevation::Elevations>,
     /// Revoked certificates and join tokens.
     pub credentials: Arc<Credentials>,
+    /// Record of scheduled backups.
+    pub backups: Arc<crate::backups::BackupLedger>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -413,6 +415,7 @@ impl Snapshot {
             watched: false,
             runs: Runs::new(),
             headroom: Headrooms::new(),
+            backups: Arc::default(),
             fired: BTreeSet::new(),
             readiness: PlanChecks::default(),
             calls: HookCalls::default(),

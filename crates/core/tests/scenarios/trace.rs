@@ -168,6 +168,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         Event::RetentionChanged { .. } | Event::AuditPruned(_) | Event::RecordPruned { .. } => {
             "retention acts".into()
         }
+        Event::Backup(news) => news.kind().into(),
         Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
         Event::CertificateRevoked(one) => format!("certificate {} is revoked", one.serial),

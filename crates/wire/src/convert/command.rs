@@ -204,6 +204,9 @@ fn to_kind(command: &Command) -> Kind {
         Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
         Command::ChangeSealing(change) => Kind::ChangeSealing(change.to_proto()),
         Command::ChangeAccess(change) => Kind::ChangeAccess(change.to_proto()),
+        Command::ReportBackup { agent, report } => {
+            Kind::ReportBackup(super::backups::report(*agent, report))
+        }
         Command::RecordDrillSight { run, sight } => Kind::RecordDrillSight(pb::RecordDrillSight {
             run: *run,
             sight: Some(sight.to_proto()),
@@ -455,6 +458,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
         Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
         Kind::ChangeRun(proto) => super::run::from_change(proto),
+        Kind::ReportBackup(proto) => super::backups::from_report(proto),
         Kind::ReportHeadroom(proto) => super::run::from_report(&proto),
         Kind::RecordSeen(proto) => super::run::from_seen(&proto),
         Kind::ChangeCall(proto) => call::from_change(proto),
@@ -551,6 +555,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::KeepWatch(_) => "keep_watch",
         Kind::StartRun(_) => "start_run",
         Kind::ChangeRun(_) => "change_run",
+        Kind::ReportBackup(_) => "report_backup",
         Kind::ReportHeadroom(_) => "report_headroom",
         Kind::RecordSeen(_) => "record_seen",
         Kind::ReplaySpool(_) => "replay_spool",

@@ -8,6 +8,7 @@ mod alert;
 mod attestation;
 mod audit;
 mod authorization;
+mod backups;
 mod call;
 mod check;
 mod command;

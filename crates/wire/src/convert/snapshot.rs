@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_core::alert::Outbox;
+use holdfast_core::backups::BackupLedger;
 use holdfast_core::call::HookCalls;
 use holdfast_core::command::Outcome;
 use holdfast_core::copied::Copied;
@@ -91,6 +92,7 @@ impl Convert for Snapshot {
             sealing: (self.sealing != Arc::default()).then(|| self.sealing.to_proto()),
             elevations: (self.elevations != Arc::default()).then(|| self.elevations.to_proto()),
             retention: (*self.retention != Retention::default()).then(|| self.retention.to_proto()),
+            backups: (*self.backups != BackupLedger::default()).then(|| self.backups.to_proto()),
             turned_at_ms: self.turned_at.0,
             incidents: self.incidents.iter().map(incident).collect(),
             changes: self.changes.iter().map(outside_change).collect(),
@@ -158,6 +160,7 @@ impl Convert for Snapshot {
             sealing: Arc::new(optional("sealing", proto.sealing)?.unwrap_or_default()),
             elevations: Arc::new(optional("elevations", proto.elevations)?.unwrap_or_default()),
             retention: Arc::new(optional("retention", proto.retention)?.unwrap_or_default()),
+            backups: Arc::new(optional("backups", proto.backups)?.unwrap_or_default()),
             turned_at: Timestamp(proto.turned_at_ms),
             incidents: each("incidents", proto.incidents, from_incident)?,
             changes: Arc::new(each("changes", proto.changes, from_outside_change)?),

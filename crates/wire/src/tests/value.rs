@@ -1,6 +1,7 @@
 //! Arbitrary values of the core, as far as bytes can tell: possible or not is `apply`'s business.
 
 mod attestation;
+mod backups;
 mod call;
 mod command;
 mod custody;

@@ -164,6 +164,15 @@ const SHAPES: &[Shape] = shapes! {
     Authorization { epoch holder since lease guarded withdrawal }
     AuthorizationStep [ Granted Withdrawn Released Fenced Expired ]
     Automatic { active detour admission }
+    BackupClaim { agent work number at until }
+    BackupEntry { name store agent taken_at index bytes sha256 state_hash audit_length audit_hash follows passed }
+    BackupFailure { agent at why }
+    BackupLedger { origin since schedules claim entries failures rehearsal proven }
+    BackupNews [ Taken Failed Deleted Rehearsed ]
+    BackupRehearsal { agent name at took records secrets failure }
+    BackupReport [ Plan Claim Renew Ended { taken deleted problem } Rehearsed ]
+    BackupSchedule { agent store every rehearse unrehearsed }
+    BackupWork [ Take Rehearse ]
     Basis [ Unjudged Healthy Ordered AllDown Split @13 ]
     Binding { priority target params }
     BlockReason [ Paused WarmUp Cooldown HoldDown ManualFailback ServiceBudget GroupBudget ObserveMode
@@ -215,7 +224,8 @@ const SHAPES: &[Shape] = shapes! {
         Attest @14
         ChangeRetention @14 { change reason } ReportRetention @14
         ChangeSealing @14 ChangeAccess @14
-        ChangeCredentials @14 ]
+        ChangeCredentials @14
+        ReportBackup @14 { agent report } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -287,7 +297,8 @@ const SHAPES: &[Shape] = shapes! {
         SealingKeyUsed @14 { key } SecretsResealed @14 { key names } AccessChanged @14 LockdownBegan @14
         LockdownEnded @14 { incident reason }
         GroupRestored @14
-        CertificateRevoked @14 JoinChanged @14 { agent name step note } ]
+        CertificateRevoked @14 JoinChanged @14 { agent name step note }
+        Backup @14 ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -516,7 +527,8 @@ const SHAPES: &[Shape] = shapes! {
         offline @14
         retention @14
         sealing @14 elevations @14
-        credentials @14 }
+        credentials @14
+        backups @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

@@ -113,6 +113,7 @@ split_snapshot! {
     outbox: Arc<Outbox>,
     incidents: Incidents,
     retention: Arc<crate::retention::Retention>,
+    backups: Arc<crate::backups::BackupLedger>,
     drills: Arc<crate::drill::Drills>,
     changes: Arc<OutsideChanges>,
     outages: SharedMap<ServiceId, Arc<Outages>>,

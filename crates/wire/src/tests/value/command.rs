@@ -390,6 +390,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         settings_change().prop_map(Command::ChangeSettings),
         replay_command().boxed(),
         drill_command().boxed(),
+        backups::backup_command().boxed(),
         retention_command().boxed(),
         prop_oneof![
             Just(Command::AdvanceTime),

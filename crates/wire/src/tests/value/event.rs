@@ -210,6 +210,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         custody::custody_event().boxed(),
         spooled_event().boxed(),
         drill_event().boxed(),
+        backups::backup_event().boxed(),
         retention_event().boxed(),
         prop_oneof![
             attestation::attested().boxed(),
