@@ -53,6 +53,7 @@ mod released;
 mod released_keys;
 mod renewal;
 mod replicas;
+mod restoring;
 mod run;
 mod seams;
 mod stores;

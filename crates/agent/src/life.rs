@@ -54,6 +54,7 @@ use crate::offline::{Desk, Offline};
 use crate::onlooker::Onlooker;
 use crate::pages;
 use crate::renewal::Renewal;
+use crate::restoring::{self, Restoring};
 use crate::run::{AgentError, last_known_good};
 use crate::seams::{KnownTime, SystemClock, SystemEntropy};
 use crate::telemetry::Exposition;
@@ -553,6 +554,7 @@ fn prepare_data_dir(config: &AgentConfig) -> Result<(), AgentError> {
         io::ErrorKind::StorageFull => Ok(()),
         _ => Err(error),
     });
+    let prepared = prepared.and_then(|()| restoring::take_audit(&path));
     prepared.map_err(|source| AgentError::DataDir { path, source })
 }
 
@@ -609,6 +611,7 @@ fn serve_api(
     let (cluster, name) = (facts.config().cluster.id.clone(), facts.config().node.name.to_string());
     let taker =
         Taker::new(agent.group.clone(), agent.audit.clone(), parts.sealer.clone(), cluster, name);
+    let (keys, data_dir) = (parts.sealer.keys().clone(), facts.config().node.data_dir.clone());
     let deps = Deps {
         backups: Arc::new(ForClients::new(taker, stop.clone())),
         agreement: Arc::new(agent.group.clone()),
@@ -617,6 +620,7 @@ fn serve_api(
         heartbeats: Arc::new(Beats(agent.heartbeats.clone())),
         propagation: agent.observatory.clone(),
         offline: Arc::new(facts.offline().clone()),
+        restorer: Arc::new(Restoring::new(agent.group.clone(), keys, data_dir)),
         gate: agent.gate.clone(),
         clock: parts.clock,
         sealer: parts.sealer,

@@ -33,7 +33,7 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 99] = {
+const NEEDS: [(&str, Need); 101] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -132,6 +132,8 @@ const NEEDS: [(&str, Need); 99] = {
         ("ResourceService/ListPendingChanges", May(Read)),
         ("ResourceService/SettleChange", Change(Read, "change", &[2])),
         ("ResourceService/ListOwned", May(Read)),
+        ("RestoreService/StageRestore", On(Administer, "cluster/restore")),
+        ("RestoreService/CommitRestore", On(Administer, "cluster/restore")),
         ("SloService/ListSlos", May(Read)),
         ("SloService/GetSlo", May(Read)),
         ("SloService/ReportEvents", Change(Report, "slo", &[2])),

@@ -50,6 +50,8 @@ pub struct Deps {
     pub backups: Arc<dyn crate::backup::BackupSource>,
     /// The node's offline orders, and its spool of audit events.
     pub offline: Arc<dyn OfflineDesk>,
+    /// What restores backups.
+    pub restorer: Arc<dyn crate::restore::Restorer>,
     /// Wall time, for explanations.
     pub clock: Arc<dyn Clock>,
     /// What secrets are sealed with before they are proposed.

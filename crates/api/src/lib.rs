@@ -33,6 +33,7 @@ pub mod offline;
 mod places;
 mod readers;
 mod refusal;
+pub mod restore;
 mod server;
 mod services;
 mod turns;

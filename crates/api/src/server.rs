@@ -26,6 +26,7 @@ use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
 use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
+use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
 use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
 use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
 use holdfast_wire::tls::ServerTls;
@@ -44,6 +45,7 @@ use crate::joins::Desk;
 use crate::limit::{Limiter, Rate};
 use crate::native::ExplainLayer;
 use crate::services;
+use crate::services::restore::LARGEST_PART;
 
 /// The largest request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
@@ -188,6 +190,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
     let services::Services {
         registry,
         resources,
+        restore,
         overrides,
         offline,
         runs,
@@ -210,6 +213,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(reflection)
         .add_service(capped!(RegistryServiceServer, registry))
         .add_service(capped!(ResourceServiceServer, resources))
+        .add_service(RestoreServiceServer::new(restore).max_decoding_message_size(LARGEST_PART))
         .add_service(capped!(OverrideServiceServer, overrides))
         .add_service(capped!(OfflineServiceServer, offline))
         .add_service(capped!(PlanServiceServer, runs))

@@ -141,6 +141,8 @@ pub(crate) enum Command {
     /// Take, verify and show backups.
     #[command(subcommand)]
     Backup(crate::command::backup::BackupCommand),
+    /// Restore one declaration from a backup, or all of it into an empty cluster.
+    Restore(crate::command::restore::Args),
     /// Show and change the settings of the whole group.
     #[command(subcommand)]
     Settings(settings::Args),

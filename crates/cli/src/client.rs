@@ -34,6 +34,7 @@ use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
+use holdfast_wire::pb::v1::restore_service_client::RestoreServiceClient;
 use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
 use prost::Message as _;
@@ -140,6 +141,7 @@ macro_rules! stubs {
 stubs! {
     registry: RegistryServiceClient;
     resources: ResourceServiceClient;
+    restores: RestoreServiceClient;
     overrides: OverrideServiceClient;
     plans: PlanServiceClient;
     explain: ExplainServiceClient;

@@ -27,6 +27,7 @@ mod recovery;
 mod recovery_time;
 mod registry;
 mod resources;
+pub(crate) mod restore;
 mod revisions;
 mod runs;
 mod sealing;
@@ -52,9 +53,10 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 18] = [
+pub(crate) const NAMES: [&str; 19] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
+    "holdfast.v1.RestoreService",
     "holdfast.v1.OverrideService",
     "holdfast.v1.OfflineService",
     "holdfast.v1.PlanService",
@@ -81,6 +83,7 @@ const MAX_PAGE: usize = 1000;
 pub(crate) struct Services {
     pub(crate) registry: registry::Registry,
     pub(crate) resources: resources::Declarations,
+    pub(crate) restore: restore::Restores,
     pub(crate) overrides: overrides::Overrides,
     pub(crate) offline: offline::Offline,
     pub(crate) runs: runs::Runs,
@@ -105,6 +108,7 @@ impl Services {
         Self {
             registry: registry::Registry(context.clone()),
             resources: resources::Declarations(context.clone()),
+            restore: restore::Restores(context.clone()),
             overrides: overrides::Overrides(context.clone()),
             offline: offline::Offline(context.clone()),
             runs: runs::Runs(context.clone()),

@@ -204,6 +204,8 @@ ResourceService/ListRevisions       x      x         x        x        x        
 ResourceService/ListPendingChanges  x      x         x        x        x          x       x       x     x        x
 ResourceService/SettleChange        x      x         x        x        x          x       x       x     x        x
 ResourceService/ListOwned           x      x         x        x        x          x       x       x     x        x
+RestoreService/StageRestore         .      .         .        .        .          .       .       x     .        .
+RestoreService/CommitRestore        .      .         .        .        .          .       .       x     .        .
 SloService/ListSlos                 x      x         x        x        x          x       x       x     x        x
 SloService/GetSlo                   x      x         x        x        x          x       x       x     x        x
 SloService/ReportEvents             .      x         x        .        x          .       x       x     .        .

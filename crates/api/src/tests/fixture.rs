@@ -520,6 +520,7 @@ pub(super) fn deps(replica: &Arc<Replica>) -> Deps {
         gate: Arc::<Replica>::clone(replica),
         backups: Arc::new(super::backups::Orders),
         offline: Arc::new(super::offline::Desk::default()),
+        restorer: Arc::new(super::restores::Full),
         clock: Arc::new(Still),
         sealer: Sealer::new(SealingKeys::new([[7; 32]]), Arc::new(Dice)),
         election_timeout: Duration::from_millis(1500),

@@ -28,6 +28,7 @@ mod refusals;
 mod registry;
 mod released;
 mod reported_changes;
+mod restores;
 mod runs;
 mod settings;
 mod shares;

@@ -31,6 +31,8 @@ pub(crate) enum Args {
     TransferLeader(change::TransferArgs),
     /// Compare the survivors of a lost majority, and let one continue as the whole cluster.
     Recover(cluster_recover::Args),
+    /// Continue a lost cluster from its backup, on agents with empty data directories.
+    Restore(crate::command::restore::Args),
     /// Bring the newest rules that all agents know into force at once.
     FinalizeUpgrade,
 }
@@ -46,6 +48,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Remove(args) => change::remove(&args, session).boxed_local().await,
         Args::Update(args) => change::update(&args, session).boxed_local().await,
         Args::Recover(args) => cluster_recover::run(&args, session).boxed_local().await,
+        Args::Restore(args) => crate::command::restore::run(&args, session).boxed_local().await,
         Args::TransferLeader(args) => change::transfer(&args, session).boxed_local().await,
         Args::FinalizeUpgrade => finalize(session).boxed_local().await,
     }

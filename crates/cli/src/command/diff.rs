@@ -65,12 +65,21 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return since((kind, name), revision, args.exit_code, session).await;
     }
     let documents = apply::documents(&args.file, &args.values)?;
-    let mut client = session.client()?;
+    let (page, differs) = compared(&mut session.client()?, &documents).await?;
+    session.out.page(&page)?;
+    Ok(if args.exit_code && differs { Exit::Differs } else { Exit::Success })
+}
+
+/// The page of what these documents would change, and whether there is anything.
+pub(crate) async fn compared(
+    client: &mut Client,
+    documents: &[Manifest],
+) -> Result<(Page, bool), Failure> {
     let (mut lines, mut data, mut differs) = (Vec::new(), Vec::new(), false);
-    for document in &documents {
+    for document in documents {
         client.renew();
         let (kind, name) = apply::name_of(document);
-        let found = against_stored(&client, document).await?;
+        let found = against_stored(client, document).await?;
         let is_new = found.is_none();
         let changes = found.unwrap_or_default();
         let what = match is_new {
@@ -88,8 +97,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             "kind": kind, "name": name, "new": is_new, "changes": fields, "derived": derived,
         }));
     }
-    session.out.page(&Page::line(json!({ "documents": data }), lines.join("\n")))?;
-    Ok(if args.exit_code && differs { Exit::Differs } else { Exit::Success })
+    Ok((Page::line(json!({ "documents": data }), lines.join("\n")), differs))
 }
 
 /// Shows what has changed since a revision.

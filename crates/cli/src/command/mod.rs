@@ -48,6 +48,7 @@ mod records;
 pub(crate) mod region;
 pub(crate) mod report;
 pub(crate) mod resources;
+pub(crate) mod restore;
 pub(crate) mod safety;
 pub(crate) mod schema;
 pub(crate) mod secret;
@@ -112,6 +113,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Resume(args) => pause::resume(args, &session).await,
         Command::Cluster(args) => cluster::run(args, &session).await,
         Command::Backup(args) => backup::run(args, &session).await,
+        Command::Restore(args) => Box::pin(restore::run(&args, &session)).await,
         Command::Settings(args) => settings::run(args, &session).await,
         Command::Audit(args) => audit::run(args, &session).await,
         Command::Report(args) => report::run(args, &session).await,

@@ -96,6 +96,7 @@ named!(
     ResumeAutomationResponse,
     Service,
     SettleChangeResponse,
+    StageRestoreResponse,
     SetOverrideResponse,
     TestReceiverResponse,
     TestHookResponse,

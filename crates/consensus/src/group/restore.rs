@@ -90,8 +90,11 @@ impl Group {
         let meta = SnapshotMeta { last_log_id: last, last_membership: members };
         let file =
             rt::at_length(|| SnapshotIo::file(&meta, &holdfast_wire::snapshot::encode(state)));
+        // A group that has stopped no longer owns its files.
+        self.raft().map_err(RestoreError::Stopped)?;
         life.stage(generation, None)?;
         self.0.config.storage.replace_beside(SEED, file).await?;
+        self.raft().map_err(RestoreError::Stopped)?;
         life.stage(generation, Some(Restore { generation, backup, is_done: false }))
     }
 
