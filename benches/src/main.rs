@@ -11,6 +11,7 @@
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
 //! holdfast-bench registrations --peer etcd  durable writes, three nodes each
 //! holdfast-bench alerts                     decision ─▶ notification, and what thousands of alerts cost
+//! holdfast-bench backup                     a backup of 2,000 services, and its restore
 //! ```
 //!
 //! What counts is the ratio within one run: machines are noisy. Everything listens on loopback, every server is a
@@ -100,6 +101,8 @@ enum Bench {
     Size(bench::size::Args),
     /// From a decision to the notification of people, and the cost of many alerts at rest.
     Alerts(bench::alerts::Args),
+    /// What a backup costs the leader, and how long its restore takes.
+    Backup(bench::backup::Args),
     /// Serves HTTP until killed: what is killed in the benchmarks.
     #[command(hide = true)]
     Site(site::Args),
@@ -137,6 +140,7 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Registrations(args) => bench::registrations::run(args, setup).await.map(Some),
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),
         Bench::Alerts(args) => bench::alerts::run(args, setup).await.map(Some),
+        Bench::Backup(args) => bench::backup::run(args, setup).await.map(Some),
         Bench::Site(args) => site::serve(args).await.map(|()| None),
     }
 }

@@ -1,6 +1,7 @@
 //! The benchmarks. Each starts what it measures, measures, and gives back a report.
 
 pub(crate) mod alerts;
+pub(crate) mod backup;
 pub(crate) mod dns;
 pub(crate) mod exclusive;
 pub(crate) mod failover;

@@ -4,7 +4,7 @@
 //! The services share two listeners, and are probed rarely: what is measured is declaring and deciding, not probing. One
 //! more service, probed every second, is the one that fails over.
 
-mod manifest;
+pub(super) mod manifest;
 mod writers;
 
 use std::net::{Ipv4Addr, SocketAddr};
@@ -160,7 +160,8 @@ async fn failovers(args: &Args, stage: &mut Stage) -> Result<Series> {
     Ok(Series::of(took))
 }
 
-async fn term(cluster: &Cluster) -> Result<u64> {
+/// The leader's term.
+pub(super) async fn term(cluster: &Cluster) -> Result<u64> {
     let leader = cluster.leader().await?;
     Ok(cluster.api.standing(cluster.agents[leader].addresses.api).await?.term)
 }

@@ -1,17 +1,19 @@
 //! Checks the audit records of one backup, for the writer and the reader alike.
 
 use holdfast_core::audit::{Head, Record};
+use holdfast_core::retention::Coverage;
 
 /// Follows records from one head to another.
 #[derive(Debug)]
 pub(crate) struct Chain {
     at: Head,
     end: Head,
+    pruned: Coverage,
 }
 
 impl Chain {
     pub(crate) fn new(after: Head, end: Head) -> Self {
-        Self { at: after, end }
+        Self { at: after, end, pruned: Coverage::default() }
     }
 
     /// The sequence number of the next record; `None` at the end.
@@ -32,14 +34,14 @@ impl Chain {
             return Err(format!("record {sequence} does not link to the one before it"));
         }
         self.at = record.head();
-        Ok(())
+        self.pruned.see(record).map_err(|why| why.to_string())
     }
 
-    /// Errors: the records do not end with the head of the state.
+    /// Errors: the records do not end with the head of the state, or one is pruned without a record.
     pub(crate) fn finish(self) -> Result<(), String> {
         if self.at != self.end {
             return Err(format!("record {} is not the one that the state names", self.end.length));
         }
-        Ok(())
+        self.pruned.finish().map_err(|why| why.to_string())
     }
 }

@@ -35,3 +35,6 @@ pub use keys::{
 pub use read::{BackupReader, RecordSink, Verified, verify, verify_plain};
 pub use series::Series;
 pub use write::{Circumstances, RecordSource, Written, write};
+
+#[cfg(test)]
+mod tests;

@@ -143,6 +143,9 @@ pub(crate) enum Command {
     Backup(crate::command::backup::BackupCommand),
     /// Restore one declaration from a backup, or all of it into an empty cluster.
     Restore(crate::command::restore::Args),
+    /// Check that agents may be replaced by a newer program, and replace them in order.
+    #[command(subcommand)]
+    Upgrade(crate::command::upgrade::Args),
     /// Show and change the settings of the whole group.
     #[command(subcommand)]
     Settings(settings::Args),
@@ -330,6 +333,11 @@ mod tests {
         "silence end switch",
         "maintenance add racks --match pool=eu --effect drain --effect mute --for 2h --reason racks",
         "maintenance add nights --for 8h --repeat FREQ=DAILY --reason night --dry-run",
+        "backup create - --to age1x --recipients all.pub --sealed --since monday.age",
+        "backup verify a.age b.age --identity me.key --sealing-key seal.key --cluster prod",
+        "backup bundle keys.age pki holdfast.toml --to age1x",
+        "upgrade preflight --backup a.age --identity me.key --waive freezes,runs",
+        "upgrade run --exec ./replace --to-version 0.3.0 --skip a1,a2 --yes",
         "maintenance list",
         "maintenance show racks",
         "maintenance end racks",

@@ -7,6 +7,7 @@
 
 mod abuse;
 mod alerts;
+mod backup_files;
 mod bad_input;
 mod bad_requests;
 mod clients;
@@ -39,6 +40,7 @@ mod recursors;
 mod rejoining;
 mod replacements;
 mod restore;
+mod rolling;
 mod servers;
 mod standstill;
 mod steering;

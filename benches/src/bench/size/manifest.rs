@@ -18,7 +18,7 @@ use crate::{Setup, spec};
 const LARGE: &str = "large.test";
 
 /// Applies a manifest; returns how long that took, and the agents' processor time in milliseconds.
-pub(super) async fn apply(
+pub(crate) async fn apply(
     setup: &Setup,
     cluster: &Cluster,
     manifest: &str,
@@ -56,7 +56,7 @@ async fn run_apply(binary: &Path, cluster: &Cluster, file: &Path) -> Result<()> 
 }
 
 /// A service of two pools that is probed rarely.
-pub(super) fn service(number: usize, [one, two]: [SocketAddr; 2]) -> String {
+pub(crate) fn service(number: usize, [one, two]: [SocketAddr; 2]) -> String {
     format!(
         "---\napiVersion: holdfast/v1\nkind: Service\nmetadata: {{ name: s{number} }}\nspec:\n  \
          dns: {{ name: s{number}.{} }}\n  pools:\n    \

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_core::audit::Head;
+use holdfast_core::spool::Deed;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::backup_service_server::BackupService;
@@ -47,7 +48,11 @@ impl BackupService for Backups {
             // So the backup has every change that was acknowledged before.
             self.0.read(call.within.min(CONFIRMED_WITHIN)).await?;
         }
+        let readers = readers(&order);
         let (index, pieces) = self.0.deps.backups.begin(order).await.map_err(refusal)?;
+        // No byte leaves before its record is durable.
+        let what = format!("index {index}, to a client, for {readers}");
+        self.0.spool(&call.caller.actor, Deed::BackupTaken { what }).await?;
         let messages = pieces.map(|piece| piece.map(message).map_err(|why| refusal(why).into()));
         let closing = self.0.closing.clone().cancelled_owned();
         Ok(at(index, messages.take_until(closing).boxed()))
@@ -65,6 +70,14 @@ fn order(request: &pb::CreateBackupRequest) -> Result<BackupOrder, Refusal> {
     };
     let sealed = request.sealed || request.recipients.is_empty();
     Ok(BackupOrder { recipients: request.recipients.clone(), sealed, since })
+}
+
+/// Who can open the backup.
+fn readers(order: &BackupOrder) -> String {
+    let sealed = order.sealed.then_some("the sealing key");
+    let all: Vec<&str> =
+        sealed.into_iter().chain(order.recipients.iter().map(|one| one.trim())).collect();
+    all.join(", ")
 }
 
 fn message(piece: BackupPiece) -> pb::CreateBackupResponse {

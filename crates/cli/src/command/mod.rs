@@ -59,6 +59,7 @@ pub(crate) mod slo;
 pub(crate) mod status;
 pub(crate) mod tsig;
 pub(crate) mod ui;
+pub(crate) mod upgrade;
 pub(crate) mod version;
 pub(crate) mod zone;
 pub(crate) mod zone_dnssec;
@@ -114,6 +115,7 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
         Command::Cluster(args) => cluster::run(args, &session).await,
         Command::Backup(args) => backup::run(args, &session).await,
         Command::Restore(args) => Box::pin(restore::run(&args, &session)).await,
+        Command::Upgrade(args) => upgrade::run(args, &session).await,
         Command::Settings(args) => settings::run(args, &session).await,
         Command::Audit(args) => audit::run(args, &session).await,
         Command::Report(args) => report::run(args, &session).await,
