@@ -71,6 +71,11 @@ impl Guide {
     }
 }
 
+/// Whether a runbook has numbered steps, which need a fault, and so a story of their own.
+pub fn has_steps(page: &str) -> bool {
+    page.contains("\n## 1. ")
+}
+
 /// The shell blocks among these lines of a page.
 pub fn shell_blocks<'a>(lines: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut blocks = Vec::new();

@@ -63,9 +63,13 @@ fn each_alert_has_a_runbook_and_a_row_in_the_manual() {
     let of_families = AlertFamily::ALL.into_iter().map(AlertFamily::runbook);
     runbooks.extend(of_families.map(|page| PathBuf::from(page.replace("docs/runbooks/", ""))));
     let pages = workspace().join("docs/runbooks").read_dir().expect("it is there");
+    let pages = pages.map(|page| PathBuf::from(page.expect("readable").file_name()));
+    let has_steps = |page: &PathBuf| {
+        holdfast_tests::guide::has_steps(&read(&format!("docs/runbooks/{}", page.display())))
+    };
     let pages: BTreeSet<PathBuf> =
-        pages.map(|page| PathBuf::from(page.expect("readable").file_name())).collect();
-    assert_eq!(pages, runbooks, "each runbook belongs to an alert");
+        pages.filter(|page| runbooks.contains(page) || !has_steps(page)).collect();
+    assert_eq!(pages, runbooks, "each runbook belongs to an alert, or has steps");
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn prometheus_reports_a_service_that_nothing_serves_and_the_runbooks_run() -> Re
             ensure!(said["data"]["result"][0]["value"][1] == *agents, "{said}");
             Ok(())
         })?;
-        for page in runbooks()? {
+        for page in runbooks()?.iter().filter(|page| !holdfast_tests::guide::has_steps(page)) {
             let blocks = shell_blocks(page.lines());
             ensure!(!blocks.is_empty(), "a runbook without a command: {page}");
             blocks.iter().try_for_each(|block| does(scene, block).map(drop))?;

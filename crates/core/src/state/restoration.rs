@@ -16,6 +16,7 @@
 //! | notifications that wait | held, until a person has them tried again |
 //! | writers of exclusive services | none, until a person releases the former one |
 //! | waits of a key rollover | begin again |
+//! | tokens for joining | void |
 
 #[cfg(test)]
 mod tests;
@@ -76,6 +77,8 @@ impl State {
         (backup.generation, backup.index, backup.at) = (order.backup.generation, index, at);
         (backup.term, backup.warm_up_until) = (None, at + backup.settings.warm_up);
         Arc::make_mut(&mut backup.outbox).hold_back(RESTORED);
+        // A token may have been used since.
+        Arc::make_mut(&mut backup.credentials).tokens.clear();
         let mut state = Self::restore(backup);
 
         // For objectives and hooks, a restore is the start of a group that was off.
@@ -148,6 +151,7 @@ fn skip_serials(backup: &mut Snapshot, index: u64, at: Timestamp) {
 /// Removes the lost agents with their opinions, and gives each answer the epoch of the restore.
 fn forget_observers(backup: &mut Snapshot, index: u64) {
     backup.agents.clear();
+    Arc::make_mut(&mut backup.sealing).held.clear();
     for id in backup.services.keys().cloned().collect::<Vec<ServiceId>>() {
         let Some(service) = backup.services.get_mut(&id).map(Arc::make_mut) else { continue };
         service.epoch = Epoch(index);
