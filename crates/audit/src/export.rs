@@ -122,12 +122,27 @@ pub fn verify_export(
     contiguity: Contiguity,
     replicated: Option<&Head>,
 ) -> Result<Verification, ExportError> {
+    verify_export_with(input, contiguity, replicated, &mut |_| {})
+}
+
+/// As [`verify_export`], and shows `seen` each record that is read, also the first bad one.
+pub fn verify_export_with(
+    input: &mut dyn BufRead,
+    contiguity: Contiguity,
+    replicated: Option<&Head>,
+    seen: &mut dyn FnMut(&Record),
+) -> Result<Verification, ExportError> {
     let mut check = FileCheck { contiguity, walker: None, last: 0, jump: None };
     let mut number = 0;
     loop {
         number += 1;
         let Some(line) = read_line(input, number)? else { break };
-        let step = match record_from_json(&line) {
+        // Editors and mail add these, and no hash covers them.
+        let line = line.trim_start_matches('\u{feff}').trim_end_matches('\r');
+        if line.is_empty() {
+            continue;
+        }
+        let step = match record_from_json(line).inspect(|record| seen(record)) {
             Ok(record) => check.record(&record),
             Err(reason) => {
                 check.flip(format!("line {number}: {reason}"));
@@ -242,7 +257,8 @@ impl FileCheck {
     }
 }
 
-fn parse_hash(text: &str) -> Option<Hash> {
+/// Reads a hash of 64 hexadecimal digits.
+pub fn parse_hash(text: &str) -> Option<Hash> {
     let digits = text.as_bytes();
     if digits.len() != 64 {
         return None;

@@ -18,9 +18,13 @@
 //! a failed sync tried again as if nothing had happened; a reader or DNS waiting for the writer.
 #![warn(missing_docs)]
 
+mod alteration;
+mod anchor;
+mod checkpoint;
 mod error;
 mod export;
 mod log;
+pub mod merkle;
 mod metrics;
 mod open;
 mod position;
@@ -29,17 +33,23 @@ mod recovery;
 mod salvage;
 mod shared;
 mod store;
+mod tree;
 mod verify;
 mod writer;
 
+pub use alteration::{Alteration, Scrubbed};
+pub use anchor::{Anchoring, Anchors, Mismatch};
+pub use checkpoint::AuditCheckpoint;
 pub use error::{AppendError, BackfillError, ExportError, Halted, OpenError, StoreError};
 pub use export::{Contiguity, Exported, record_from_json, record_to_json, verify_export};
+pub use export::{parse_hash, verify_export_with};
 pub use log::{AuditLog, Config};
 pub use open::{Opened, Repair};
 pub use position::Durable;
 pub use query::{Filter, PAGE_BYTES, Page, Query};
 pub use shared::Health;
 pub use store::{AuditStore, MemoryStore, ScanOrder, SledStore, Visit};
+pub use tree::{TreeError, TreeHead};
 pub use verify::{Tampering, TamperingKind, Verification};
 pub use writer::Filled;
 

@@ -14,11 +14,13 @@ use holdfast_core::GroupId;
 use holdfast_core::audit::{Head, Record};
 use tokio::sync::{mpsc, oneshot, watch};
 
+use crate::alteration::{Alterations, Witness};
 use crate::open::{Opened, OpenedStore, distrust, open_directory};
 use crate::position::{Durable, Position};
 use crate::recovery::recover;
 use crate::shared::{Health, Shared, lock};
 use crate::store::{AuditStore, StoreOpenError};
+use crate::tree::Blocks;
 use crate::verify::{self, Verification};
 use crate::writer::{Filled, Work, Writer};
 use crate::{AppendError, BackfillError, Halted, OpenError, StoreError};
@@ -48,6 +50,8 @@ pub struct Config {
     pub cache_bytes: u64,
     /// The number of damaged stores that are kept.
     pub kept_broken: usize,
+    /// `true` if the agent has run before, so that an absent directory is an alteration.
+    pub has_run: bool,
 }
 
 impl Default for Config {
@@ -57,6 +61,7 @@ impl Default for Config {
             tail_check: 1024,
             cache_bytes: 32 << 20,
             kept_broken: KEPT_BROKEN,
+            has_run: false,
         }
     }
 }
@@ -86,6 +91,9 @@ struct Inner {
     thread: Option<JoinHandle<()>>,
     /// The directory of the log. `None` if a store was given.
     dir: Option<PathBuf>,
+    /// The cached part of the Merkle tree.
+    blocks: Mutex<Blocks>,
+    altered: Arc<Alterations>,
 }
 
 impl Drop for Inner {
@@ -105,9 +113,16 @@ impl AuditLog {
     /// ([`Opened::repaired`]). The chain is then fetched from another agent. On a full disk the log
     /// begins halted, without records, until it is [mended](Self::mend).
     pub fn open(dir: &Path, config: &Config) -> Result<(Self, Opened), OpenError> {
-        let OpenedStore { store, position, repaired, full } = open_directory(dir, config)?;
-        let store: Arc<dyn AuditStore> = Arc::new(store);
-        let (shared, writer) = begin(&store, &position, full, config);
+        let mut witness = Witness::of(dir, config.has_run);
+        let OpenedStore { store, position, repaired, full } =
+            open_directory(dir, config, &mut witness)?;
+        if full.is_none() {
+            witness.compare(&store, &position);
+        }
+        let (store, altered): (Arc<dyn AuditStore>, _) =
+            (Arc::new(store), Arc::clone(&witness.alterations));
+        let (shared, mut writer) = begin(&store, &position, full, config);
+        writer.witness = witness;
         let (sender, receiver) = mpsc::channel(QUEUE_WORKS);
         let watched = Arc::clone(&shared);
         let name = format!("audit-{}", config.group);
@@ -118,8 +133,8 @@ impl AuditLog {
         let opened = Opened::new(&position, repaired);
         let lane = Some(Lane::Queue(sender));
         let accepted = Mutex::new(position.head);
-        let inner =
-            Inner { store, shared, lane, accepted, thread: Some(thread), dir: Some(dir.into()) };
+        let (thread, dir, blocks) = (Some(thread), Some(dir.into()), Mutex::default());
+        let inner = Inner { store, shared, lane, accepted, thread, dir, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
     }
 
@@ -136,9 +151,10 @@ impl AuditLog {
         };
         let (shared, writer) = begin(&store, &position, full, config);
         let opened = Opened::new(&position, None);
+        let (blocks, altered) = (Mutex::default(), Arc::clone(&writer.witness.alterations));
         let lane = Some(Lane::Inline(Box::new(Mutex::new(writer))));
         let accepted = Mutex::new(position.head);
-        let inner = Inner { store, shared, lane, accepted, thread: None, dir: None };
+        let inner = Inner { store, shared, lane, accepted, thread: None, dir: None, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
     }
 
@@ -315,6 +331,14 @@ impl AuditLog {
 
     pub(crate) fn store(&self) -> &dyn AuditStore {
         &*self.inner.store
+    }
+
+    pub(crate) fn blocks(&self) -> &Mutex<Blocks> {
+        &self.inner.blocks
+    }
+
+    pub(crate) fn altered(&self) -> &Alterations {
+        &self.inner.altered
     }
 
     pub(crate) fn position(&self) -> Position {

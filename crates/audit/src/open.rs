@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_core::audit::Head;
 
+use crate::alteration::Witness;
 use crate::position::Position;
 use crate::recovery::recover;
 use crate::store::{SledStore, StoreOpenError};
@@ -74,7 +75,7 @@ pub(crate) struct OpenedStore {
 }
 
 /// Opens the store in `dir`. An empty one replaces a damaged one.
-pub(crate) fn open_directory(dir: &Path, config: &Config) -> Result<OpenedStore, OpenError> {
+pub(crate) fn open_directory(dir: &Path, config: &Config, witness: &mut Witness) -> Result<OpenedStore, OpenError> {
     let found = |attempted, repaired| match attempted {
         Ok((store, position)) => Ok(OpenedStore { store, position, repaired, full: None }),
         Err(StoreOpenError::Full(reason)) => {
@@ -89,6 +90,7 @@ pub(crate) fn open_directory(dir: &Path, config: &Config) -> Result<OpenedStore,
         Err(StoreOpenError::Damaged(reason)) => reason,
         attempted => return found(attempted, None),
     };
+    witness.lose_all(&reason);
     let repair = set_aside(dir, &reason, config.kept_broken.max(1)).map_err(|source| {
         OpenError::CannotSetAside { dir: dir.to_path_buf(), damage: reason.clone(), source }
     })?;

@@ -24,6 +24,7 @@ use holdfast_core::audit::{Head, Link, Record};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::alteration::Witness;
 use crate::position::{Durable, Hole, Position};
 use crate::recovery::{follows, recover};
 use crate::shared::Shared;
@@ -86,6 +87,7 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     position: Position,
     tail_check: u64,
+    pub(crate) witness: Witness,
 }
 
 impl Writer {
@@ -97,7 +99,7 @@ impl Writer {
         position: Position,
         tail_check: u64,
     ) -> Self {
-        Self { store, shared, position, tail_check }
+        Self { store, shared, position, tail_check, witness: Witness::default() }
     }
 
     /// Carries out work, with one sync for all of it between two mends.
@@ -131,6 +133,7 @@ impl Writer {
         let position = position.map_err(|error| no_room(error.to_string()))?;
         let trial = self.store.write(&BTreeMap::new(), &position.encode());
         trial.and_then(|()| self.store.sync()).map_err(|error| failed(&error))?;
+        self.witness.compare(&*self.store, &position);
         self.position = position.clone();
         Ok(position)
     }
@@ -274,6 +277,7 @@ impl Writer {
         if !index_only || !stage.puts.is_empty() {
             let started = Instant::now();
             self.write(stage).map_err(|error| failed(&error))?;
+            self.witness.follow(stage.position.head);
             self.shared.metrics.sync.record(started.elapsed().as_secs_f64());
             let taken = u64::try_from(stage.puts.len()).expect("a group is bounded");
             self.shared.metrics.records.increment(taken);
