@@ -395,8 +395,11 @@ fn switchboard_of(config: &AgentConfig, group: &Group) -> Arc<Switchboard> {
 }
 
 fn open_audit(config: &AgentConfig, storage: &AuditStorage) -> Result<AuditLog, AgentError> {
-    let audit_config =
-        holdfast_audit::Config { group: config.cluster.group, ..holdfast_audit::Config::default() };
+    let audit_config = holdfast_audit::Config {
+        group: config.cluster.group,
+        has_run: matches!(storage, AuditStorage::Directory(dir) if dir.with_file_name("raft").exists()),
+        ..holdfast_audit::Config::default()
+    };
     let (log, opened) = match storage {
         AuditStorage::Directory(dir) => AuditLog::open(dir, &audit_config),
         AuditStorage::Store(store) => AuditLog::synchronous(store.clone(), &audit_config),

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_audit::{AuditLog, Health};
+use holdfast_audit::{AuditCheckpoint, AuditLog, Health};
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_core::Timestamp;
 use holdfast_core::copied::Problem;
@@ -16,6 +16,7 @@ use holdfast_core::view::{Answers, CopyStatus, ServiceStatus};
 use holdfast_dns::{AnswersSource, Geo, OnDisk, Parts as DnsParts, Unsignable};
 use holdfast_probe::{LONGEST_DOUBT, Sentinels as _};
 
+use crate::checkpoints::{self, CheckpointProblems};
 use crate::config::AgentConfig;
 use crate::disk::Disk;
 use crate::http::HealthPart;
@@ -40,6 +41,7 @@ fn is_undecidable(status: &ServiceStatus) -> bool {
 #[derive(Debug, Clone)]
 pub struct AgentFacts {
     sources: Arc<Sources>,
+    checkpoint_problems: Arc<CheckpointProblems>,
 }
 
 /// What facts are made of.
@@ -80,7 +82,7 @@ pub(crate) struct Sources {
 impl AgentFacts {
     /// Facts of these sources.
     pub(crate) fn new(sources: Sources) -> Self {
-        Self { sources: Arc::new(sources) }
+        Self { sources: Arc::new(sources), checkpoint_problems: Arc::default() }
     }
 
     /// Where clients of DNS are.
@@ -121,6 +123,24 @@ impl AgentFacts {
     /// What is wrong with the certificate or with newer files.
     pub fn certificate_problem(&self) -> Option<String> {
         self.sources.certificate.as_ref()?.problem()
+    }
+
+    /// Signs a checkpoint with the certificate in use; without TLS it stays as it is.
+    pub(crate) fn signed(&self, checkpoint: AuditCheckpoint) -> Result<AuditCheckpoint, String> {
+        match &self.sources.certificate {
+            Some(certificate) => checkpoints::signed(checkpoint, &certificate.material()),
+            None => Ok(checkpoint),
+        }
+    }
+
+    /// Why stores did not take the last checkpoint.
+    pub(crate) fn checkpoint_problems(&self) -> &CheckpointProblems {
+        &self.checkpoint_problems
+    }
+
+    /// This replica, with its audit log.
+    pub(crate) fn replicas(&self) -> &Replicas {
+        &self.sources.replicas
     }
 
     /// Which anchors do not answer; `None` where all do.

@@ -11,10 +11,12 @@
 //! that stops before everything else has.
 
 mod agent;
+mod alterations;
 mod audit_bridge;
 mod backup_source;
 mod calls;
 mod certificate;
+mod checkpoints;
 mod collector;
 pub mod config;
 mod convergence;

@@ -339,6 +339,8 @@ impl Inside<'_> {
             indicators,
             offline: Desk::open(&self.offline, &agent, config),
         });
+        crate::alterations::begin(&facts, self.clock.clone());
+        crate::checkpoints::begin(&facts, self.clock.clone());
         troubles::begin(&agent.tasks, &facts, self.clock.clone());
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());

@@ -59,6 +59,11 @@ impl Renewal {
         self.live.client()
     }
 
+    /// The certificate in use, with its key.
+    pub(crate) fn material(&self) -> TlsMaterial {
+        self.live.material()
+    }
+
     /// When the certificate in use ends.
     pub(crate) fn expires(&self) -> Timestamp {
         self.live.material().expires()

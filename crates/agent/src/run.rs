@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_api::node::{Addresses, NodeFacts, NodeIdentity, ReadinessPart, Task};
+use holdfast_audit::AuditCheckpoint;
 use holdfast_core::Timestamp;
 use holdfast_core::recovery::GroupTimes;
 use holdfast_core::seam::{Clock, Entropy};
@@ -386,6 +387,18 @@ impl NodeFacts for AgentFacts {
 
     fn anchor_problem(&self) -> Option<String> {
         AgentFacts::anchor_problem(self)
+    }
+
+    fn audit_alteration(&self) -> Option<String> {
+        crate::alterations::latest(&self.replicas().audit, SystemClock.now())
+    }
+
+    fn sign_checkpoint(&self, checkpoint: AuditCheckpoint) -> Result<AuditCheckpoint, String> {
+        self.signed(checkpoint)
+    }
+
+    fn checkpoint_problem(&self) -> Option<String> {
+        self.checkpoint_problems().text()
     }
 
     fn disk_problem(&self) -> Option<String> {

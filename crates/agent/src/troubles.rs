@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_core::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
+use holdfast_core::attestation::Attestation;
 use holdfast_core::seam::Clock;
 use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, ActorKind, AgentId, AgentName, Command, Rejection, Timestamp};
@@ -53,6 +54,8 @@ struct Health {
     certificate_left: Option<Duration>,
     /// The audit store takes no records.
     audit_halted: bool,
+    /// The audit store was found altered a short while ago.
+    audit_altered: bool,
     /// The disk has little room.
     disk_full: bool,
     /// The disk takes no data.
@@ -99,6 +102,8 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
     Health {
         certificate_left: facts.certificate_expires().map(|ends| ends.since(now)),
         audit_halted: facts.audit_halted(),
+        audit_altered: group.logic_version() >= Attestation::FROM
+            && crate::alterations::latest(&facts.replicas().audit, now).is_some(),
         // A disk that hangs could also hold up this question.
         disk_full: !disk_hangs && facts.disk().and_then(Disk::problem).is_some(),
         disk_hangs,
@@ -128,6 +133,7 @@ impl Health {
             (AgentTrouble::Disk, self.disk_full.then_some(Severity::Warning)),
             (AgentTrouble::DiskHangs, self.disk_hangs.then_some(Severity::Error)),
             (AgentTrouble::Quorum, self.quorum_at_risk.then_some(Severity::Error)),
+            (AgentTrouble::AuditAltered, self.audit_altered.then_some(Severity::Error)),
         ];
         let holding = all.into_iter().filter_map(|(trouble, severity)| {
             severity.map(|severity| AgentCondition { trouble, severity })
@@ -306,6 +312,7 @@ mod tests {
             (ends(CERTIFICATE_ERROR), AgentTrouble::Certificate, warning),
             (ends(Duration::ZERO), AgentTrouble::Certificate, error),
             (Health { audit_halted: true, ..healthy }, AgentTrouble::AuditStore, error),
+            (Health { audit_altered: true, ..healthy }, AgentTrouble::AuditAltered, error),
             (Health { disk_full: true, ..healthy }, AgentTrouble::Disk, warning),
             (Health { quorum_at_risk: true, ..healthy }, AgentTrouble::Quorum, error),
             (Health { disk_hangs: true, ..healthy }, AgentTrouble::DiskHangs, error),

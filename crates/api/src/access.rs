@@ -33,7 +33,7 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 101] = {
+const NEEDS: [(&str, Need); 105] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -46,6 +46,9 @@ const NEEDS: [(&str, Need); 101] = {
         ("AuditService/ListRecords", May(Read)),
         ("AuditService/TailRecords", May(Read)),
         ("AuditService/VerifyLog", May(Audit)),
+        ("AuditService/GetCheckpoint", May(Audit)),
+        ("AuditService/GetInclusionProof", May(Audit)),
+        ("AuditService/GetConsistencyProof", May(Audit)),
         ("AuditService/ExportLog", May(Audit)),
         ("AuditService/GetOpinionHistory", May(Audit)),
         ("AuthorizationService/RenewAuthorization", May(Report)),
@@ -253,6 +256,7 @@ impl Access {
         Body::new(body.map_frame(move |frame| {
             let checked = self.agreement.view().borrow().rights.check(&actor, &ask).map(drop);
             let Err(denied) = checked.map_err(Refusal::from) else { return frame };
+            self.record_at_times(&actor, &ask);
             let mut trailers = HeaderMap::new();
             // What does not fit into trailers leaves them empty: the stream ends all the same.
             let _ = Status::from(denied).add_header(&mut trailers);

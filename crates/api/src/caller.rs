@@ -19,6 +19,7 @@ use tonic::service::Interceptor;
 use tonic::{Code, Request, Status};
 
 use crate::agreement::Consensus;
+use crate::attester::Attester;
 use crate::limit::Limiter;
 use crate::refusal::Refusal;
 
@@ -147,6 +148,17 @@ impl Gate {
             format!("certificate {} of {} is revoked", facts.serial, facts.holder),
             "ask for a new one, which `holdfast ca renew` makes",
         ))
+    }
+
+    /// Returns a gate that has the group record whom it turns away for their certificate.
+    pub(crate) fn attested(mut self, attester: Attester) -> impl Interceptor + Clone {
+        move |request: Request<()>| {
+            self.call(request).inspect_err(|status| {
+                if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) {
+                    attester.turned_away(status.message());
+                }
+            })
+        }
     }
 
     /// Errors: the certificate is of an agent that was a member.

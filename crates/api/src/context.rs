@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Code, Response, Status};
 
 use crate::agreement::{AgreementError, AgreementErrorKind, Consensus};
+use crate::attester::Attester;
 use crate::caller::Call;
 use crate::feed::Feed;
 use crate::node::{HeartbeatSink, NodeFacts, Propagation, VersionGate};
@@ -75,6 +76,7 @@ pub(crate) struct Context {
     pub(crate) feed: Arc<Feed>,
     pub(crate) closing: CancellationToken,
     pub(crate) readers: Arc<Readers>,
+    pub(crate) attester: Attester,
     pub(crate) large: Arc<Turns>,
     /// What the API shows and trusts; `None` in clear text.
     pub(crate) tls: Option<holdfast_wire::tls::ServerTls>,
@@ -100,7 +102,17 @@ impl Changed {
 impl Context {
     pub(crate) fn new(deps: Deps, feed: Arc<Feed>, closing: CancellationToken) -> Self {
         let readers = Arc::new(Readers::new(deps.audit.clone()));
-        Self { deps, feed, closing, readers, tls: None, large: Arc::new(Turns::new(LARGE_ZONES)) }
+        let (agent, spool) = (deps.facts.identity().name, Some(deps.offline.clone()));
+        let attester = Attester::new(deps.agreement.clone(), agent, spool);
+        Self {
+            deps,
+            feed,
+            closing,
+            readers,
+            attester,
+            tls: None,
+            large: Arc::new(Turns::new(LARGE_ZONES)),
+        }
     }
 
     /// Has a command agreed on. Errors: each with the request's id.

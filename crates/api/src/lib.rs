@@ -16,6 +16,7 @@
 mod access;
 pub mod agreement;
 mod arrival;
+mod attester;
 pub mod backup;
 mod caller;
 mod calls;

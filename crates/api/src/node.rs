@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use holdfast_audit::AuditCheckpoint;
 use holdfast_core::observation::Target;
 use holdfast_core::propagation::{ParentSighting, Sighting};
 use holdfast_core::recovery::GroupTimes;
@@ -105,6 +106,10 @@ pub trait NodeFacts: Send + Sync + 'static {
     /// The latest alteration that was found in the audit store within a day.
     fn audit_alteration(&self) -> Option<String> {
         None
+    }
+    /// Signs a checkpoint with this node's certificate; without TLS it stays as it is. Errors: the key cannot sign.
+    fn sign_checkpoint(&self, checkpoint: AuditCheckpoint) -> Result<AuditCheckpoint, String> {
+        Ok(checkpoint)
     }
     /// Why the last checkpoint did not reach a target.
     fn checkpoint_problem(&self) -> Option<String> {

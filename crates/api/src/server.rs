@@ -155,7 +155,7 @@ pub async fn serve(
     };
     let incoming = Door::new(listener, Port::Api, config.connections, SILENCE).incoming();
     let router = server
-        .layer(InterceptorLayer::new(gate))
+        .layer(InterceptorLayer::new(gate.attested(context.attester.clone())))
         .layer(AccessLayer::new(agreement, Arc::clone(&context.deps.offline)))
         .layer(ExplainLayer)
         .layer(IntakeLayer::default())

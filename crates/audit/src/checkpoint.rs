@@ -9,7 +9,8 @@ use holdfast_core::audit::{Hash, Head};
 use serde::{Deserialize, Serialize};
 
 use crate::export::parse_hash;
-use crate::tree::TreeHead;
+use crate::log::AuditLog;
+use crate::tree::{TreeError, TreeHead};
 
 /// Name and version of the file's format, which is also the first signed line.
 const FORMAT: &str = "holdfast-audit-checkpoint/1";
@@ -48,11 +49,6 @@ impl AuditCheckpoint {
     /// Beginning of the names of checkpoint files.
     pub const PREFIX: &str = "checkpoint-";
 
-    /// Creates a checkpoint without a signature.
-    pub fn unsigned(cluster: String, tree: TreeHead, at: Timestamp) -> Self {
-        Self { cluster, tree, at, certificates: Vec::new(), signature: Vec::new() }
-    }
-
     /// Returns the number of records that it covers.
     pub fn size(&self) -> u64 {
         self.tree.head.length
@@ -82,6 +78,25 @@ impl AuditCheckpoint {
     }
 }
 
+impl AuditLog {
+    /// Returns a checkpoint without a signature. Blocks on the disk.
+    ///
+    /// Errors: the store is not the chain that ends in the `replicated` head, so nobody may sign it.
+    pub fn checkpoint(
+        &self,
+        cluster: String,
+        replicated: Head,
+        at: Timestamp,
+    ) -> Result<AuditCheckpoint, TreeError> {
+        let tree = self.tree_head(replicated.length)?;
+        if tree.head != replicated {
+            let how = "is not the one that the group has agreed on";
+            return Err(TreeError::Altered { sequence: replicated.length, how });
+        }
+        Ok(AuditCheckpoint { cluster, tree, at, certificates: Vec::new(), signature: Vec::new() })
+    }
+}
+
 impl From<AuditCheckpoint> for Written {
     fn from(checkpoint: AuditCheckpoint) -> Self {
         let base64 = |bytes: &Vec<u8>| data_encoding::BASE64.encode(bytes);
@@ -103,7 +118,10 @@ impl TryFrom<Written> for AuditCheckpoint {
 
     fn try_from(file: Written) -> Result<Self, String> {
         if file.format != FORMAT {
-            return Err(format!("its format is {:?}, and this program knows {FORMAT}", file.format));
+            return Err(format!(
+                "its format is {:?}, and this program knows {FORMAT}",
+                file.format
+            ));
         }
         if file.size == 0 || file.cluster.contains(char::is_control) {
             return Err("its size or its cluster is impossible".into());

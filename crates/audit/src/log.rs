@@ -154,7 +154,8 @@ impl AuditLog {
         let (blocks, altered) = (Mutex::default(), Arc::clone(&writer.witness.alterations));
         let lane = Some(Lane::Inline(Box::new(Mutex::new(writer))));
         let accepted = Mutex::new(position.head);
-        let inner = Inner { store, shared, lane, accepted, thread: None, dir: None, blocks, altered };
+        let inner =
+            Inner { store, shared, lane, accepted, thread: None, dir: None, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
     }
 

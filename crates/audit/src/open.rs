@@ -75,7 +75,11 @@ pub(crate) struct OpenedStore {
 }
 
 /// Opens the store in `dir`. An empty one replaces a damaged one.
-pub(crate) fn open_directory(dir: &Path, config: &Config, witness: &mut Witness) -> Result<OpenedStore, OpenError> {
+pub(crate) fn open_directory(
+    dir: &Path,
+    config: &Config,
+    witness: &mut Witness,
+) -> Result<OpenedStore, OpenError> {
     let found = |attempted, repaired| match attempted {
         Ok((store, position)) => Ok(OpenedStore { store, position, repaired, full: None }),
         Err(StoreOpenError::Full(reason)) => {

@@ -4,6 +4,7 @@
 //! Relative paths are relative to the file. Nothing here is replicated; what the whole group must agree on stands in
 //! the log.
 
+mod audit;
 mod calls;
 mod collectors;
 mod dns;
@@ -29,6 +30,7 @@ use holdfast_dns::{GeoConfig, QueryLogConfig};
 
 use holdfast_probe::AddressPolicy;
 
+pub use audit::AuditConfig;
 pub use calls::Calls;
 pub use collectors::CollectorConfig;
 pub use dns::DnsGuard;
@@ -55,6 +57,8 @@ pub struct AgentConfig {
     pub dns: Dns,
     /// How it takes calls from outside.
     pub calls: Calls,
+    /// What it hands out of the audit log.
+    pub audit: AuditConfig,
     /// Which keys open the secrets that agents share.
     pub secrets: Secrets,
     /// How it logs.

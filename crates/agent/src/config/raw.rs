@@ -39,6 +39,8 @@ pub(super) struct Raw {
     #[serde(default)]
     raft: RawRaft,
     #[serde(default)]
+    audit: super::audit::RawAudit,
+    #[serde(default)]
     tls: RawTls,
     #[serde(default)]
     probe: RawProbe,
@@ -254,6 +256,7 @@ impl Raw {
             traces: self.traces.check(base, "traces", "traces")?,
             otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
             hooks: self.hooks.check()?,
+            audit: self.audit.check(base)?,
             offline_keys: self.offline.check()?,
             dns: Dns {
                 version: self.dns.version,

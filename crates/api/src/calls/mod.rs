@@ -54,6 +54,7 @@ use tokio::time::{Instant, timeout};
 pub use callers::CallerToken;
 
 use crate::agreement::Consensus;
+use crate::attester::Attester;
 use crate::limit::{Limiter, Rate};
 use crate::node::NodeFacts;
 use crate::refusal::Refusal;
@@ -118,6 +119,7 @@ impl std::fmt::Debug for CallsDeps {
 /// What every handler has.
 struct Calls {
     deps: CallsDeps,
+    attester: Attester,
     callers: Callers,
     limiter: Limiter,
     pagerduty: Option<String>,
@@ -137,6 +139,7 @@ pub async fn serve_calls(
         return Err(ApiServerError::ClearText(address));
     }
     let calls = Arc::new(Calls {
+        attester: Attester::new(deps.agreement.clone(), deps.facts.identity().name, None),
         deps,
         callers: Callers(callers),
         limiter: Limiter::new(RATE),
@@ -193,7 +196,10 @@ async fn identify(State(calls): State<Arc<Calls>>, mut request: Request, next: N
     };
     let caller = match known {
         Ok(caller) => caller,
-        Err(problem) => return problem.into_response(),
+        Err(problem) => {
+            calls.attester.turned_away("a call to listen.calls has no known token");
+            return problem.into_response();
+        }
     };
     if let Some(ConnectInfo(stay)) = request.extensions().get::<ConnectInfo<Stay>>() {
         stay.prolong();
@@ -210,7 +216,8 @@ impl Calls {
     fn view_for(&self, caller: &Caller) -> Result<Arc<View>, Problem> {
         let view = self.latest();
         let ask = Ask { verb: Verb::Read, on: String::new() };
-        view.rights.check(&caller.0, &ask).map_err(Refusal::from)?;
+        let denied = |why| self.attester.refusal(&caller.0, "read (listen.calls)", why);
+        view.rights.check(&caller.0, &ask).map_err(denied)?;
         Ok(view)
     }
 

@@ -11,8 +11,8 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast_audit::{
     AuditLog, Durable, Exported, Filter, Query, ScanOrder, Tampering, TamperingKind, Verification,
 };
-use holdfast_core::Timestamp;
 use holdfast_core::audit::{Head, Record};
+use holdfast_core::{Actor, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::v1 as pb;
@@ -22,6 +22,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::heartbeat::Counted;
 use super::{page_size, service_id};
+use crate::attester::record_has_secret;
 use crate::caller::{Call, Client};
 use crate::context::{Context, at, closing};
 use crate::readers::unreadable;
@@ -61,6 +62,9 @@ impl AuditService for Audit {
         };
         let reading = self.0.readers.read(&call.caller.client, move |audit| audit.query(&query));
         let page = reading.await?;
+        if page.records.iter().any(record_has_secret) {
+            self.0.note_secret_read(&call.caller.actor, "audit log");
+        }
         let head = self.0.deps.audit.head();
         let response = pb::ListRecordsResponse {
             records: page.records.iter().map(holdfast_wire::Convert::to_proto).collect(),
@@ -92,6 +96,7 @@ impl AuditService for Audit {
             _counted: Counted::new("tail"),
             context: self.0.clone(),
             durable: self.0.deps.audit.durable(),
+            actor: call.caller.actor,
             client,
             filter,
             told,
@@ -111,6 +116,27 @@ impl AuditService for Audit {
         Ok(at(applied, verified(&verification, replicated)))
     }
 
+    async fn get_checkpoint(
+        &self,
+        request: Request<pb::GetCheckpointRequest>,
+    ) -> Result<Response<pb::GetCheckpointResponse>, Status> {
+        Ok(Response::new(self.checkpoint(Call::of(request)?).await?))
+    }
+
+    async fn get_inclusion_proof(
+        &self,
+        request: Request<pb::GetInclusionProofRequest>,
+    ) -> Result<Response<pb::GetInclusionProofResponse>, Status> {
+        Ok(Response::new(self.inclusion(Call::of(request)?).await?))
+    }
+
+    async fn get_consistency_proof(
+        &self,
+        request: Request<pb::GetConsistencyProofRequest>,
+    ) -> Result<Response<pb::GetConsistencyProofResponse>, Status> {
+        Ok(Response::new(self.consistency(Call::of(request)?).await?))
+    }
+
     type ExportLogStream = BoxStream<'static, Result<pb::ExportLogResponse, Status>>;
 
     async fn export_log(
@@ -123,11 +149,15 @@ impl AuditService for Audit {
             limit: READ_AHEAD,
             ..Query::default()
         };
-        let export = Export { context: self.0.clone(), client: call.caller.client, query };
+        let (actor, client) = (call.caller.actor, call.caller.client);
+        let export = Export { context: self.0.clone(), actor, client, query };
         let pages = futures_util::stream::try_unfold(Some(export), |export| async {
             let Some(mut export) = export else { return Ok(None) };
             let Exported { lines, next } = export.page().await?;
             export.query.after = next;
+            if lines.contains("\"sealed:") {
+                export.context.note_secret_read(&export.actor, "audit log");
+            }
             Ok(Some((pb::ExportLogResponse { lines }, next.map(|_| export))))
         });
         let whole = |page: &pb::ExportLogResponse| std::future::ready(!page.lines.is_empty());
@@ -153,7 +183,7 @@ impl AuditService for Audit {
 
 impl Audit {
     /// Waits a while for the store to have the records up to this head.
-    async fn await_records(&self, head: Head) {
+    pub(super) async fn await_records(&self, head: Head) {
         if self.0.deps.audit.halted().is_none() {
             let mut durable = self.0.deps.audit.durable();
             let arrived = durable.wait_for(|durable| durable.sequence >= head.length);
@@ -188,7 +218,7 @@ impl Audit {
 }
 
 /// A node that has lost its log, or waits to be added, knows of no record.
-fn no_head() -> Refusal {
+pub(super) fn no_head() -> Refusal {
     Refusal::new(
         Code::Unavailable,
         "NO_REPLICATED_HEAD",
@@ -254,6 +284,7 @@ fn filter(proto: Option<&pb::AuditFilter>) -> Result<Filter, Refusal> {
 /// An export at work.
 struct Export {
     context: Context,
+    actor: Actor,
     client: Client,
     query: Query,
 }
@@ -276,6 +307,7 @@ struct Tail {
     context: Context,
     client: Client,
     durable: watch::Receiver<Durable>,
+    actor: Actor,
     filter: Filter,
     /// Everything up to this sequence was looked at.
     told: u64,
@@ -326,6 +358,9 @@ impl Tail {
         let page = reading.await?;
         if page.undecodable > 0 {
             return Err(unreadable(&format!("a record after {} is damaged", self.told)));
+        }
+        if page.records.iter().any(record_has_secret) {
+            self.context.note_secret_read(&self.actor, "audit log");
         }
         self.told = page.next.unwrap_or(end);
         self.ready = page.records.into();

@@ -143,8 +143,9 @@ impl AuthorizationService for Leases {
         // Whoever holds a lease must be able to give it back.
         let release = Ask::to_release(actor, &asker.service, &asker.endpoint);
         let report = Ask::new(Verb::Report, "service", &asker.service);
-        for ask in [report, release.map_err(Refusal::from)?] {
-            view.rights.check(actor, &ask).map_err(Refusal::from)?;
+        let denied = |rejection| self.0.attester.refusal(actor, "RenewAuthorization", rejection);
+        for ask in [report, release.map_err(denied)?] {
+            view.rights.check(actor, &ask).map_err(denied)?;
         }
         let (lease, grant) = (asker.lease(&view)?, asker.grant(&view));
         let is_active = grant.state() == pb::GrantState::Active;

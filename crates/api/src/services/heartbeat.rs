@@ -114,6 +114,10 @@ async fn take(
         // The group may have declared what this node lacks.
         let view = context.agreed(CONFIRM_WITHIN).await?;
         known = judge(&view, actor, &beat);
+        let ask = target(&beat).map(|target| Ask::new(Verb::Report, "service", &target.service));
+        if let Ok(Err(denied)) = ask.map(|ask| view.rights.check(actor, &ask).map(drop)) {
+            context.attester.denied(actor, "Heartbeat", &denied.to_string());
+        }
     }
     let (ttl, problem) = match known {
         Err(problem) => (Duration::ZERO, Some(problem)),

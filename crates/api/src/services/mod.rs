@@ -20,6 +20,7 @@ mod offline;
 mod overrides;
 mod own_calls;
 mod pages;
+mod proofs;
 mod propagation;
 mod readiness;
 mod receiver_tests;

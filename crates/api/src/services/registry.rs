@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::authorization::check_lease;
 use super::{check_secrets, entry, in_namespace, named, page_size, recovery_time, service_id};
+use crate::attester::service_has_secret;
 use crate::caller::Call;
 use crate::context::{Context, at};
 use crate::refusal::Refusal;
@@ -62,7 +63,8 @@ impl Registry {
             let command = Command::ApplyService { service: service.clone(), if_revision };
             let command = command.noted(call.note.clone());
             let allowed = self.0.deps.agreement.may(&call.caller.actor, &command);
-            allowed.map_err(Refusal::from)?;
+            let (attester, actor) = (&self.0.attester, &call.caller.actor);
+            allowed.map_err(|why| attester.refusal(actor, "ApplyService (dry run)", why))?;
             let came_to = self.0.deps.agreement.check_service(&service, if_revision);
             let Declared { revision, changed } = came_to.map_err(Refusal::from)?;
             let ttl_floor_ms = millis(view.settings.ttl_floor);
@@ -169,6 +171,9 @@ impl Registry {
         let services: Vec<_> = found.by_ref().take(limit).collect();
         let more = found.next().is_some();
         let last = services.last().filter(|_| more).map(|(id, _)| id.to_string());
+        if services.iter().any(|(_, status)| service_has_secret(&status.spec)) {
+            self.0.note_secret_read(&call.caller.actor, "service/*");
+        }
         Ok(pb::ListServicesResponse {
             services: services.into_iter().map(|(_, status)| entry(&self.0, status)).collect(),
             next_page_token: last.unwrap_or_default(),
@@ -217,6 +222,9 @@ impl RegistryService for Registry {
         let status = view.services.get(&id);
         let status = status.ok_or_else(|| Refusal::not_found("service", &call.body.service))?;
         let index = view.answers.index;
+        if service_has_secret(&status.spec) {
+            self.0.note_secret_read(&call.caller.actor, &format!("service/{id}"));
+        }
         Ok(at(index, pb::GetServiceResponse { service: Some(entry(&self.0, status)), index }))
     }
 
@@ -379,6 +387,6 @@ impl RegistryService for Registry {
         request: Request<pb::WatchServicesRequest>,
     ) -> Result<Response<Self::WatchServicesStream>, Status> {
         let call = Call::of(request)?;
-        Ok(Response::new(super::watch::watch(&self.0, call.body)))
+        Ok(Response::new(super::watch::watch(&self.0, call.caller.actor, call.body)))
     }
 }

@@ -20,6 +20,7 @@ use super::heartbeat::Counted;
 use super::registry::inside;
 use super::sealing::seal_resource;
 use super::{own_calls, page_size, pages, slos};
+use crate::attester::resource_has_secret;
 use crate::caller::Call;
 use crate::context::{Context, at, closing};
 use crate::refusal::Refusal;
@@ -83,7 +84,9 @@ impl Declarations {
             let (agreement, resource) = (&self.0.deps.agreement, resource?);
             let command = Command::ApplyResource { resource: resource.clone(), if_revision };
             let command = command.noted(call.note.clone());
-            agreement.may(&call.caller.actor, &command).map_err(Refusal::from)?;
+            let actor = &call.caller.actor;
+            let denied = |why| self.0.attester.refusal(actor, "ApplyResource (dry run)", why);
+            agreement.may(actor, &command).map_err(denied)?;
             let came_to = agreement.check_resource(&resource, if_revision);
             let came_to = came_to.map_err(Refusal::from)?;
             let (revision, changed) = (came_to.revision, came_to.changed);
@@ -135,6 +138,9 @@ impl Declarations {
         let more = found.next().is_some();
         let last =
             page.last().filter(|_| more).map(|(key, _)| format!("{}/{}", key.kind, key.name));
+        for (key, _) in page.iter().filter(|(_, state)| resource_has_secret(&state.spec)) {
+            self.0.note_secret_read(&call.caller.actor, &format!("{}/*", key.kind.noun()));
+        }
         Ok(pb::ListResourcesResponse {
             entries: page.into_iter().map(|(key, state)| entry(&view, key, state)).collect(),
             next_page_token: last.unwrap_or_default(),
@@ -162,7 +168,8 @@ impl Declarations {
         if actor != call.caller.actor {
             // Others' rights are read like everything else.
             let read = Ask { verb: Verb::Read, on: String::new() };
-            view.rights.check(&call.caller.actor, &read)?;
+            let denied = |why| self.0.attester.refusal(&call.caller.actor, "CheckAccess", why);
+            view.rights.check(&call.caller.actor, &read).map_err(denied)?;
         }
         let ask = Ask::meant_by(verb, &body.on);
         let ask = ask.map_err(|problem| Refusal::field("on", problem))?;
@@ -191,12 +198,14 @@ fn is_of(kind: Option<ResourceKind>, key: &ResourceKey) -> bool {
 /// Tells what there is, and then each change. A change that a view skips is not missed: views are compared.
 fn watch(
     context: &Context,
+    actor: Actor,
     kind: Option<ResourceKind>,
 ) -> BoxStream<'static, Result<pb::WatchResourcesResponse, Status>> {
     let (views, closed) = (context.deps.agreement.view(), context.closing.clone());
     let state = (views, Resources::new(), true, Counted::new("watch"));
+    let attester = context.attester.clone();
     let batches = futures_util::stream::unfold(Some(state), move |state| {
-        let closed = closed.clone();
+        let (closed, attester, actor) = (closed.clone(), attester.clone(), actor.clone());
         async move {
             let (mut views, known, first, counted) = state?;
             if !first {
@@ -210,6 +219,11 @@ fn watch(
                 }
             }
             let view = Arc::clone(&views.borrow_and_update());
+            for (key, _, now) in known.differences(&view.resources) {
+                if is_of(kind, key) && now.is_some_and(|state| resource_has_secret(&state.spec)) {
+                    attester.secret_read(&actor, &format!("{}/*", key.kind.noun()));
+                }
+            }
             let mut told = changes(&view, &known, kind);
             if first || !told.is_empty() {
                 told.push(Ok(message_of(&view)));
@@ -258,6 +272,10 @@ impl ResourceService for Declarations {
         let view = self.0.view(call.body.consistency, call.within).await?;
         let missing = || Refusal::not_found(key.kind.noun(), key.name.as_str());
         let state = view.resources.get(&key).ok_or_else(missing)?;
+        if resource_has_secret(&state.spec) {
+            let name = DeclarationKey::Resource(key.clone()).to_string();
+            self.0.note_secret_read(&call.caller.actor, &name);
+        }
         let (entry, index) = (Some(entry(&view, &key, state)), view.answers.index);
         Ok(at(index, pb::GetResourceResponse { entry, index, group: view.answers.group.0 }))
     }
@@ -289,7 +307,7 @@ impl ResourceService for Declarations {
         request: Request<pb::WatchResourcesRequest>,
     ) -> Result<Response<Self::WatchResourcesStream>, Status> {
         let call = self.0.call(request)?;
-        Ok(Response::new(watch(&self.0, kind_of(&call.body.kind)?)))
+        Ok(Response::new(watch(&self.0, call.caller.actor, kind_of(&call.body.kind)?)))
     }
 
     type ListRevisionsStream = BoxStream<'static, Result<pb::ListRevisionsResponse, Status>>;

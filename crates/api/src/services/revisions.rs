@@ -23,6 +23,7 @@ use tonic::Status;
 use super::check_secrets;
 use super::registry::inside;
 use super::resources::Declarations;
+use crate::attester::has_secret;
 use crate::caller::{Call, Client};
 use crate::refusal::Refusal;
 
@@ -176,10 +177,15 @@ impl Declarations {
         };
         // One after the other: a zone may have many megabytes.
         let (sealer, version) = (self.0.deps.sealer.clone(), view.answers.logic_version);
+        let (attester, actor, is_one) =
+            (self.0.attester.clone(), call.caller.actor, all.len() == 1);
         let told = all.into_iter().flat_map(move |name| {
             let revisions = name.parse().map(|key| revisions_of(&view, &key)).unwrap_or_default();
-            let told = answers(&name, revisions, moment.as_ref()).into_iter();
-            let told = told.map(|(answer, revision)| match revision {
+            let told = answers(&name, revisions, moment.as_ref());
+            if told.iter().filter_map(|(_, one)| one.as_ref()?.declared.as_ref()).any(has_secret) {
+                attester.secret_read(&actor, if is_one { &name } else { "revisions" });
+            }
+            let told = told.into_iter().map(|(answer, revision)| match revision {
                 Some(one) => with_revision(answer, one, (&sealer, version)),
                 None => answer,
             });

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_core::{ServiceId, View};
+use holdfast_core::{Actor, ServiceId, View};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::WatchKind;
 use tokio::sync::watch;
@@ -17,6 +17,7 @@ use tonic::Status;
 
 use super::heartbeat::Counted;
 use super::{entry, in_namespace};
+use crate::attester::service_has_secret;
 use crate::context::{Context, closing};
 use crate::feed::{Change, Since, What};
 
@@ -26,6 +27,7 @@ const BATCH: usize = 64;
 /// A watcher at work.
 struct Watcher {
     context: Context,
+    actor: Actor,
     request: pb::WatchServicesRequest,
     latest: watch::Receiver<u64>,
     /// Everything up to this index was sent.
@@ -48,6 +50,7 @@ enum Pending {
 /// Tells what happens to services.
 pub(super) fn watch(
     context: &Context,
+    actor: Actor,
     request: pb::WatchServicesRequest,
 ) -> BoxStream<'static, Result<pb::WatchServicesResponse, Status>> {
     let watcher = Watcher {
@@ -55,6 +58,7 @@ pub(super) fn watch(
         latest: context.feed.latest(),
         sent: request.resume_index,
         context: context.clone(),
+        actor,
         request,
         pending: VecDeque::new(),
         ready: VecDeque::new(),
@@ -157,6 +161,9 @@ impl Watcher {
             What::Declared(status) | What::Moved(status) => (WatchKind::Modified, Some(status)),
             What::Deleted => (WatchKind::Deleted, None),
         };
+        if status.as_ref().is_some_and(|status| service_has_secret(&status.spec)) {
+            self.context.note_secret_read(&self.actor, "service/*");
+        }
         let entry = status.map(|status| entry(&self.context, &status));
         self.say(kind, id, entry);
     }

@@ -83,7 +83,9 @@ impl Registry {
             let if_revision = call.body.if_revision;
             let view = self.0.agreed(call.within).await?;
             let ask = Ask::new(Verb::Declare, "zone", &zone.name);
-            view.rights.check(&call.caller.actor, &ask).map_err(Refusal::from)?;
+            let actor = &call.caller.actor;
+            let denied = |why| self.0.attester.refusal(actor, "ApplyZone (dry run)", why);
+            view.rights.check(actor, &ask).map_err(denied)?;
             let came_to = at_length(|| self.0.deps.agreement.check_zone(&zone, if_revision));
             let Declared { revision, changed } = came_to.map_err(Refusal::from)?;
             (view.answers.index, revision, changed)

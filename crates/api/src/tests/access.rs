@@ -119,6 +119,9 @@ AlertService/TestReceiver           .      .         .        x        x        
 AuditService/ListRecords            x      x         x        x        x          x       x       x     x        x
 AuditService/TailRecords            x      x         x        x        x          x       x       x     x        x
 AuditService/VerifyLog              .      .         .        .        .          x       x       x     .        .
+AuditService/GetCheckpoint          .      .         .        .        .          x       x       x     .        .
+AuditService/GetInclusionProof      .      .         .        .        .          x       x       x     .        .
+AuditService/GetConsistencyProof    .      .         .        .        .          x       x       x     .        .
 AuditService/ExportLog              .      .         .        .        .          x       x       x     .        .
 AuditService/GetOpinionHistory      .      .         .        .        .          x       x       x     .        .
 AuthorizationService/RenewAuthorization   .      x         x        .        x          .       x       x     .        .

@@ -1,0 +1,142 @@
+//! Looks for alterations of this agent's audit store, and has the group record each one.
+//!
+//! ```text
+//! opening the store ─┐                      ┌─▶ Attest ─▶ record `audit.altered`
+//! the daily scrub ───┴─▶ alterations on disk┴─▶ for a day: alert, metric, `doctor`
+//! ```
+//!
+//! An alteration waits on disk until the group has recorded it, also over restarts. One that stays
+//! is found again by each scrub, and told again once its day is over.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_audit::{Alteration, AuditLog, Scrubbed};
+use holdfast_core::attestation::Attestation;
+use holdfast_core::audit::{Hash, Head};
+use holdfast_core::seam::Clock;
+use holdfast_core::{Actor, ActorKind, Command, RequestId, Timestamp};
+use tokio::task::spawn_blocking;
+use tokio::time::sleep;
+
+use crate::facts::AgentFacts;
+
+/// 1 while an alteration is young.
+pub(crate) const ALTERED: &str = "holdfast_audit_altered";
+
+/// Time for which an alteration is shown after the group has recorded it.
+const SHOWN_FOR: Duration = Duration::from_secs(86_400);
+/// Pause between two scrubs.
+const SCRUB_EVERY: Duration = SHOWN_FOR;
+/// Pause between two steps of a scrub, which leaves the disk to others.
+const STEP_PAUSE: Duration = Duration::from_millis(20);
+/// Pause between two looks at the alterations, and before a scrub is begun again.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+fn is_young(alteration: &Alteration, now: Timestamp) -> bool {
+    alteration.told_at.is_none_or(|told| now.since(told) < SHOWN_FOR)
+}
+
+/// Describes the latest alteration that is still shown; `None` if there is none.
+pub(crate) fn latest(audit: &AuditLog, now: Timestamp) -> Option<String> {
+    let Alteration { first, last, reason, .. } =
+        audit.alterations().into_iter().rfind(|one| is_young(one, now))?;
+    Some(match last {
+        Some(last) => format!("records {first}..{last}: {reason}"),
+        None => format!("all records: {reason}"),
+    })
+}
+
+/// Begins to scrub the store, and to tell its alterations.
+pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
+    let (audit, token) = (facts.replicas().audit.clone(), facts.tasks().cancel_token());
+    let watch = Arc::new(Watch { facts: facts.clone(), audit, clock });
+    facts.tasks().supervise("scrub", move || {
+        let (watch, token) = (watch.clone(), token.clone());
+        async move {
+            let both = futures_util::future::join(watch.keep_scrubbing(), watch.keep_telling());
+            token.run_until_cancelled(both).await;
+        }
+    });
+}
+
+struct Watch {
+    facts: AgentFacts,
+    audit: AuditLog,
+    clock: Arc<dyn Clock>,
+}
+
+impl Watch {
+    async fn keep_scrubbing(&self) {
+        let (mut before, mut suspected) = (Head::EMPTY, None);
+        loop {
+            let audit = self.audit.clone();
+            let step = spawn_blocking(move || audit.scrub(before)).await;
+            let pause;
+            (before, pause) = match step.unwrap_or(Scrubbed::Postponed) {
+                Scrubbed::Reached(head) => (head, STEP_PAUSE),
+                Scrubbed::Whole => (Head::EMPTY, SCRUB_EVERY),
+                Scrubbed::Postponed => (Head::EMPTY, LOOK_EVERY),
+                // A store that was opened again meanwhile shows it only once.
+                Scrubbed::Found(found) if suspected.as_ref() != Some(&found.first) => {
+                    suspected = Some(found.first);
+                    (Head::EMPTY, LOOK_EVERY)
+                }
+                Scrubbed::Found(found) => (Head::EMPTY, self.note(found).await),
+            };
+            sleep(pause).await;
+        }
+    }
+
+    /// Notes what a scrub has found, unless it is still shown. Returns the pause until the next scrub.
+    async fn note(&self, found: Alteration) -> Duration {
+        let now = self.clock.now();
+        let is_same = |one: &Alteration| (one.first, &one.reason) == (found.first, &found.reason);
+        let shown = self.audit.alterations().into_iter().rfind(is_same);
+        if let Some(shown) = shown.filter(|one| is_young(one, now)) {
+            return shown.told_at.map_or(SCRUB_EVERY, |told| (told + SHOWN_FOR).since(now));
+        }
+        let audit = self.audit.clone();
+        drop(spawn_blocking(move || audit.note_alteration(found)).await);
+        SCRUB_EVERY
+    }
+
+    async fn keep_telling(&self) {
+        loop {
+            let is_altered = latest(&self.audit, self.clock.now()).is_some();
+            metrics::gauge!(ALTERED).set(u8::from(is_altered));
+            let alterations = self.audit.alterations();
+            if let Some(untold) = alterations.iter().find(|one| one.told_at.is_none())
+                && self.tell(untold, request_id(&self.facts, &alterations)).await
+            {
+                let (audit, told, now) = (self.audit.clone(), untold.clone(), self.clock.now());
+                drop(spawn_blocking(move || audit.note_told(&told, now)).await);
+            }
+            sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Returns `true` once the group has recorded an alteration.
+    async fn tell(&self, alteration: &Alteration, id: RequestId) -> bool {
+        let group = self.facts.group();
+        if group.logic_version() < Attestation::FROM {
+            return false;
+        }
+        let replicated = group.view().borrow().audit.map_or(0, |head| head.length);
+        let command = Command::Attest(Attestation::StoreAltered {
+            first: alteration.first,
+            last: alteration.last.unwrap_or(replicated),
+            reason: alteration.reason.clone(),
+        });
+        let actor = Actor::new(ActorKind::Agent, self.facts.config().node.name.to_string());
+        let outcome = group.propose(Some(id), actor, command).await;
+        outcome.is_ok_and(|outcome| outcome.result.is_ok())
+    }
+}
+
+/// Returns an id that stays the same while this agent repeats a request, so that it is recorded once.
+fn request_id(facts: &AgentFacts, alterations: &[Alteration]) -> RequestId {
+    let (agent, boot) = (facts.config().node.id, facts.group().boot());
+    let hash = Hash::of(format!("altered {agent} {boot:?} {alterations:?}").as_bytes());
+    RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place])))
+}
