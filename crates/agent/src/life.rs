@@ -310,7 +310,7 @@ impl Inside<'_> {
         prepare_data_dir(config)?;
         let tls = certificate(config, self.clock.now()).map_err(AgentError::Tls)?;
         let tls = tls.map(|tls| Renewal::new(config, self.clock.clone(), tls));
-        let sealer = self.sealer()?;
+        let sealer = self.sealer().await?;
         let (peer_listener, api_listener, http_listener) = bind(config).await?;
         let calls = CallsDoor::open(config, self.clock.clone()).await?;
         let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
@@ -341,7 +341,7 @@ impl Inside<'_> {
         });
         crate::alterations::begin(&facts, self.clock.clone());
         crate::checkpoints::begin(&facts, self.clock.clone());
-        troubles::begin(&agent.tasks, &facts, self.clock.clone());
+        troubles::begin(&agent.tasks, &facts, &self.keys, self.clock.clone());
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();
@@ -396,9 +396,9 @@ impl Inside<'_> {
     }
 
     /// Returns what seals secrets. Errors: the keys still cannot be read.
-    fn sealer(&self) -> Result<Sealer, AgentError> {
+    async fn sealer(&self) -> Result<Sealer, AgentError> {
         if !self.keys.are_known() {
-            let read = SealingKeys::read(&self.config.secrets.keys);
+            let read = crate::keyring::first_keys(&self.config).await;
             self.keys.supply(&read.map_err(|error| AgentError::Secrets(Arc::new(error)))?);
         }
         Ok(Sealer::new(self.keys.clone(), Arc::new(SystemEntropy)))

@@ -18,7 +18,6 @@ use holdfast_dns::{
     ChaosConfig, CookieSecret, DnsConfig, DnsError, DnsServer, EncryptedConfig, Geo, GeoError,
     Inherited, LastKnownGood, SigningContext, Transfers,
 };
-use holdfast_seal::{KeyFileError, SealingKeys};
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +27,7 @@ use crate::disk::Disk;
 use crate::facts::AgentFacts;
 use crate::handover::{self, Given, HandoverError, Predecessor, Start, Waits};
 use crate::http;
+use crate::keyring::KeySourceError;
 use crate::life::{FIRST_PAUSE, Inside, LONGEST_PAUSE};
 use crate::offline::Offline;
 use crate::privileges::{Account, PrivilegeError};
@@ -79,8 +79,8 @@ pub enum AgentError {
     #[error("audit: {0}")]
     Audit(#[source] holdfast_audit::OpenError),
     /// A sealing key cannot be read.
-    #[error("secrets.keys: {0}")]
-    Secrets(#[source] Arc<KeyFileError>),
+    #[error("{0}")]
+    Secrets(#[source] Arc<KeySourceError>),
     /// Another agent runs with the data directory.
     #[error(
         "an agent runs with node.data_dir {}: stop it first, or take its place without a lost answer by `--replace`",
@@ -140,7 +140,7 @@ pub async fn run(
     let started_at = clock.now();
     // DNS is first to start and last to stop: it answers from disk while everything else is still on its way.
     // A key that cannot be read stops the agent, not DNS: signed zones are refused then, others answered.
-    let keys = SealingKeys::read(&config.secrets.keys).unwrap_or_default();
+    let keys = config.sealing_keys().unwrap_or_default();
     let signing = SigningContext { keys: keys.clone(), clock: clock.clone() };
     let (publisher, answers) = holdfast_dns::signing_channel(signing);
     publisher.withhold(removed_file(&config.node.data_dir).exists());
@@ -224,8 +224,7 @@ async fn predecessor(
     }
     // What can be known to be wrong is known before the running agent stops anything.
     certificate(config, now).map_err(AgentError::Tls)?;
-    SealingKeys::read(&config.secrets.keys)
-        .map_err(|error| AgentError::Secrets(Arc::new(error)))?;
+    config.sealing_keys().map_err(|error| AgentError::Secrets(Arc::new(error)))?;
     let mut trusted = vec![0, nix::unistd::geteuid().as_raw()];
     trusted.extend(account.map(Account::uid));
     let asked = Predecessor::ask(stream, trusted, Waits::default()).await;

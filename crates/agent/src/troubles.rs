@@ -17,9 +17,11 @@ use std::time::Duration;
 use holdfast_consensus::Group;
 use holdfast_core::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
 use holdfast_core::attestation::Attestation;
+use holdfast_core::sealing::SealingState;
 use holdfast_core::seam::Clock;
 use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, ActorKind, AgentId, AgentName, Command, Rejection, Timestamp};
+use holdfast_seal::SealingKeys;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -60,6 +62,8 @@ struct Health {
     disk_full: bool,
     /// The disk takes no data.
     disk_hangs: bool,
+    /// A source of sealing keys fails, or lacks a key that is in use.
+    keys_fail: bool,
     /// This agent leads, and the voters that acknowledge have none to spare.
     quorum_at_risk: bool,
 }
@@ -79,8 +83,9 @@ struct Troubles {
     sequence: Arc<AtomicU64>,
 }
 
-/// Begins to report the troubles of this agent.
-pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, clock: Arc<dyn Clock>) {
+/// Begins to keep the sealing keys of this agent, and to report its troubles.
+pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, keys: &SealingKeys, clock: Arc<dyn Clock>) {
+    let keyring = crate::keyring::begin(tasks, facts.group(), keys, facts.config());
     let node = &facts.config().node;
     let (found, now) = (facts.clone(), clock.clone());
     let troubles = Troubles {
@@ -88,7 +93,10 @@ pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, clock: Arc<dyn Clock>) {
         name: node.name.clone(),
         group: facts.group().clone(),
         clock,
-        look: Arc::new(move || look(&found, now.now())),
+        look: Arc::new(move || {
+            let is_known = found.group().logic_version() >= SealingState::FROM;
+            Health { keys_fail: is_known && keyring.holds(), ..look(&found, now.now()) }
+        }),
         sequence: Arc::default(),
     };
     let token = tasks.cancel_token();
@@ -107,6 +115,7 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
         // A disk that hangs could also hold up this question.
         disk_full: !disk_hangs && facts.disk().and_then(Disk::problem).is_some(),
         disk_hangs,
+        keys_fail: false,
         quorum_at_risk: group.logic_version() >= AgentTrouble::QUORUM_FROM
             && lacks_spare_voter(&status, &view.agents, fires),
     }
@@ -134,6 +143,7 @@ impl Health {
             (AgentTrouble::DiskHangs, self.disk_hangs.then_some(Severity::Error)),
             (AgentTrouble::Quorum, self.quorum_at_risk.then_some(Severity::Error)),
             (AgentTrouble::AuditAltered, self.audit_altered.then_some(Severity::Error)),
+            (AgentTrouble::SealingKeys, self.keys_fail.then_some(Severity::Error)),
         ];
         let holding = all.into_iter().filter_map(|(trouble, severity)| {
             severity.map(|severity| AgentCondition { trouble, severity })
@@ -316,6 +326,7 @@ mod tests {
             (Health { disk_full: true, ..healthy }, AgentTrouble::Disk, warning),
             (Health { quorum_at_risk: true, ..healthy }, AgentTrouble::Quorum, error),
             (Health { disk_hangs: true, ..healthy }, AgentTrouble::DiskHangs, error),
+            (Health { keys_fail: true, ..healthy }, AgentTrouble::SealingKeys, error),
         ] {
             let conditions = found.conditions(Duration::ZERO);
             assert_eq!(conditions, [AgentCondition { trouble, severity }]);

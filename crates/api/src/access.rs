@@ -6,6 +6,7 @@
 //! Denials become part of the audit log: each denied change with its method and object, and reads once in [`QUIET`] for each caller
 //! and verb. So does, once a day, that a binding was used. A denial that the group cannot record waits in the node's spool.
 
+mod ending;
 mod object;
 
 use std::collections::BTreeMap;
@@ -18,12 +19,12 @@ use holdfast_core::resource::Verb;
 use holdfast_core::spool::Deed;
 use holdfast_core::{Actor, Command};
 use holdfast_wire::command::Proposal;
-use http_body::Frame;
+use http_body::Body as _;
 use http_body_util::BodyExt as _;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
-use tonic::codegen::http::{HeaderMap, Request, Response};
+use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 use tower::Layer;
 
@@ -33,10 +34,16 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 105] = {
+const NEEDS: [(&str, Need); 113] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
+        // Every person may ask, withdraw their request, and end the lockdown that they command.
+        ("AccessService/RequestAccess", Judged),
+        ("AccessService/ReviewAccess", Judged),
+        ("AccessService/EndLockdown", Judged),
+        ("AccessService/ListAccess", May(Read)),
+        ("AccessService/BeginLockdown", Change(Order, "cluster/lockdown", &[])),
         ("AlertService/ListAlerts", May(Read)),
         ("AlertService/GetAlert", May(Read)),
         ("AlertService/AcknowledgeAlert", Change(Order, "alert", &[2])),
@@ -137,6 +144,9 @@ const NEEDS: [(&str, Need); 105] = {
         ("ResourceService/ListOwned", May(Read)),
         ("RestoreService/StageRestore", On(Administer, "cluster/restore")),
         ("RestoreService/CommitRestore", On(Administer, "cluster/restore")),
+        ("SecretService/GetSealing", May(Read)),
+        ("SecretService/UseSealingKey", On(Keys, "cluster/secrets")),
+        ("SecretService/ResealSecrets", On(Keys, "cluster/secrets")),
         ("SloService/ListSlos", May(Read)),
         ("SloService/GetSlo", May(Read)),
         ("SloService/ReportEvents", Change(Report, "slo", &[2])),
@@ -226,12 +236,13 @@ impl Access {
     /// Errors: the caller may do nothing of that kind.
     fn check(self: &Arc<Self>, actor: &Actor, need: Need, ask: &Ask) -> Result<(), Refusal> {
         let view = Arc::clone(&self.agreement.view().borrow());
+        let rights = self.rights_of(actor);
         if need == Need::Recover {
             // The recovery itself records the use of the binding.
-            view.rights.check_recovery(actor)?;
+            rights.check_recovery(actor)?;
             return Ok(());
         }
-        let used = view.rights.check(actor, ask)?;
+        let used = rights.check(actor, ask)?;
         let is_news = |binding| is_use_news(&view.bindings_used, binding, view.answers.at);
         if used.is_some_and(is_news) {
             self.record_at_times(actor, ask);
@@ -253,15 +264,11 @@ impl Access {
 
     /// An answer that ends where its reader may no longer read: streams go on for days.
     fn watch(self: Arc<Self>, body: Body, actor: Actor, ask: Ask) -> Body {
-        Body::new(body.map_frame(move |frame| {
-            let checked = self.agreement.view().borrow().rights.check(&actor, &ask).map(drop);
-            let Err(denied) = checked.map_err(Refusal::from) else { return frame };
-            self.record_at_times(&actor, &ask);
-            let mut trailers = HeaderMap::new();
-            // What does not fit into trailers leaves them empty: the stream ends all the same.
-            let _ = Status::from(denied).add_header(&mut trailers);
-            Frame::trailers(trailers)
-        }))
+        let has_end = self.agreement.view().borrow().rights.first_end(&actor).is_some();
+        if has_end && !body.is_end_stream() {
+            return self.watch_in_silence(body, actor, ask);
+        }
+        Body::new(body.map_frame(move |frame| self.last_frame(&actor, &ask).unwrap_or(frame)))
     }
 
     /// Has the group record that a caller was denied or used a binding, unless it did so lately.

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use holdfast_wire::door::{ConnectionLimits, Door, Port};
 use holdfast_wire::pb;
+use holdfast_wire::pb::v1::access_service_server::AccessServiceServer;
 use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
 use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
@@ -27,6 +28,7 @@ use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
 use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
+use holdfast_wire::pb::v1::secret_service_server::SecretServiceServer;
 use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
 use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
 use holdfast_wire::tls::ServerTls;
@@ -204,6 +206,8 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         credentials,
         alerts,
         hooks,
+        grants,
+        rotation,
         drills,
         incidents,
         slos,
@@ -227,6 +231,8 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(DnsServiceServer, dns))
         .add_service(capped!(AlertServiceServer, alerts))
         .add_service(capped!(HookServiceServer, hooks))
+        .add_service(capped!(AccessServiceServer, grants))
+        .add_service(capped!(SecretServiceServer, rotation))
         .add_service(capped!(DrillServiceServer, drills))
         .add_service(capped!(IncidentServiceServer, incidents))
         .add_service(capped!(SloServiceServer, slos)))

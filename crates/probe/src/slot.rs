@@ -100,8 +100,10 @@ impl Slot {
     }
 
     /// Tells whether a declaration has the same check of the same address, apart from its times.
-    pub(crate) fn asks_the_same(&self, TargetSpec { endpoint, check, .. }: &TargetSpec) -> bool {
-        (self.check.kind == check.kind || self.check.kind.sealed_as(&check.kind) == check.kind)
+    pub(crate) fn asks_the_same(&self, asked: &TargetSpec) -> bool {
+        let TargetSpec { endpoint, check, fingerprint, .. } = asked;
+        // A check keeps its mark when its secrets are sealed under another key.
+        (self.fingerprint == *fingerprint || self.check.kind.sealed_as(&check.kind) == check.kind)
             && (&self.endpoint.address, self.endpoint.port) == (&endpoint.address, endpoint.port)
     }
 

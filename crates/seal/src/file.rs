@@ -1,4 +1,4 @@
-//! Key files: 32 random bytes as hex or base64, readable by nobody but the agent's user and group.
+//! Key files: on each line 32 random bytes as hex or base64, readable by nobody but the agent's user and group.
 //!
 //! A file that others can read, or that its group can write, is refused: whoever reads it reads every secret of the
 //! cluster. What the file holds is never part of an error.
@@ -72,6 +72,11 @@ impl SealingKeys {
         Ok(Self::new(keys?.into_iter().flatten()))
     }
 
+    /// The keys of a text as a key file holds it; `None` if it has none, or anything else.
+    pub fn of_text(text: &[u8]) -> Option<Self> {
+        keys_of(text).map(Self::new)
+    }
+
     /// All keys as one file holds them, the one that seals first. Whoever has this text reads every secret.
     pub fn file_text(&self) -> String {
         self.all().iter().map(|key| HEXLOWER.encode(&key.bytes) + "\n").collect()
@@ -102,7 +107,7 @@ fn read_key(path: &Path) -> Result<Vec<[u8; KEY_LENGTH]>, KeyFileError> {
 }
 
 /// The keys of a text that has one on each line; `None` if it has none, or anything else.
-pub(crate) fn keys_of(text: &[u8]) -> Option<Vec<[u8; KEY_LENGTH]>> {
+fn keys_of(text: &[u8]) -> Option<Vec<[u8; KEY_LENGTH]>> {
     let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
     let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let keys: Option<Vec<_>> = lines.filter(|line| !line.is_empty()).map(key_of).collect();

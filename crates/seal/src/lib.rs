@@ -9,7 +9,7 @@
 //!
 //! AES-256-GCM with a random nonce; the context (what the secret is for, such as `dnssec example.test 4711`) is
 //! authenticated, so that a sealed secret cannot be moved to another place in the state. A key is told by the first
-//! eight bytes of a hash of it. Keys are changed by putting a new one first on every agent and sealing anew.
+//! eight bytes of a hash of it. The keys of an agent change while it runs, and the group chooses the one that seals.
 //!
 //! A secret that is stored in plain text is sealed for each reader. Its nonce is an HMAC-SHA-256 of the secret and its
 //! context, so that all readers get the same text.
@@ -17,31 +17,45 @@
 //! What must never become true: a secret in the log, in an error or in a debug print; a sealed value that opens under
 //! another context. What it deliberately does not decide: who may ask for a secret, and where key files come from.
 
+mod anew;
 mod checks;
 mod file;
+mod places;
 mod text;
 
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
+use arc_swap::ArcSwap;
 use holdfast_core::Sealed;
 use holdfast_core::sealed::SealingKeyId;
 use holdfast_core::seam::Entropy;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::{digest, hmac};
 
+pub use anew::SealedAnew;
 pub use checks::{change_secrets, change_texts, check_context, hidden_in_path, secrets_of};
 pub use file::{KeyFileError, new_key};
-pub use text::{is_sealed, longest_secret, resource_context, secret_context};
+pub use places::{former_context, resource_context, secret_context};
+pub use text::{is_sealed, longest_secret};
 
 /// The bytes of a sealing key.
 pub const KEY_LENGTH: usize = 32;
 
-/// The keys of one agent: the first seals, all open. Clones share them.
+/// The keys of one agent: the chosen one seals, or else the first, and all open. Clones share them, and their changes.
 #[derive(Clone, Default)]
 pub struct SealingKeys {
+    ring: Arc<ArcSwap<Ring>>,
+}
+
+#[derive(Clone, Default)]
+struct Ring {
     /// Absent until their files could be read.
-    keys: Arc<OnceLock<Vec<Arc<SealingKey>>>>,
+    keys: Option<Vec<Arc<SealingKey>>>,
+    /// The key that the group has chosen.
+    chosen: Option<SealingKeyId>,
+    /// Grows with each change of the keys.
+    edition: u64,
 }
 
 struct SealingKey {
@@ -82,36 +96,104 @@ pub enum SealError {
 impl SealingKeys {
     /// Keys of these bytes, in this order; the first seals.
     pub fn new(keys: impl IntoIterator<Item = [u8; KEY_LENGTH]>) -> Self {
-        let keys: Vec<_> = keys.into_iter().map(|key| Arc::new(SealingKey::new(&key))).collect();
-        Self { keys: Arc::new(keys.into()) }
+        Self::of(keys.into_iter().map(|key| Arc::new(SealingKey::new(&key))), None)
+    }
+
+    fn of(keys: impl IntoIterator<Item = Arc<SealingKey>>, chosen: Option<SealingKeyId>) -> Self {
+        let mut all: Vec<Arc<SealingKey>> = Vec::new();
+        for key in keys {
+            if all.iter().all(|known| known.id != key.id) {
+                all.push(key);
+            }
+        }
+        Self { ring: Arc::new(ArcSwap::from_pointee(Ring { keys: Some(all), chosen, edition: 0 })) }
     }
 
     /// Whether they are known; what was made by [`SealingKeys::default`] waits for [`SealingKeys::supply`].
     pub fn are_known(&self) -> bool {
-        self.keys.get().is_some()
+        self.ring.load().keys.is_some()
     }
 
     /// Gives keys, read later, to all clones; where there are some, those stay.
     pub fn supply(&self, read: &Self) {
-        // Once set they are the agent's until it ends.
-        let _ = self.keys.set(read.all().to_vec());
+        if !self.are_known() {
+            self.replace(read);
+        }
     }
 
-    fn all(&self) -> &[Arc<SealingKey>] {
-        self.keys.get().map(Vec::as_slice).unwrap_or_default()
+    /// Gives other keys to all clones, and returns whether they differ. The one that sealed goes on, if it is among them:
+    /// other agents may still lack a new one.
+    pub fn replace(&self, read: &Self) -> bool {
+        let (first, mut keys) = (self.ids().next(), read.all());
+        keys.sort_by_key(|key| Some(key.id) != first);
+        if self.are_known() && self.ids().eq(keys.iter().map(|key| key.id)) {
+            return false;
+        }
+        self.ring.rcu(|ring| Ring {
+            keys: Some(keys.clone()),
+            chosen: ring.chosen,
+            edition: ring.edition + 1,
+        });
+        true
     }
 
-    /// Whether there is no key.
+    /// A number that is another one after each change of the keys.
+    pub fn edition(&self) -> u64 {
+        self.ring.load().edition
+    }
+
+    /// Makes all clones seal with this key, and with no other; `None` makes them seal with the first.
+    pub fn choose(&self, chosen: Option<SealingKeyId>) {
+        if self.chosen() != chosen {
+            self.ring.rcu(|ring| Ring { chosen, ..Ring::clone(ring) });
+        }
+    }
+
+    /// The key that the group has chosen, if it has.
+    pub fn chosen(&self) -> Option<SealingKeyId> {
+        self.ring.load().chosen
+    }
+
+    /// These keys, and behind them some of `others`, as a set of its own.
+    #[must_use]
+    pub fn and(&self, others: &Self, some: &[SealingKeyId]) -> Self {
+        let others = others.all().into_iter().filter(|key| some.contains(&key.id));
+        Self::of(self.all().into_iter().chain(others), None)
+    }
+
+    /// All keys, the one that seals first.
+    fn all(&self) -> Vec<Arc<SealingKey>> {
+        let ring = self.ring.load();
+        let mut keys = ring.keys.clone().unwrap_or_default();
+        keys.sort_by_key(|key| Some(key.id) != ring.chosen);
+        keys
+    }
+
+    fn with_id(&self, id: SealingKeyId) -> Result<Arc<SealingKey>, SealError> {
+        let ring = self.ring.load();
+        let key = ring.keys.iter().flatten().find(|key| key.id == id);
+        key.cloned().ok_or(SealError::UnknownKey(id))
+    }
+
+    /// The key that seals. Errors: there is none, or the chosen one is not here.
+    fn sealing(&self) -> Result<Arc<SealingKey>, SealError> {
+        match self.chosen() {
+            Some(chosen) => self.with_id(chosen),
+            None => self.all().into_iter().next().ok_or(SealError::NoKey),
+        }
+    }
+
+    /// Whether there is no key, though the group has not chosen one either.
     pub fn is_empty(&self) -> bool {
-        self.all().is_empty()
+        self.all().is_empty() && self.chosen().is_none()
     }
 
     /// The ids of the keys; the first one seals.
     pub fn ids(&self) -> impl Iterator<Item = SealingKeyId> + '_ {
-        self.all().iter().map(|key| key.id)
+        self.all().into_iter().map(|key| key.id)
     }
 
-    /// Seals a secret for a context, with the first key. The nonce comes from `entropy`, which must be unpredictable.
+    /// Seals a secret for a context, with the key that seals. The nonce comes from `entropy`, which must be unpredictable.
     /// Errors: there is no key, or the secret is too long.
     pub fn seal(
         &self,
@@ -129,7 +211,7 @@ impl SealingKeys {
         context: &str,
         entropy: &dyn Entropy,
     ) -> Result<Sealed, SealError> {
-        let key = self.all().first().ok_or(SealError::NoKey)?;
+        let key = self.sealing()?;
         let mut nonce = [0; Sealed::NONCE];
         nonce[..8].copy_from_slice(&entropy.next_u64().to_be_bytes());
         nonce[8..].copy_from_slice(&entropy.next_u64().to_be_bytes()[..Sealed::NONCE - 8]);
@@ -139,8 +221,7 @@ impl SealingKeys {
     /// Opens what was sealed for this context. Errors: the key is not here, or the bytes or the context are not those
     /// that were sealed.
     pub fn open(&self, sealed: &Sealed, context: &str) -> Result<Vec<u8>, SealError> {
-        let key = self.all().iter().find(|key| key.id == sealed.key);
-        let key = key.ok_or(SealError::UnknownKey(sealed.key))?;
+        let key = self.with_id(sealed.key)?;
         let mut bytes = sealed.ciphertext.clone();
         let opened = key.key.open_in_place(
             Nonce::assume_unique_for_key(sealed.nonce),
@@ -164,6 +245,12 @@ impl Sealer {
     /// A sealer with these keys, which may be none.
     pub fn new(keys: SealingKeys, entropy: Arc<dyn Entropy>) -> Self {
         Self { keys, entropy }
+    }
+
+    /// A sealer of the present keys that seals with this one.
+    #[must_use]
+    pub fn with_key(&self, key: SealingKeyId) -> Self {
+        Self::new(SealingKeys::of(self.keys.all(), Some(key)), Arc::clone(&self.entropy))
     }
 
     /// The keys.
@@ -277,6 +364,22 @@ mod tests {
         early.supply(&SealingKeys::new([[8; KEY_LENGTH]]));
         assert!(clone.are_known());
         assert_eq!(clone.ids().collect::<Vec<_>>(), read.ids().collect::<Vec<_>>());
+    }
+
+    #[test]
+    fn a_new_key_reaches_all_clones_and_seals_only_when_it_is_chosen() {
+        let (old, new) = ([1; KEY_LENGTH], [2; KEY_LENGTH]);
+        let keys = SealingKeys::new([old]);
+        let (clone, edition) = (keys.clone(), keys.edition());
+        let seals = || clone.seal(b"secret", "c", &counter()).map(|sealed| sealed.key);
+        let [old_id, new_id] = [old, new].map(|key| SealingKey::new(&key).id);
+        assert!(keys.replace(&SealingKeys::new([new, old])));
+        assert!(!keys.replace(&SealingKeys::new([new, old])) && clone.edition() != edition);
+        assert_eq!(seals(), Ok(old_id), "other agents may lack the new one");
+        keys.choose(Some(new_id));
+        assert_eq!(seals(), Ok(new_id));
+        keys.replace(&SealingKeys::new([old]));
+        assert_eq!(seals(), Err(SealError::UnknownKey(new_id)), "the old one is about to go");
     }
 
     #[test]

@@ -3,34 +3,15 @@
 //!
 //! `sealed:` is followed by the key's id, a colon, and nonce and ciphertext in base64.
 
-use data_encoding::{BASE64, HEXLOWER};
 use holdfast_core::Sealed;
-use holdfast_core::resource::{ResourceKey, ResourceSpec};
 use holdfast_core::sealed::SealingKeyId;
 use ring::aead::AES_256_GCM;
 
 use crate::{SealError, Sealer, SealingKeys};
 
-/// For what the secrets of a declaration of a plain kind are sealed.
-pub fn resource_context(key: &ResourceKey) -> String {
-    format!("secrets of {}/{}", key.kind, key.name)
-}
-
-/// For what the secret in one field of a declaration is sealed.
-///
-/// That of a hook opens only for the server that it was declared with, so nobody sends it elsewhere.
-pub fn secret_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> String {
-    match spec {
-        ResourceSpec::Hook(hook) if field != "url" => {
-            format!("{} for {}\n{}", resource_context(key), hook.url, hook.ca_pem.trim())
-        }
-        _ => resource_context(key),
-    }
-}
-
 /// Whether a value is a sealed secret.
 pub fn is_sealed(value: &str) -> bool {
-    parse(value).is_some()
+    Sealed::from_text(value).is_some()
 }
 
 /// The longest secret whose sealed text has at most so many bytes.
@@ -40,36 +21,23 @@ pub fn longest_secret(text: usize) -> usize {
     sealed.saturating_sub(Sealed::NONCE + AES_256_GCM.tag_len())
 }
 
-fn parse(value: &str) -> Option<Sealed> {
-    let (id, bytes) = value.strip_prefix(Sealed::TEXT)?.split_once(':')?;
-    let key = SealingKeyId(HEXLOWER.decode(id.as_bytes()).ok()?.try_into().ok()?);
-    let bytes = BASE64.decode(bytes.as_bytes()).ok()?;
-    let (nonce, ciphertext) = bytes.split_first_chunk()?;
-    Some(Sealed { key, nonce: *nonce, ciphertext: ciphertext.to_vec() })
-}
-
-fn write(sealed: &Sealed) -> String {
-    let bytes = [&sealed.nonce[..], &sealed.ciphertext].concat();
-    format!("{}{}:{}", Sealed::TEXT, sealed.key, BASE64.encode(&bytes))
-}
-
 impl Sealer {
     /// Seals a value of any length for a context. Errors: there is no key.
     pub fn seal_text(&self, secret: &[u8], context: &str) -> Result<String, SealError> {
-        self.keys().encrypt(secret, context, self.entropy()).map(|sealed| write(&sealed))
+        self.keys().encrypt(secret, context, self.entropy()).map(|sealed| sealed.to_text())
     }
 }
 
 impl SealingKeys {
     /// Seals a value of any length for a context, always into the same text. Errors: there is no key.
     pub fn seal_text_alike(&self, secret: &[u8], context: &str) -> Result<String, SealError> {
-        let key = self.all().first().ok_or(SealError::NoKey)?;
-        key.encrypt(secret, context, key.nonce_of(secret, context)).map(|sealed| write(&sealed))
+        let key = self.sealing()?;
+        key.encrypt(secret, context, key.nonce_of(secret, context)).map(|sealed| sealed.to_text())
     }
 
     /// Opens a value that is sealed for this context; `None` where it is not sealed. Errors: see [`SealingKeys::open`].
     pub fn open_text(&self, value: &str, context: &str) -> Option<Result<Vec<u8>, SealError>> {
-        parse(value).map(|sealed| self.open(&sealed, context))
+        Sealed::from_text(value).map(|sealed| self.open(&sealed, context))
     }
 }
 
@@ -117,7 +85,7 @@ mod tests {
         let text = sealed(b"hunter2", "shop");
         assert_eq!(sealed(b"hunter2", "shop"), text);
         assert_eq!(keys.open_text(&text, "shop"), Some(Ok(b"hunter2".to_vec())));
-        let nonce = |text: &str| parse(text).expect("it is sealed").nonce;
+        let nonce = |text: &str| Sealed::from_text(text).expect("it is sealed").nonce;
         for other in [sealed(b"hunter3", "shop"), sealed(b"hunter2", "pay")] {
             assert_ne!(nonce(&other), nonce(&text), "a nonce belongs to one secret");
         }

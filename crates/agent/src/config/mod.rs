@@ -12,6 +12,7 @@ mod duration;
 mod encrypted;
 mod filter;
 mod hooks;
+mod key_command;
 pub mod mistakes;
 mod offline;
 mod propagation;
@@ -36,6 +37,7 @@ pub use collectors::CollectorConfig;
 pub use dns::DnsGuard;
 pub use duration::{format_duration, parse_duration};
 pub use hooks::{HookCommand, HookCommands};
+pub use key_command::KeyCommand;
 pub use series::SeriesLimits;
 
 /// A checked configuration.
@@ -233,6 +235,8 @@ pub struct DnsTls {
 pub struct Secrets {
     /// Files of sealing keys: the first seals, all open.
     pub keys: Vec<PathBuf>,
+    /// The program that prints further ones, if there is one.
+    pub command: Option<KeyCommand>,
 }
 
 /// How an agent logs.

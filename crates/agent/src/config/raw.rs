@@ -199,6 +199,7 @@ impl RawQueryLog {
 #[serde(deny_unknown_fields, default)]
 struct RawSecrets {
     keys: Vec<String>,
+    command: Option<super::key_command::RawKeyCommand>,
     tokens: Vec<String>,
     pagerduty: Option<String>,
     slack: Option<String>,
@@ -481,7 +482,8 @@ impl RawSecrets {
             };
             path.map(|path| base.join(path)).ok_or_else(wrong)
         });
-        Ok(Secrets { keys: keys.collect::<Result<_, _>>()? })
+        let command = self.command.map(|command| command.check(base)).transpose()?;
+        Ok(Secrets { keys: keys.collect::<Result<_, _>>()?, command })
     }
 }
 

@@ -8,7 +8,7 @@ use holdfast_notify::{
     Alertmanager, Delivery, OpenReceiver, PagerDuty, Secret, SlackBot, SlackWebhook, Smtp, Teams,
     Webhook,
 };
-use holdfast_seal::{SealingKeys, secret_context};
+use holdfast_seal::SealingKeys;
 
 /// Port at which mail servers speak TLS from the start.
 const SUBMISSIONS: u16 = 465;
@@ -40,8 +40,7 @@ pub(crate) fn unsealed(
 ) -> Result<ResourceSpec, Delivery> {
     let mut open = spec.clone();
     for (field, secret) in open.secrets() {
-        let context = secret_context(key, spec, field);
-        let Some(opened) = keys.open_text(secret, &context) else { continue };
+        let Some(opened) = keys.open_stored((key, spec), field, secret) else { continue };
         // Another agent may have the key, and may lead soon.
         let opened = opened.map_err(|error| Delivery::later(format!("{field}: {error}")))?;
         let opened = String::from_utf8(opened);

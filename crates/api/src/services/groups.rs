@@ -43,6 +43,14 @@ to_group! {
     RetryNotificationsRequest
     TestReceiverRequest
     TestHookRequest
+    RequestAccessRequest
+    ReviewAccessRequest
+    ListAccessRequest
+    BeginLockdownRequest
+    EndLockdownRequest
+    GetSealingRequest
+    UseSealingKeyRequest
+    ResealSecretsRequest
     GetBackupsRequest
     ListDrillsRequest
     GetDrillRunRequest

@@ -9,6 +9,7 @@ mod cluster;
 mod credentials;
 mod dns;
 mod drills;
+mod elevations;
 mod explain;
 mod groups;
 mod health;
@@ -32,6 +33,7 @@ pub(crate) mod restore;
 mod revisions;
 mod runs;
 mod sealing;
+mod secrets;
 mod slos;
 mod status;
 mod tsig_keys;
@@ -54,7 +56,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 19] = [
+pub(crate) const NAMES: [&str; 21] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.RestoreService",
@@ -71,6 +73,8 @@ pub(crate) const NAMES: [&str; 19] = [
     "holdfast.v1.DnsService",
     "holdfast.v1.AlertService",
     "holdfast.v1.HookService",
+    "holdfast.v1.AccessService",
+    "holdfast.v1.SecretService",
     "holdfast.v1.DrillService",
     "holdfast.v1.IncidentService",
     "holdfast.v1.SloService",
@@ -98,6 +102,8 @@ pub(crate) struct Services {
     pub(crate) dns: dns::Dns,
     pub(crate) alerts: alerts::Alerts,
     pub(crate) hooks: hooks::Hooks,
+    pub(crate) grants: elevations::Grants,
+    pub(crate) rotation: secrets::Rotation,
     pub(crate) drills: drills::Rehearsals,
     pub(crate) incidents: incidents::Incidents,
     pub(crate) slos: slos::Slos,
@@ -123,6 +129,8 @@ impl Services {
             dns: dns::Dns(context.clone()),
             alerts: alerts::Alerts(context.clone()),
             hooks: hooks::Hooks(context.clone()),
+            grants: elevations::Grants(context.clone()),
+            rotation: secrets::Rotation(context.clone()),
             drills: drills::Rehearsals(context.clone()),
             incidents: incidents::Incidents(context.clone()),
             slos: slos::Slos(context.clone()),

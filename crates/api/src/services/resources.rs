@@ -18,7 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::heartbeat::Counted;
 use super::registry::inside;
-use super::sealing::seal_resource;
+use super::sealing::{Kept, seal_resource};
 use super::{own_calls, page_size, pages, slos};
 use crate::attester::resource_has_secret;
 use crate::caller::Call;
@@ -114,8 +114,8 @@ impl Declarations {
         pages::check(&resource, &view)?;
         slos::check_queries(&resource)?;
         own_calls::check(&resource, &self.0.deps.facts.identity().addresses)?;
-        let stored = view.resources.get(&resource.key()).map(|state| &state.spec);
-        seal_resource(resource, stored, &self.0.deps.sealer)
+        let kept = Kept::of(&view, &resource.key());
+        seal_resource(resource, &kept, &self.0.deps.sealer)
     }
 
     async fn list(

@@ -3,8 +3,11 @@
 //! What is shown and exported is the sealed text, which is taken again. A secret that is declared once more as it is stays
 //! sealed as it was, so that nothing changes.
 
-use holdfast_core::resource::{Resource, ResourceSpec};
-use holdfast_seal::{Sealer, is_sealed, secret_context};
+use holdfast_core::View;
+use holdfast_core::resource::{Resource, ResourceKey, ResourceSpec};
+use holdfast_core::revision::{Declaration, DeclarationKey};
+use holdfast_core::sealing::SealingState;
+use holdfast_seal::{Sealer, former_context, is_sealed, secret_context};
 use tonic::Code;
 
 use crate::refusal::Refusal;
@@ -31,66 +34,169 @@ impl Sealing<'_> {
         if self.known.iter().any(|known| known == text) {
             return Ok(None);
         }
+        match self.sealer.keys().open_text(text, &self.context) {
+            // A manifest from before a rotation must not bring the old key back.
+            Some(Ok(secret)) if self.sealer.is_outdated(text) => {
+                self.text_of(place, &secret).map(Some)
+            }
+            Some(Ok(_)) => Ok(None),
+            Some(Err(error)) => Err(not_taken(place, &error.to_string())),
+            None if needed => self.text_of(place, value).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The sealed text of a secret: a known one, if there is one. Errors: there is no key.
+    fn text_of(&mut self, place: &str, secret: &[u8]) -> Result<String, Refusal> {
         let Self { sealer, context, known } = self;
-        let open = |text: &str| sealer.keys().open_text(text, context);
-        if let Some(opened) = open(text) {
-            return opened.map(|_| None).map_err(|error| {
-                let why = format!("{error}; write the secret itself, and it is sealed anew");
-                Refusal::field(place, why)
-            });
-        }
-        if !needed {
-            return Ok(None);
-        }
-        let is_it =
-            |known: &&String| open(known).is_some_and(|opened| opened.as_deref() == Ok(value));
+        let is_it = |known: &&String| {
+            sealer.keys().open_text(known, context).is_some_and(|it| it.as_deref() == Ok(secret))
+        };
         if let Some(known) = known.iter().find(is_it) {
-            return Ok(Some(known.clone()));
+            return Ok(known.clone());
         }
-        let sealed = sealer.seal_text(value, context).map_err(|error| {
+        let sealed = sealer.seal_text(secret, context).map_err(|error| {
             let what = format!("{place}: it is only stored sealed");
             Refusal::new(Code::FailedPrecondition, "NO_SEALING_KEY", what, error.to_string())
         })?;
         // Equal secrets of a declaration get one text, so that the next declaration of them changes nothing.
         known.push(sealed.clone());
-        Ok(Some(sealed))
-    }
-
-    /// Seals the secrets of a plain kind in their places. Errors: see [`Sealing::seal`].
-    fn seal_all(&mut self, secrets: Vec<(&'static str, &mut String)>) -> Result<(), Refusal> {
-        for (field, secret) in secrets {
-            let place = format!("resource.spec.{field}");
-            if let Some(sealed) = self.seal(&place, secret.as_bytes(), !secret.is_empty())? {
-                *secret = sealed;
-            }
-        }
-        Ok(())
+        Ok(sealed)
     }
 }
 
-/// Seals the secrets that the kind of a resource names. Errors: see [`Sealing::seal`].
+fn not_taken(place: &str, why: &str) -> Refusal {
+    Refusal::field(place, format!("{why}; write the secret itself, and it is sealed anew"))
+}
+
+/// What the cluster has of a resource.
+pub(super) struct Kept<'a> {
+    /// The declaration in force.
+    stored: Option<&'a ResourceSpec>,
+    /// The revisions that have their content; `None` if the name has no history.
+    past: Option<Vec<&'a ResourceSpec>>,
+    /// Whether all agents open what is sealed for the server of a receiver or an objective.
+    binds: bool,
+}
+
+impl<'a> Kept<'a> {
+    pub(super) fn of(view: &'a View, key: &ResourceKey) -> Self {
+        let revisions = view.revisions.get(&DeclarationKey::Resource(key.clone()).to_string());
+        let past = revisions.map(|all| {
+            let specs = all.iter().filter_map(|revision| match revision.declared.as_ref()? {
+                Declaration::Resource(resource) => Some(&resource.spec),
+                Declaration::Service(_) | Declaration::Zone(_) => None,
+            });
+            specs.collect()
+        });
+        let stored = view.resources.get(key).map(|state| &state.spec);
+        Self { stored, past, binds: view.answers.logic_version >= SealingState::FROM }
+    }
+}
+
+/// A sealed text of a declaration, with its secret if this agent opens it.
+type Opened = (String, Option<Vec<u8>>);
+
+/// One secret of a declared resource.
+struct Field<'a> {
+    sealer: &'a Sealer,
+    key: &'a ResourceKey,
+    /// Its name in refusals.
+    place: String,
+    /// For what it is sealed: the resource, and the server that gets it.
+    context: String,
+    /// That context as it was declared, before the sealed texts of earlier fields were replaced.
+    declared_for: String,
+    /// For what it is sealed before logic version 14, if that is something else.
+    former: Option<String>,
+}
+
+impl Field<'_> {
+    /// The secrets that a stored declaration has for the same server.
+    fn alike_in(&self, spec: &ResourceSpec) -> Vec<Opened> {
+        let mut copy = spec.clone();
+        let alike = copy.secrets().into_iter().filter(|(field, text)| {
+            is_sealed(text) && secret_context(self.key, spec, field) == self.context
+        });
+        let opened = alike.map(|(field, text)| {
+            let secret = self.sealer.keys().open_stored((self.key, spec), field, text);
+            (text.clone(), secret.and_then(Result::ok))
+        });
+        opened.collect()
+    }
+
+    /// Opens a declared text. Errors: it is not sealed for this place.
+    fn open(&self, text: &str, kept: &Kept<'_>) -> Result<Vec<u8>, Refusal> {
+        let open = |context: &str| self.sealer.keys().open_text(text, context);
+        let error = match open(&self.context) {
+            None => return Ok(text.as_bytes().to_vec()),
+            Some(Ok(secret)) => return Ok(secret),
+            Some(Err(error)) => error,
+        };
+        if let Some(Ok(secret)) = open(&self.declared_for) {
+            return Ok(secret);
+        }
+        let Some(Ok(secret)) = self.former.as_deref().and_then(open) else {
+            return Err(not_taken(&self.place, &error.to_string()));
+        };
+        // The text does not name its server, so the history has to. An export into an empty cluster has none.
+        let mut history = kept.stored.into_iter().chain(kept.past.iter().flatten().copied());
+        let was_sent = |spec| self.alike_in(spec).iter().any(|one| one.1.as_ref() == Some(&secret));
+        match kept.stored.is_none() && kept.past.is_none() || history.any(was_sent) {
+            true => Ok(secret),
+            false => Err(not_taken(&self.place, "the secret was declared for another server")),
+        }
+    }
+
+    /// The text that is proposed. `known` has those that stand for a secret already.
+    fn seal(&self, text: &str, known: &[Opened], kept: &Kept<'_>) -> Result<String, Refusal> {
+        if text.is_empty() || known.iter().any(|(known, _)| known == text) {
+            return Ok(text.to_owned());
+        }
+        let secret = self.open(text, kept)?;
+        let context = self.former.as_ref().filter(|_| !kept.binds).unwrap_or(&self.context);
+        let fits = matches!(self.sealer.keys().open_text(text, context), Some(Ok(_)));
+        if fits && !self.sealer.is_outdated(text) {
+            return Ok(text.to_owned());
+        }
+        if let Some((known, _)) = known.iter().find(|known| known.1.as_ref() == Some(&secret)) {
+            return Ok(known.clone());
+        }
+        let mut sealing =
+            Sealing { sealer: self.sealer, context: context.clone(), known: Vec::new() };
+        sealing.text_of(&self.place, &secret)
+    }
+}
+
+/// Seals the secrets that the kind of a resource names. Errors: a sealed text is of another declaration or server, or
+/// there is no key.
 pub(super) fn seal_resource(
     mut resource: Resource,
-    stored: Option<&ResourceSpec>,
+    kept: &Kept<'_>,
     sealer: &Sealer,
 ) -> Result<Resource, Refusal> {
-    let key = resource.key();
-    let known_for = |context: &str| -> Vec<String> {
-        let Some(stored) = stored else { return Vec::new() };
-        let mut copy = stored.clone();
-        let secrets = copy.secrets().into_iter();
-        let alike = secrets.filter(|(field, _)| secret_context(&key, stored, field) == context);
-        alike.map(|(_, secret)| secret.clone()).filter(|text| is_sealed(text)).collect()
-    };
-    let fields: Vec<&str> = resource.spec.secrets().into_iter().map(|(field, _)| field).collect();
-    let mut sealing = Sealing { sealer, context: String::new(), known: Vec::new() };
+    let (key, declared) = (resource.key(), resource.spec.clone());
+    // Equal secrets get one text, so that the next declaration of them changes nothing.
+    let mut earlier: Vec<(String, Opened)> = Vec::new();
     // One by one, because a secret may be sealed for the sealed text of an earlier one.
-    for (place, field) in fields.into_iter().enumerate() {
-        let context = secret_context(&key, &resource.spec, field);
-        if context != sealing.context {
-            sealing = Sealing { sealer, known: known_for(&context), context };
+    for (place, (name, text)) in declared.clone().secrets().into_iter().enumerate() {
+        let field = Field {
+            sealer,
+            key: &key,
+            place: format!("resource.spec.{name}"),
+            context: secret_context(&key, &resource.spec, name),
+            declared_for: secret_context(&key, &declared, name),
+            former: former_context(&key, &resource.spec, name),
+        };
+        let mut known = kept.stored.map(|stored| field.alike_in(stored)).unwrap_or_default();
+        let alike = earlier.iter().filter(|(context, _)| *context == field.context);
+        known.extend(alike.map(|(_, opened)| opened.clone()));
+        let sealed = field.seal(text, &known, kept)?;
+        let secret = sealer.keys().open_stored((&key, &resource.spec), name, &sealed);
+        earlier.push((field.context, (sealed.clone(), secret.and_then(Result::ok))));
+        if let Some((_, text)) = resource.spec.secrets().into_iter().nth(place) {
+            *text = sealed;
         }
-        sealing.seal_all(resource.spec.secrets().into_iter().skip(place).take(1).collect())?;
     }
     Ok(resource)
 }
@@ -151,7 +257,13 @@ mod tests {
     ) -> Result<Receiver, String> {
         let known = known.iter().map(|text| (*text).to_owned()).collect();
         let mut sealing = Sealing { sealer, context: name.to_owned(), known };
-        sealing.seal_all(declared.secrets()).map_err(|refusal| refusal.text())?;
+        for (field, secret) in declared.secrets() {
+            let place = format!("resource.spec.{field}");
+            let sealed = sealing.seal(&place, secret.as_bytes(), !secret.is_empty());
+            if let Some(sealed) = sealed.map_err(|refusal| refusal.text())? {
+                *secret = sealed;
+            }
+        }
         Ok(declared)
     }
 
@@ -182,7 +294,8 @@ mod tests {
         let seal = |written: &Value, stored: Option<&ResourceSpec>| {
             let spec = ResourceSpec::read(ResourceKind::Hook, written.clone()).expect("a hook");
             let resource = Resource { name: "db".parse().expect("a name"), spec };
-            seal_resource(resource, stored, &sealer).map_err(|refusal| refusal.text())
+            seal_resource(resource, &Kept { stored, past: None, binds: true }, &sealer)
+                .map_err(|refusal| refusal.text())
         };
         for kind in ["webhook", "grpc", "prometheus"] {
             let written = json!({ "type": kind, "url": "https://db.example", "token": "hunter2" });
@@ -201,6 +314,89 @@ mod tests {
                     assert!(refused.starts_with("resource.spec.token: "), "{refused}");
                 }
             }
+        }
+    }
+
+    /// A receiver and an objective with the secret `hunter2`, each with the places of its server and its secret.
+    fn senders() -> [(ResourceKind, Value, [&'static str; 2]); 3] {
+        let mail = json!({
+            "type": "smtp", "host": "mail.example", "user": "hf", "password": "hunter2",
+            "from": "hf@example.test", "to": ["ops@example.test"],
+        });
+        let bot = json!({ "type": "slack_bot", "url": "https://a.example", "token": "hunter2" });
+        let source = json!({ "url": "https://a.example", "total": "up", "token": "hunter2" });
+        let slo = json!({ "service": "shop", "target": 99.9, "prometheus": source });
+        [
+            (ResourceKind::Receiver, mail, ["/host", "/password"]),
+            (ResourceKind::Receiver, bot, ["/url", "/token"]),
+            (ResourceKind::Slo, slo, ["/prometheus/url", "/prometheus/token"]),
+        ]
+    }
+
+    fn proposed(
+        (kind, written): (ResourceKind, &Value),
+        kept: &Kept<'_>,
+        sealer: &Sealer,
+    ) -> Result<(ResourceSpec, Value), String> {
+        let spec = ResourceSpec::read(kind, written.clone()).expect("it can be read");
+        let resource = Resource { name: "it".parse().expect("a name"), spec };
+        let spec = seal_resource(resource, kept, sealer).map_err(|refusal| refusal.text())?.spec;
+        let exported = spec.write(serde_json::value::Serializer).expect("plain data");
+        Ok((spec, exported))
+    }
+
+    fn with(written: &Value, place: &str, text: &str) -> Value {
+        let mut changed = written.clone();
+        *changed.pointer_mut(place).expect("it is there") = json!(text);
+        changed
+    }
+
+    #[test]
+    fn a_sealed_secret_goes_to_no_other_server_whenever_it_was_sealed() {
+        let sealer = sealer(&SealingKeys::new([[7; 32]]));
+        let empty = |binds| Kept { stored: None, past: None, binds };
+        for ((kind, written, [server, secret]), was_bound) in
+            senders().into_iter().flat_map(|one| [(one.clone(), false), (one, true)])
+        {
+            let propose =
+                |written: &Value, kept: &Kept<'_>| proposed((kind, written), kept, &sealer);
+            let (stored, exported) = propose(&written, &empty(was_bound)).expect("it has a key");
+            let in_force = Kept { stored: Some(&stored), past: Some(Vec::new()), binds: true };
+            let deleted = Kept { stored: None, past: Some(vec![&stored]), binds: true };
+            let forgotten = Kept { stored: None, past: Some(Vec::new()), binds: true };
+            for again in [&written, &exported] {
+                assert_eq!(propose(again, &in_force).expect("it is stored").0, stored, "{secret}");
+            }
+            let moved = with(&exported, server, "https://other.example");
+            for kept in [&in_force, &deleted, &forgotten] {
+                let refused = propose(&moved, kept).expect_err("it is for another server");
+                assert!(refused.contains("write the secret itself"), "{refused}");
+            }
+            propose(&with(&moved, secret, "hunter2"), &in_force).expect("who knows it may move it");
+            for kept in [&deleted, &empty(true)] {
+                let (_, restored) = propose(&exported, kept).expect("an export is taken");
+                let moved = with(&restored, server, "https://other.example");
+                propose(&moved, &empty(true)).expect_err("it names its server from then on");
+            }
+        }
+    }
+
+    #[test]
+    fn a_manifest_from_before_a_rotation_changes_nothing_and_brings_no_old_key_back() {
+        let keys = SealingKeys::new([[7; 32], [8; 32]]);
+        let sealer = sealer(&keys);
+        let empty = Kept { stored: None, past: None, binds: true };
+        let hook = json!({ "type": "webhook", "url": "https://db.example", "token": "hunter2" });
+        let all = senders().map(|(kind, written, _)| (kind, written));
+        for (kind, written) in all.into_iter().chain([(ResourceKind::Hook, hook)]) {
+            keys.choose(None);
+            let (_, before) = proposed((kind, &written), &empty, &sealer).expect("it has a key");
+            let old = keys.ids().next().expect("two keys").to_string();
+            keys.choose(keys.ids().last());
+            let (stored, after) = proposed((kind, &before), &empty, &sealer).expect("it opens");
+            assert!(before.to_string().contains(&old) && !after.to_string().contains(&old));
+            let kept = Kept { stored: Some(&stored), past: None, binds: true };
+            assert_eq!(proposed((kind, &before), &kept, &sealer).expect("it opens").0, stored);
         }
     }
 

@@ -110,6 +110,11 @@ fn gone(name: &str) -> api::DeleteResourceRequest {
 /// The rows of resources are about roles and bindings, the kinds that give rights.
 const WHO_MAY: &str = "
 method                              viewer registrar deployer operator maintainer auditor program admin approver breakglass
+AccessService/RequestAccess         x      x         x        x        x          x       x       x     x        x
+AccessService/ReviewAccess          x      x         x        x        x          x       x       x     x        x
+AccessService/ListAccess            x      x         x        x        x          x       x       x     x        x
+AccessService/EndLockdown           x      x         x        x        x          x       x       x     x        x
+AccessService/BeginLockdown         .      .         .        x        x          .       x       x     .        x
 AlertService/ListAlerts             x      x         x        x        x          x       x       x     x        x
 AlertService/GetAlert               x      x         x        x        x          x       x       x     x        x
 AlertService/AcknowledgeAlert       .      .         .        x        x          .       x       x     .        x
@@ -209,6 +214,9 @@ ResourceService/SettleChange        x      x         x        x        x        
 ResourceService/ListOwned           x      x         x        x        x          x       x       x     x        x
 RestoreService/StageRestore         .      .         .        .        .          .       .       x     .        .
 RestoreService/CommitRestore        .      .         .        .        .          .       .       x     .        .
+SecretService/GetSealing            x      x         x        x        x          x       x       x     x        x
+SecretService/UseSealingKey         .      .         .        .        .          .       x       x     .        .
+SecretService/ResealSecrets         .      .         .        .        .          .       x       x     .        .
 SloService/ListSlos                 x      x         x        x        x          x       x       x     x        x
 SloService/GetSlo                   x      x         x        x        x          x       x       x     x        x
 SloService/ReportEvents             .      x         x        .        x          .       x       x     .        .

@@ -1,5 +1,7 @@
 //! `holdfast access …`: who may do what, and which rights nobody uses.
 
+pub(crate) mod elevation;
+
 use std::time::Duration;
 
 use holdfast_core::ServiceId;
@@ -29,6 +31,18 @@ pub(crate) enum Args {
     List(ListArgs),
     /// Show the bindings that nobody has used for a given time.
     Unused(UnusedArgs),
+    /// Ask for a role for a limited time; somebody else approves that.
+    Request(elevation::RequestArgs),
+    /// Grant the role that somebody asks for, from now on.
+    Approve(elevation::ReviewArgs),
+    /// Refuse a request for a role.
+    Deny(elevation::ReviewArgs),
+    /// End a grant before its time, or withdraw a request.
+    Revoke(elevation::ReviewArgs),
+    /// Show the requests for roles, and what became of them.
+    Requests,
+    /// Let only the commander of an incident change things, for a limited time.
+    Lockdown(elevation::LockdownArgs),
 }
 
 /// Arguments of `access can-i`.
@@ -86,6 +100,12 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::CanI(args) => can_i(&args, session).await,
         Args::List(args) => list(args.stale, Duration::ZERO, session).await,
         Args::Unused(args) => list(false, args.since, session).await,
+        Args::Request(args) => elevation::request(args, session).await,
+        Args::Approve(args) => elevation::review(args, pb::AccessDecision::Approve, session).await,
+        Args::Deny(args) => elevation::review(args, pb::AccessDecision::Deny, session).await,
+        Args::Revoke(args) => elevation::review(args, pb::AccessDecision::Revoke, session).await,
+        Args::Requests => elevation::list(session).await,
+        Args::Lockdown(args) => elevation::lockdown(args, session).await,
     }
 }
 

@@ -7,7 +7,6 @@ use holdfast_agent::{
     AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_collectors,
     check_commands,
 };
-use holdfast_seal::SealingKeys;
 use holdfast_wire::tls::TlsError;
 use serde_json::json;
 
@@ -37,8 +36,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
     }
     if !args.syntax_only {
         check_certificates(&config)?;
-        SealingKeys::read(&config.secrets.keys)
-            .map_err(|error| Failure::error(format!("secrets.keys: {error}")))?;
+        holdfast_agent::check_keys(&config).map_err(|error| Failure::error(error.to_string()))?;
         check_calls(&config, clock::now()).map_err(Failure::error)?;
         check_collectors(&config).map_err(Failure::error)?;
         check_commands(&config.hooks).map_err(Failure::error)?;

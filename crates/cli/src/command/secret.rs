@@ -1,5 +1,8 @@
 //! `holdfast secret …`: the key with which agents seal secrets that they share, and secrets that stand sealed in manifests.
 
+mod key_file;
+mod rotation;
+
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
@@ -27,6 +30,12 @@ pub(crate) enum Args {
     NewKey(NewKeyArgs),
     /// Seal a secret from standard input, for a service's checks in a manifest.
     Seal(SealArgs),
+    /// Show which agent has which sealing key, and what is sealed under which.
+    Status,
+    /// Seal all secrets anew under another key, once every agent has it.
+    Rotate(rotation::RotateArgs),
+    /// Take a key that is no longer in use out of a key file.
+    Retire(rotation::RetireArgs),
 }
 
 /// Arguments of `secret new-key`.
@@ -34,6 +43,9 @@ pub(crate) enum Args {
 pub(crate) struct NewKeyArgs {
     /// New file for the key; an existing one is refused.
     file: PathBuf,
+    /// Add the key to this existing key file, to rotate.
+    #[arg(long)]
+    add: bool,
 }
 
 /// Arguments of `secret seal`.
@@ -48,6 +60,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     match args {
         Args::NewKey(args) => make_key(args, session),
         Args::Seal(args) => seal(args, session).await,
+        Args::Status => rotation::status(session).await,
+        Args::Rotate(args) => rotation::rotate(args, session).await,
+        Args::Retire(args) => rotation::retire(args, session).await,
     }
 }
 
@@ -74,12 +89,15 @@ async fn seal(SealArgs { service }: SealArgs, session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
-fn make_key(NewKeyArgs { file }: NewKeyArgs, session: &Session) -> Outcome {
-    let id = write_new_key(&file)?;
+fn make_key(NewKeyArgs { file, add }: NewKeyArgs, session: &Session) -> Outcome {
+    let id = if add { key_file::add(&file)? } else { write_new_key(&file)? };
     let path = file.display().to_string();
+    let next = match add {
+        true => format!("holdfast secret rotate {id}"),
+        false => format!("[secrets] keys = [\"file:{path}\"] in each agent's configuration"),
+    };
     let text = format!(
-        "sealing key {id} in {path}: give the same file to every agent and nobody else\n\
-         next: [secrets] keys = [\"file:{path}\"] in each agent's configuration"
+        "sealing key {id} in {path}: give the same file to every agent and nobody else\nnext: {next}"
     );
     session.out.page(&Page::line(json!({ "key": id, "file": path }), text))?;
     Ok(Exit::Success)

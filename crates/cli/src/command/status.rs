@@ -211,6 +211,7 @@ fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterRespo
         (None, true) => "on",
     };
     parts.push(format!("AUTOMATION: {automation}"));
+    parts.extend(answer.lockdown.iter().map(|_| "LOCKDOWN".to_owned()));
     parts.join("  ")
 }
 
@@ -233,6 +234,7 @@ fn warnings(
         warnings
             .push(format!("stale: this is what {} knows at index {}", answer.node, answer.index));
     }
+    warnings.extend(answer.lockdown.iter().map(super::access::elevation::warning));
     warnings.extend(refused(answer));
     warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {

@@ -12,6 +12,7 @@ use super::apply::not_found;
 use super::{State, Work};
 use crate::access::Ask;
 use crate::command::{Actor, ActorKind, Command, Rejection, Reply};
+use crate::credentials::CredentialChange;
 use crate::drill::DrillChange;
 use crate::elevation::Lockdown;
 use crate::event::Event;
@@ -131,6 +132,9 @@ impl State {
             | C::AcknowledgeAlert { .. }
             | C::ReportChange(_)
             | C::ChangeDrill(DrillChange::Abort { .. })
+            | C::ChangeCredentials(
+                CredentialChange::Revoke { .. } | CredentialChange::Cancel { .. },
+            )
             | C::ChangeAccess(_) => true,
             // The commander needs somebody else for these two.
             C::ChangeRun { id, change: RunChange::Approve, .. } => {

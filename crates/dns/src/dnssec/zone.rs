@@ -216,8 +216,10 @@ fn ready(
     zone: &ZoneAnswers,
 ) -> Result<Arc<ZoneSigner>, String> {
     let dnssec = zone.zone.dnssec.clone().unwrap_or_default();
+    // A key that was sealed anew is the same, and so are its signatures.
+    let public = |key: &ZoneKey| (key.algorithm, key.public.clone());
     if let Some(SigningStatus::Signed(known)) = known
-        && known.signer.source == zone.signing.keys
+        && known.signer.source.iter().map(public).eq(zone.signing.keys.iter().map(public))
         && known.signer.dnssec.signs_as(&dnssec)
     {
         return Ok(Arc::clone(&known.signer));

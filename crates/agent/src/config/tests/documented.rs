@@ -26,6 +26,9 @@ file = "queries.jsonl"
 [otlp_metrics]
 [hooks.commands.routes]
 argv = ["/usr/local/bin/move-routes"]
+[secrets.command]
+argv = ["/usr/local/bin/print-keys"]
+cache_key = "file:cache.key"
 "#;
 
 /// What the page says in words of a default, as the value that it has in the sample.

@@ -107,7 +107,10 @@ fn meant(base: &Path) -> AgentConfig {
         },
         dns: meant_dns(base),
         calls: Calls::default(),
-        secrets: Secrets { keys: vec![base.join("seal.key"), "/etc/keys/former.key".into()] },
+        secrets: Secrets {
+            keys: vec![base.join("seal.key"), "/etc/keys/former.key".into()],
+            command: None,
+        },
         telemetry: Telemetry { json: true, filter: "info,holdfast_dns=debug".to_owned() },
         metrics: SeriesLimits::default(),
         traces: None,

@@ -60,6 +60,8 @@ pub struct Transfers {
 /// The decrypted TSIG keys of a view.
 struct Opened {
     sealed: Arc<std::collections::BTreeMap<DnsName, TsigKey>>,
+    /// The edition of the sealing keys that decrypted them.
+    edition: u64,
     keys: Keyring,
 }
 
@@ -117,7 +119,8 @@ impl Transfers {
 
     /// The decrypted keys of a view. They are decrypted again only after a change.
     fn opened(&self, answers: &Answers) -> Arc<Opened> {
-        let known = self.opened.load_full();
+        let edition = self.secrets.edition();
+        let known = self.opened.load_full().filter(|known| known.edition == edition);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.sealed, &answers.tsig_keys)) {
             return known;
         }
@@ -128,7 +131,7 @@ impl Transfers {
                 Err(error) => tracing::error!(key = %name, %error, "TSIG key cannot be used here"),
             }
         }
-        let opened = Arc::new(Opened { sealed: Arc::clone(&answers.tsig_keys), keys });
+        let opened = Arc::new(Opened { sealed: Arc::clone(&answers.tsig_keys), edition, keys });
         self.opened.store(Some(Arc::clone(&opened)));
         opened
     }

@@ -1,0 +1,170 @@
+//! `holdfast access request | approve | deny | revoke | requests | lockdown`: rights for a limited time.
+
+use std::time::Duration;
+
+use holdfast_core::ResourceName;
+use holdfast_core::time::millis;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::grants;
+use crate::events::custody;
+use crate::exit::Exit;
+use crate::output::{Cell, Column, Page, Table, json as data};
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// Arguments of `access request`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RequestArgs {
+    /// Role that you need, such as operator.
+    role: ResourceName,
+    /// Place where you need it, such as service/eu/*; may be given again [default: everywhere].
+    #[arg(long, value_name = "KIND/NAME")]
+    on: Vec<String>,
+    /// How long you need it, from the approval on; at most 24h.
+    #[arg(long = "for", value_parser = words::parse_duration, value_name = "DURATION")]
+    lasting: Duration,
+    /// Why you need it; the approver and the audit log get this.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+}
+
+/// Arguments of `access approve`, `deny` and `revoke`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReviewArgs {
+    /// Number of the request, which `holdfast access requests` shows.
+    #[arg(value_name = "NUMBER")]
+    id: u64,
+    /// Why you decide so; the audit log gets this.
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+}
+
+/// Arguments of `access lockdown`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LockdownArgs {
+    /// Number of an open incident that has a commander.
+    #[arg(value_name = "INCIDENT", required_unless_present = "end")]
+    incident: Option<u64>,
+    /// How long the lockdown lasts; at most 24h.
+    #[arg(long = "for", value_parser = words::parse_duration, value_name = "DURATION", required_unless_present = "end")]
+    lasting: Option<Duration>,
+    /// Why; everybody whose change is refused gets this.
+    #[arg(long, value_name = "TEXT", required_unless_present = "end")]
+    reason: Option<String>,
+    /// End the lockdown now.
+    #[arg(long, conflicts_with_all = ["incident", "lasting"])]
+    end: bool,
+}
+
+/// Asks for a role.
+pub(super) async fn request(args: RequestArgs, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let RequestArgs { role, on, lasting, reason } = args;
+    let wish = pb::AccessWish { role: role.to_string(), on, lasting_ms: millis(lasting), reason };
+    let asked = custody::wish(&wish);
+    let message =
+        pb::RequestAccessRequest { request_id: client.request_id(), wish: Some(wish), group: 0 };
+    let answer = client.settle("ask for access", async |channel| {
+        grants(channel).request_access(client.request(message.clone())).await
+    });
+    let answer = answer.await?.value;
+    let id = answer.index;
+    let text = format!(
+        "request {id}: {asked}\nnext: have somebody else run `holdfast access approve {id}`"
+    );
+    session.out.page(&Page::line(data::of(&answer), text))?;
+    Ok(Exit::Success)
+}
+
+/// Approves, denies or revokes a request.
+pub(super) async fn review(
+    ReviewArgs { id, reason }: ReviewArgs,
+    decision: pb::AccessDecision,
+    session: &Session,
+) -> Outcome {
+    let client = session.client()?;
+    let message = pb::ReviewAccessRequest {
+        request_id: client.request_id(),
+        id,
+        decision: decision.into(),
+        comment: reason.unwrap_or_default(),
+        group: 0,
+    };
+    let answer = client.settle(format!("decide about request {id}"), async |channel| {
+        grants(channel).review_access(client.request(message.clone())).await
+    });
+    let answer = answer.await?.value;
+    let text = match &answer.entry {
+        Some(pb::AccessEntry { request: Some(request), state }) => {
+            let wish = custody::wish(&request.wish.clone().unwrap_or_default());
+            let until = request.until_ms.filter(|_| state == "granted").map(words::moment);
+            let until = until.map(|until| format!(", until {until}")).unwrap_or_default();
+            format!("request {id} of {} is {state}: {wish}{until}", request.by)
+        }
+        _ => format!("request {id} is decided"),
+    };
+    session.out.page(&Page::line(data::of(&answer), text))?;
+    Ok(Exit::Success)
+}
+
+/// Lists the requests.
+pub(super) async fn list(session: &Session) -> Outcome {
+    let client = session.client()?;
+    let answer = client.call("list the requests for access", async |channel| {
+        grants(channel).list_access(client.request(pb::ListAccessRequest::default())).await
+    });
+    let answer = answer.await?.value;
+    let columns = ["NUMBER", "STATE", "BY", "ASKS FOR", "REVIEWER", "UNTIL", "REASON"];
+    let mut table = Table::new(columns.map(Column::new));
+    for entry in &answer.entries {
+        let request = entry.request.clone().unwrap_or_default();
+        let wish = request.wish.unwrap_or_default();
+        table.row([
+            Cell::new(request.id),
+            Cell::new(&entry.state),
+            Cell::new(request.by),
+            Cell::new(custody::wish(&wish)),
+            Cell::new(words::dash(&request.reviewer)),
+            Cell::new(request.until_ms.map_or_else(|| "-".to_owned(), words::moment)),
+            Cell::new(wish.reason),
+        ]);
+    }
+    let page = Page::new(data::of(&answer)).warnings(answer.lockdown.iter().map(warning));
+    let page = if table.is_empty() { page.text("no requests") } else { page.table(table) };
+    session.out.page(&page)?;
+    Ok(Exit::Success)
+}
+
+/// The line that tells of a lockdown.
+pub(crate) fn warning(lockdown: &pb::Lockdown) -> String {
+    format!("LOCKDOWN: {} (holdfast access lockdown --end)", custody::lockdown(lockdown))
+}
+
+/// Begins, renews or ends the lockdown.
+pub(super) async fn lockdown(args: LockdownArgs, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let (request_id, reason) = (client.request_id(), args.reason.unwrap_or_default());
+    let page = match args.incident.zip(args.lasting).filter(|_| !args.end) {
+        Some((incident, lasting)) => {
+            let lasting_ms = millis(lasting);
+            let message =
+                pb::BeginLockdownRequest { request_id, incident, lasting_ms, reason, group: 0 };
+            let answer = client.settle("lock down", async |channel| {
+                grants(channel).begin_lockdown(client.request(message.clone())).await
+            });
+            let answer = answer.await?.value;
+            let text = answer.lockdown.as_ref().map_or_else(|| "locked down".to_owned(), warning);
+            Page::line(data::of(&answer), text)
+        }
+        None => {
+            let message = pb::EndLockdownRequest { request_id, reason, group: 0 };
+            let answer = client.settle("end the lockdown", async |channel| {
+                grants(channel).end_lockdown(client.request(message.clone())).await
+            });
+            Page::line(data::of(&answer.await?.value), "the lockdown has ended")
+        }
+    };
+    session.out.page(&page)?;
+    Ok(Exit::Success)
+}

@@ -1,0 +1,68 @@
+//! For what the secrets of plain kinds are sealed.
+//!
+//! A secret that agents send to a server opens only for the server that it was declared with. So
+//! nobody who may declare has it sent elsewhere. Receivers and objectives had secrets before that
+//! rule, which are sealed for their name alone: those still open.
+
+use holdfast_core::resource::{ResourceKey, ResourceSpec};
+
+use crate::{SealError, SealingKeys};
+
+/// For what the secrets of a declaration of a plain kind are sealed.
+pub fn resource_context(key: &ResourceKey) -> String {
+    format!("secrets of {}/{}", key.kind, key.name)
+}
+
+/// For what the secret in one field of a declaration is sealed.
+pub fn secret_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> String {
+    match (spec, server_of(spec, field)) {
+        (ResourceSpec::Hook(hook), _) if field != "url" => {
+            format!("{} for {}\n{}", resource_context(key), hook.url, hook.ca_pem.trim())
+        }
+        (_, Some(server)) => format!("{} for {server}", resource_context(key)),
+        (_, None) => resource_context(key),
+    }
+}
+
+/// For what that secret is sealed before logic version 14, if that is something else.
+pub fn former_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> Option<String> {
+    server_of(spec, field).map(|_| resource_context(key))
+}
+
+/// All that decides who gets the secret of a receiver or an objective; `None` if it is not sent.
+fn server_of(spec: &ResourceSpec, field: &str) -> Option<String> {
+    let (parts, ca_pem) = match spec {
+        // A secret URL is the server itself, and `secrets` only sign.
+        ResourceSpec::Receiver(_) if matches!(field, "url" | "secrets") => return None,
+        ResourceSpec::Receiver(to) => {
+            let port = to.port.map(|port| port.to_string()).unwrap_or_default();
+            let mut urls = to.urls.clone();
+            urls.sort();
+            ([to.url.clone(), to.host.clone(), port].into_iter().chain(urls).collect(), &*to.ca_pem)
+        }
+        ResourceSpec::Slo(slo) => {
+            let source = slo.prometheus.as_ref()?;
+            (vec![source.url.clone()], source.ca_pem.as_deref().unwrap_or_default())
+        }
+        _ => return None,
+    };
+    // With the lengths, no other parts give the same text.
+    let parts: String = parts.iter().map(|part| format!("{}:{part}\n", part.len())).collect();
+    Some(format!("{field} at {parts}{}", ca_pem.trim()))
+}
+
+impl SealingKeys {
+    /// Opens the text in a field of a stored declaration; `None` where it is not sealed. Errors: see [`SealingKeys::open`].
+    pub fn open_stored(
+        &self,
+        (key, spec): (&ResourceKey, &ResourceSpec),
+        field: &str,
+        text: &str,
+    ) -> Option<Result<Vec<u8>, SealError>> {
+        let opened = self.open_text(text, &secret_context(key, spec, field))?;
+        match former_context(key, spec, field) {
+            Some(former) if opened.is_err() => self.open_text(text, &former),
+            _ => Some(opened),
+        }
+    }
+}
