@@ -17,7 +17,7 @@ const GUIDE: Guide = Guide(include_str!("../../../docs/guides/delegate-a-zone.md
 const EU: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 21);
 const US: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 22);
 const PARENT: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 53);
-const RESOLVER: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 54);
+pub(super) const RESOLVER: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 54);
 const NAME: &str = "shop.svc.example.com";
 /// What the guide says that is to be read, and what is read.
 const ALL_IS_WELL: &str = "the parent zone: seen from all 3 agents, 1 of its servers answered, \
@@ -108,7 +108,7 @@ impl World {
 }
 
 /// Signs the parent with the delegation in it, and serves it. Returns the anchor that the resolver trusts.
-fn serve_parent(lab: &mut Lab, dir: &Path, ds: &str) -> Result<(Process, String)> {
+pub(super) fn serve_parent(lab: &mut Lab, dir: &Path, ds: &str) -> Result<(Process, String)> {
     let delegation: String = blocks_of_kind_text(4)
         .lines()
         .filter(|line| !line.contains('…'))
@@ -143,7 +143,7 @@ fn blocks_of_kind_text(section: u32) -> &'static str {
     block.split_once("```").expect("a block ends").0
 }
 
-fn start_resolver(lab: &mut Lab, dir: &Path, anchor: &str) -> Result<Process> {
+pub(super) fn start_resolver(lab: &mut Lab, dir: &Path, anchor: &str) -> Result<Process> {
     let host = lab.host("resolver", RESOLVER)?;
     std::fs::write(dir.join("anchor"), anchor)?;
     let config = format!(

@@ -15,20 +15,20 @@ use holdfast_tests::process::Process;
 use holdfast_tests::site::Site;
 use holdfast_tests::{dns, poll};
 
-const SETUP: Guide = Guide(include_str!("../../../docs/guides/delegate-a-zone.md"));
+pub(super) const SETUP: Guide = Guide(include_str!("../../../docs/guides/delegate-a-zone.md"));
 const GUIDE: Guide = Guide(include_str!("../../../docs/guides/recover-a-lost-majority.md"));
-const EU: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 21);
-const US: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 22);
-const NAME: &str = "shop.svc.example.com";
+pub(super) const EU: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 21);
+pub(super) const US: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 22);
+pub(super) const NAME: &str = "shop.svc.example.com";
 
 /// A machine with an agent, once one was started there.
-struct AgentMachine {
+pub(super) struct AgentMachine {
     machine: Machine,
     agent: Option<Process>,
 }
 
 impl AgentMachine {
-    fn new(lab: &mut Lab, number: u8, dir: &Path) -> Result<Self> {
+    pub(super) fn new(lab: &mut Lab, number: u8, dir: &Path) -> Result<Self> {
         let name = format!("ns{number}");
         let machine = Machine::new(lab, (&name, address(number)), dir)?;
         Ok(Self { machine, agent: None })
@@ -39,12 +39,28 @@ impl AgentMachine {
         for asked in self.machine.asked()? {
             match asked.as_str() {
                 "daemon-reload" => {}
-                "enable --now holdfast" => self.agent = Some(self.machine.start("holdfast")?),
-                "disable --now holdfast" => self.agent = None,
+                "enable --now holdfast" | "start holdfast" => self.start()?,
+                "disable --now holdfast" | "stop holdfast" => self.kill(),
                 other => bail!("systemctl {other}"),
             }
         }
         Ok(())
+    }
+
+    pub(super) fn start(&mut self) -> Result<()> {
+        self.agent = Some(self.machine.start("holdfast")?);
+        Ok(())
+    }
+
+    pub(super) fn kill(&mut self) {
+        self.agent = None;
+    }
+
+    /// The end of its log.
+    pub(super) fn tail(&self) -> String {
+        let said = self.said();
+        let lines: Vec<&str> = said.lines().collect();
+        format!("\n--- a log ends ---\n{}", lines[lines.len().saturating_sub(20)..].join("\n"))
     }
 
     fn said(&self) -> String {
@@ -52,7 +68,7 @@ impl AgentMachine {
     }
 }
 
-fn address(number: u8) -> Ipv4Addr {
+pub(super) fn address(number: u8) -> Ipv4Addr {
     Ipv4Addr::new(203, 0, 113, 10 + number)
 }
 
@@ -63,12 +79,12 @@ fn plainly(reader: &Reader<'_>) -> Result<Message> {
     reader.host.inside(|| dns::over_udp((address(1), 53).into(), query, patience))
 }
 
-fn obey(places: &mut [AgentMachine]) -> Result<()> {
+pub(super) fn obey(places: &mut [AgentMachine]) -> Result<()> {
     places.iter_mut().try_for_each(AgentMachine::obey)
 }
 
 /// Sections 1 and 2 of the guide that this one builds on.
-fn sets_up(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
+pub(super) fn sets_up(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
     let [keys, install, look] = SETUP.steps(1)?;
     reader.does(&keys)?;
     reader.does(&install)?;
@@ -120,6 +136,10 @@ fn come_back(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
     stays_silent_over_a_restart(reader, &mut places[1])?;
     let left = reader.does("holdfast cluster status --endpoint 203.0.113.12:7444")?;
     ensure!(left.contains("holdfast cluster add"), "{left}");
+    reader.does(
+        "! holdfast service delete shop --yes --timeout 1s --endpoint 203.0.113.12:7444 || exit 1
+         holdfast service get shop",
+    )?;
     let [compare, leave] = GUIDE.steps(4)?;
     let lacking = reader.does(&compare)?;
     ensure!(lacking.contains("unchanged") && !lacking.contains("would be"), "{lacking}");
