@@ -266,6 +266,8 @@ mod tests {
         "service delete shop --confirm-within 10m --yes",
         "zone delete example.test --confirm-within 10m --ticket OPS-1 --yes",
         "rollback binding ops --confirm-within 10m",
+        "restore prod.backup --sealing-key seal.key --only service/shop --dry-run",
+        "cluster restore first second --identity age.key --pause 1h --reason fire --yes",
         "zone import db.zone --zone example.test --if-revision 3 --confirm-within 10m",
         "zone diff db.zone --exit-code",
         "schema",

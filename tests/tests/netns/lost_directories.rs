@@ -61,7 +61,8 @@ impl Validators<'_> {
             return Ok(None);
         }
         ensure!(seen == dns::Answer::of(&[EU]), "{agent} answers {seen:?}");
-        let delv = format!("timeout 3 delv -a zone.anchor +root={ZONE} @{agent} {NAME} A 2>&1 || true");
+        let delv =
+            format!("timeout 3 delv -a zone.anchor +root={ZONE} @{agent} {NAME} A 2>&1 || true");
         let said = self.reader.does(&delv)?;
         ensure!(!BOGUS.iter().any(|word| said.contains(word)), "{agent}: {said}");
         Ok(said.contains("fully validated").then_some(()))
@@ -174,11 +175,14 @@ fn restores(validators: &Validators<'_>, places: &mut [AgentMachine]) -> Result<
 fn signs(reader: &Reader<'_>) -> Result<String> {
     let [sign] = SETUP.steps(3)?;
     let said = reader.does(&sign)?;
-    let ds = said.lines().rfind(|line| line.split_whitespace().any(|word| word == "DS") && line.starts_with(ZONE));
+    let ds = said
+        .lines()
+        .rfind(|line| line.split_whitespace().any(|word| word == "DS") && line.starts_with(ZONE));
     let ds = ds.with_context(|| format!("no DS in {said}"))?;
     let fields: Vec<&str> = ds.split_whitespace().skip_while(|word| *word != "DS").collect();
     let [_, tag, algorithm, kind, digest] = fields[..] else { anyhow::bail!("{ds}") };
-    let anchor = format!("trust-anchors {{ {ZONE}. static-ds {tag} {algorithm} {kind} \"{digest}\"; }};");
+    let anchor =
+        format!("trust-anchors {{ {ZONE}. static-ds {tag} {algorithm} {kind} \"{digest}\"; }};");
     std::fs::write(reader.dir.join("zone.anchor"), anchor)?;
     Ok(ds.to_owned())
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use hickory_proto::op::ResponseCode;
+use holdfast_tests::Scene;
 use holdfast_tests::cluster::Cluster;
 use holdfast_tests::dns::Answer;
 use holdfast_tests::guide::Reader;
 use holdfast_tests::manifest::Service;
 use holdfast_tests::scenario::{NAME, bare_scenario, scenario};
-use holdfast_tests::Scene;
 use tokio::time::Instant;
 
 const RESTORE: &str = "holdfast cluster restore --yes --sealing-key lost.key";
@@ -74,12 +74,15 @@ fn keeps_the_lost_out(scene: &mut Scene, reader: &Reader<'_>) -> Result<()> {
         for place in [1, 2] {
             scene.cluster.kill9(place)?;
         }
-        reader.does(&format!("for a in a2 a3; do mv $a/data $a/{aside}; mv $a/{back} $a/data; done"))?;
+        reader.does(&format!(
+            "for a in a2 a3; do mv $a/data $a/{aside}; mv $a/{back} $a/data; done"
+        ))?;
         [1, 2].into_iter().try_for_each(|place| scene.cluster.start_node(place))
     };
     exchange(scene, "restored", "lost")?;
     scene.cluster.await_answer(&[1, 2], NAME, &Answer::refused())?;
-    let refused = scene.cluster.cli_at(1, &["service", "delete", "shop", "--yes", "--timeout", "1s"])?;
+    let refused =
+        scene.cluster.cli_at(1, &["service", "delete", "shop", "--yes", "--timeout", "1s"])?;
     ensure!(refused.code != 0, "{refused:?}");
     scene.cluster.await_answer(&[0], NAME, &scene.answer_us())?;
     ensure!(scene.cluster.cluster_as_seen_by(0)?.generation == before, "it follows the lost");
@@ -93,7 +96,9 @@ fn bad_backups_touch_nothing_and_a_good_series_is_restored_once() -> Result<()> 
     scenario(|scene| {
         let dir = scene.dir().to_owned();
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
-        scene.cluster.apply(&(holdfast_tests::manifest::signed_zone(&scene.cluster.addresses()) + "---\n" + DB))?;
+        scene.cluster.apply(
+            &(holdfast_tests::manifest::signed_zone(&scene.cluster.addresses()) + "---\n" + DB),
+        )?;
         scene.cluster.await_answer(&[0], "db.hf.test", &scene.answer_eu())?;
         reader.does(
             "holdfast zone dnssec enable hf.test; cp pki/seal.key lost.key; holdfast backup create first
@@ -137,7 +142,8 @@ fn two_thousand_services_answer_within_ten_seconds_of_their_restore() -> Result<
         let begun = Instant::now();
         let took = std::thread::scope(|scope| {
             let command = scope.spawn(|| reader.does(&format!("{RESTORE} all")));
-            let answered = scene.cluster.await_answer(&[0, 1, 2], "s2000.hf.test", &scene.answer_eu());
+            let answered =
+                scene.cluster.await_answer(&[0, 1, 2], "s2000.hf.test", &scene.answer_eu());
             let took = begun.elapsed();
             command.join().expect("it does not panic").and(answered).map(|()| took)
         })?;
