@@ -115,6 +115,9 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::AuditAltered) => format!("the audit store of agent {subject} was altered on disk"),
         Some(F::AuditStoreFails) => format!("agent {subject} cannot write its audit store"),
         Some(F::AutomationPaused) => who_paused(view, subject),
+        Some(F::BackupFails) => format!("agent {subject} cannot store its backup"),
+        Some(F::BackupOverdue) => "the newest backup is too old".into(),
+        Some(F::RehearsalFailed) => "the rehearsal of a restore has failed".into(),
         Some(F::BreakglassUsed) => {
             let label = |name| view.alerts.get(key).map_or("", |alert| alert.labels.get(name));
             let used =
