@@ -31,6 +31,7 @@ use holdfast_wire::pb::v1::drill_service_client::DrillServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
 use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
+use holdfast_wire::pb::v1::offline_service_client::OfflineServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
@@ -145,6 +146,7 @@ stubs! {
     resources: ResourceServiceClient;
     restores: RestoreServiceClient;
     overrides: OverrideServiceClient;
+    offline: OfflineServiceClient;
     plans: PlanServiceClient;
     explain: ExplainServiceClient;
     status: StatusServiceClient;

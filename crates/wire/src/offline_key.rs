@@ -44,7 +44,7 @@ impl FromStr for OfflinePublicKey {
         let encoded = text.trim().strip_prefix(PUBLIC);
         let bytes = encoded.and_then(|encoded| BASE64.decode(encoded.as_bytes()).ok());
         bytes.and_then(|bytes| bytes.try_into().ok()).map(Self).ok_or(
-            "it is no public key; give the line `ed25519:…` that `holdfast override keygen` prints",
+            "it is no public key; give the line `ed25519:…` that `holdfast override new-key` prints",
         )
     }
 }

@@ -1,6 +1,9 @@
 //! `holdfast override …`: orders that outrank the automatic decision, each with an owner, a reason and an expiry.
 
 mod afterwards;
+mod deliver;
+pub(crate) mod held;
+mod offline;
 mod preview;
 
 use std::str::FromStr;
@@ -35,6 +38,10 @@ pub(crate) enum Args {
     List(ListArgs),
     /// End an order before it expires.
     Clear(ClearArgs),
+    /// Make a key that signs orders for agents without a quorum.
+    NewKey(offline::NewKeyArgs),
+    /// Hand an order that was signed into a file to every agent without a quorum.
+    Deliver(offline::DeliverArgs),
 }
 
 /// Arguments of `override set`.
@@ -44,7 +51,7 @@ pub(crate) struct SetArgs {
     service: ServiceId,
     #[command(flatten)]
     order: OrderArgs,
-    /// Duration of the order: 1s to 30d.
+    /// Duration of the order: 1s to 30d, and at most 12h with --offline-key.
     #[arg(long = "for", value_parser = parse_duration, value_name = "DURATION")]
     lasting: Duration,
     /// Reason for the order, recorded in the audit log.
@@ -58,6 +65,8 @@ pub(crate) struct SetArgs {
     dry_run: bool,
     #[command(flatten)]
     overriding: Overriding,
+    #[command(flatten)]
+    offline: offline::SigningArgs,
 }
 
 /// What is ordered: one of these.
@@ -87,14 +96,22 @@ pub(crate) struct ListArgs {
     /// Show the asked agent's own state, which may be old; works without a quorum.
     #[arg(long)]
     stale: bool,
+    /// Ask every agent for the offline orders that it follows by itself.
+    #[arg(long, conflicts_with = "stale")]
+    offline: bool,
 }
 
 /// Arguments of `override clear`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClearArgs {
     /// Number of the order, which `holdfast override list` shows.
-    #[arg(value_parser = number::order)]
-    id: u64,
+    #[arg(value_parser = number::order, required_unless_present = "service", conflicts_with = "offline_key")]
+    id: Option<u64>,
+    /// Service whose offline order is ended.
+    #[arg(long, value_name = "NAME", requires = "offline_key", conflicts_with = "id")]
+    service: Option<ServiceId>,
+    #[command(flatten)]
+    offline: offline::SigningArgs,
     /// Reason for ending the order, recorded in the audit log.
     #[arg(long, default_value = "", value_name = "TEXT")]
     reason: String,
@@ -154,9 +171,14 @@ impl OrderArgs {
 /// Runs a command about orders.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     match args {
+        Args::Set(args) if args.offline.is_given() => offline::set(args, session).await,
         Args::Set(args) => set(args, session).await,
+        Args::List(args) if args.offline => held::list(args.service.as_ref(), session).await,
         Args::List(args) => list(args, session).await,
-        Args::Clear(args) => clear(args, session).await,
+        Args::Clear(ClearArgs { id: Some(id), reason, .. }) => clear(id, reason, session).await,
+        Args::Clear(args) => offline::clear(args, session).await,
+        Args::NewKey(args) => offline::new_key(&args, session),
+        Args::Deliver(args) => offline::deliver_file(&args, session).await,
     }
 }
 
@@ -269,25 +291,26 @@ fn list_page(answer: &pb::ListOverridesResponse, now: u64) -> Page {
         format!("{text} ({resume})")
     });
     let page = Page::new(json::of(answer)).warnings(paused.into_iter().chain(parts));
-    if table.is_empty() { page.text("no overrides in force") } else { page.table(table) }
+    let page = page.warnings(held::warnings("the asked agent", &answer.offline_orders));
+    match (table.is_empty(), answer.offline_orders.is_empty()) {
+        (true, true) => page.text("no overrides in force"),
+        (true, false) => page.text("the group has no overrides in force"),
+        (false, _) => page.table(table),
+    }
 }
 
-async fn clear(args: ClearArgs, session: &Session) -> Outcome {
+async fn clear(id: u64, reason: String, session: &Session) -> Outcome {
     let client = session.client()?;
     // Once it is cleared, nothing says whose it was.
-    let service = afterwards::service_of(&client, args.id).await;
-    let message = pb::ClearOverrideRequest {
-        request_id: client.request_id(),
-        id: args.id,
-        reason: args.reason,
-    };
-    let answer = client.call(format!("clear override {}", args.id), async |channel| {
+    let service = afterwards::service_of(&client, id).await;
+    let message = pb::ClearOverrideRequest { request_id: client.request_id(), id, reason };
+    let answer = client.call(format!("clear override {id}"), async |channel| {
         overrides(channel).clear_override(client.request(message.clone())).await
     });
     let answer = answer.await?.value;
     session.out.page(&Page::line(
         json::of(&answer),
-        format!("override {} cleared (index {})", args.id, answer.index),
+        format!("override {id} cleared (index {})", answer.index),
     ))?;
     if let Some(service) = service {
         afterwards::tell(&client, &service, Deed::Ended).await;

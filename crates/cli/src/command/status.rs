@@ -235,6 +235,7 @@ fn warnings(
             .push(format!("stale: this is what {} knows at index {}", answer.node, answer.index));
     }
     warnings.extend(answer.lockdown.iter().map(super::access::elevation::warning));
+    warnings.extend(super::overrides::held::warnings(&answer.node, &answer.offline_orders));
     warnings.extend(refused(answer));
     warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {

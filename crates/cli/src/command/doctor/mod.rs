@@ -12,6 +12,7 @@ mod dns;
 mod hearing;
 mod indicators;
 mod newcomers;
+mod offline;
 mod placement;
 mod plans;
 mod records;
@@ -109,6 +110,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(checks::readiness(&survey));
     findings.extend(checks::disks(&survey));
     findings.extend(checks::replicas(&survey));
+    findings.extend(offline::judge(&offline::ask(&client, &survey).await));
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);
     let source = source.as_ref().unwrap_or(&client);

@@ -56,7 +56,7 @@ pub(super) fn page(answer: &pb::PreviewOverrideResponse) -> Page {
     if table.is_empty() { page.text("no answer would change") } else { page.table(table) }
 }
 
-fn told(answer: Option<&pb::NameAnswer>) -> String {
+pub(super) fn told(answer: Option<&pb::NameAnswer>) -> String {
     let Some(answer) = answer.filter(|answer| !answer.records.is_empty()) else {
         return "SERVFAIL".to_owned();
     };
