@@ -1,5 +1,8 @@
 //! `holdfast audit …`: the audit chain of the member that is asked.
 
+mod anchored;
+mod checkpoint;
+mod proof;
 pub(crate) mod recent;
 
 use std::io::Write as _;
@@ -28,8 +31,12 @@ pub(crate) enum Args {
     Tail(TailArgs),
     /// Show the records that match the filters.
     Search(SearchArgs),
-    /// Check every hash of the audit log, and compare its end with the replicated head.
+    /// Check every hash of the audit log or of an export, against the replicated head or checkpoints.
     Verify(VerifyArgs),
+    /// Get a signed checkpoint of the audit log as it is now.
+    Checkpoint(checkpoint::CheckpointArgs),
+    /// Write a proof that a record is in the audit log, or that the log has only grown.
+    Prove(proof::ProveArgs),
     /// Write records as JSON Lines to a file or to standard output.
     Export(ExportArgs),
 }
@@ -72,6 +79,18 @@ pub(crate) struct VerifyArgs {
     /// Last record to verify [default: the end, which is then compared with the replicated head].
     #[arg(long, value_name = "SEQUENCE")]
     last: Option<u64>,
+    /// Verify this file of `holdfast audit export` instead, without an agent.
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Compare with a checkpoint, or with all in a directory; the authority of --ca must vouch for their signers.
+    #[arg(long, value_name = "FILE|DIR")]
+    checkpoint: Vec<PathBuf>,
+    /// Verify this file of `holdfast audit prove` instead, without an agent.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "checkpoint", "first", "last"])]
+    proof: Option<PathBuf>,
+    /// Accept checkpoints without a signature, which a cluster without TLS writes.
+    #[arg(long)]
+    allow_unsigned: bool,
 }
 
 /// Arguments of `audit export`.
@@ -97,6 +116,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         }
         Args::Search(args) => search(&args, session).await,
         Args::Verify(args) => verify(&args, session).await,
+        Args::Checkpoint(args) => checkpoint::run(&args, session).await,
+        Args::Prove(args) => proof::run(&args, session).await,
         Args::Export(args) => export(args, session).await,
     }
 }
@@ -179,12 +200,24 @@ pub(crate) async fn verify_of(
 }
 
 async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
-    let client = session.client()?;
+    if let Some(path) = &args.proof {
+        let trust = checkpoint::Trust::new(&session.options, args.allow_unsigned)?;
+        return proof::show(path, &trust, session);
+    }
+    if let Some(path) = &args.file {
+        return anchored::file(path, args, session);
+    }
+    // Read first, so that the log has all that they cover.
+    let signed = anchored::Signed::read(args, session)?;
+    let mut client = session.client()?;
     // Who is cut off compares with what was replicated before.
     seek_quorum(&client).await;
     client.begin_again();
     let answer = verify_of(&client, args.first, args.last).await?;
     report_age(&client).await;
+    if answer.intact && !args.checkpoint.is_empty() {
+        return anchored::live(&mut client, signed, args, session).await;
+    }
     session.out.page(&verify_page(&answer))?;
     Ok(if answer.intact { Exit::Success } else { Exit::Error })
 }

@@ -72,7 +72,7 @@ pub(super) fn from_file(
 }
 
 /// Opens a file as UTF-8. Only one that was saved otherwise is read whole.
-fn opened(path: &Path) -> io::Result<Box<dyn io::BufRead>> {
+pub(super) fn opened(path: &Path) -> io::Result<Box<dyn io::BufRead>> {
     let mut file = BufReader::new(File::open(path)?);
     if !matches!(file.fill_buf()?, [0xff | 0xfe | 0, ..]) {
         return Ok(Box::new(file));

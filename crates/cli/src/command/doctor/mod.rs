@@ -9,6 +9,7 @@ mod alerts;
 mod checks;
 mod coverage;
 mod dns;
+mod evidence;
 mod hearing;
 mod indicators;
 mod newcomers;
@@ -110,6 +111,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(checks::readiness(&survey));
     findings.extend(checks::disks(&survey));
     findings.extend(checks::replicas(&survey));
+    findings.extend(evidence::judge(&survey));
     findings.extend(offline::judge(&offline::ask(&client, &survey).await));
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);

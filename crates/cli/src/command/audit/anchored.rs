@@ -1,0 +1,243 @@
+//! `holdfast audit verify` of an exported file, and against checkpoints.
+//!
+//! This program computes every hash and root itself, also of a live log, so it need not trust an
+//! agent. A file must begin with record 1, or with that of `--first`, because else nobody would
+//! notice that its beginning was cut off.
+
+use std::path::Path;
+
+use holdfast_audit::{
+    Anchoring, Anchors, Contiguity, Mismatch, Tampering, TamperingKind, verify_export_with,
+};
+use holdfast_core::audit::{Head, Record};
+use holdfast_wire::pb::v1 as pb;
+use serde_json::{Value, json};
+
+use super::VerifyArgs;
+use super::checkpoint::{self, Trust};
+use crate::client::Client;
+use crate::command::records;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Page, shown};
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// What was found in some records.
+#[derive(Debug)]
+struct Found {
+    first: u64,
+    /// End of the good records.
+    head: Head,
+    /// First bad record, by the chain's own hashes.
+    broken: Option<Tampering>,
+    /// `None` if no checkpoint was named.
+    anchoring: Option<Anchoring>,
+    warnings: Vec<String>,
+}
+
+/// The checkpoints of the command line, whose signatures fit.
+pub(super) struct Signed {
+    /// `None` if none was named.
+    anchors: Option<Anchors>,
+    warning: Option<String>,
+}
+
+impl Signed {
+    /// Reads them, and leaves out those beyond `--last`. Errors: one cannot be trusted.
+    pub(super) fn read(args: &VerifyArgs, session: &Session) -> Result<Self, Failure> {
+        if args.checkpoint.is_empty() {
+            return Ok(Self { anchors: None, warning: None });
+        }
+        let (trust, mut trees) = (Trust::new(&session.options, args.allow_unsigned)?, Vec::new());
+        for path in &args.checkpoint {
+            for file in checkpoint::files_at(path)? {
+                let one = checkpoint::read(&file)?;
+                trust.signer(&one, &file)?;
+                if args.last.is_none_or(|last| one.size() <= last) {
+                    trees.push((one.tree, one.at));
+                }
+            }
+        }
+        Ok(Self { anchors: Some(Anchors::new(trees)), warning: trust.warning() })
+    }
+
+    fn see(&mut self, record: &Record) {
+        if let Some(anchors) = &mut self.anchors {
+            anchors.see(record);
+        }
+    }
+
+    fn finish(self, (first, head): (u64, Head), broken: Option<Tampering>) -> Found {
+        let (anchoring, warnings) =
+            (self.anchors.map(Anchors::finish), Vec::from_iter(self.warning));
+        Found { first, head, broken, anchoring, warnings }
+    }
+}
+
+/// Verifies an exported file without an agent.
+pub(super) fn file(path: &Path, args: &VerifyArgs, session: &Session) -> Outcome {
+    let unreadable = |why: &dyn std::fmt::Display| {
+        Failure::error(format!("cannot read {}: {why}", path.display()))
+            .next("name a file that `holdfast audit export --out FILE` wrote")
+    };
+    let mut input = records::opened(path).map_err(|error| unreadable(&error))?;
+    let (mut signed, mut begins) = (Signed::read(args, session)?, None);
+    let mut seen = |record: &Record| {
+        begins = begins.or(Some(record.sequence));
+        signed.see(record);
+    };
+    let checked = verify_export_with(&mut input, Contiguity::Chain, None, &mut seen);
+    let checked = checked.map_err(|error| unreadable(&error))?;
+    let Some(begins) = begins else {
+        let why = checked.finding.map_or("it has no record".to_owned(), |bad| shown(&bad.detail));
+        return Err(unreadable(&why));
+    };
+    let cut = cut_off((begins, checked.head.length), args);
+    let mut found = signed.finish((begins, checked.head), checked.finding.or(cut));
+    if found.broken.as_ref().is_some_and(|bad| bad.kind == TamperingKind::Delete) {
+        found.warnings.push("an export with a filter has such gaps; export without one".to_owned());
+    }
+    found.show(session)
+}
+
+/// Finds that a file lacks records at its beginning, or before `--last`.
+fn cut_off((begins, ends): (u64, u64), args: &VerifyArgs) -> Option<Tampering> {
+    let first = args.first.unwrap_or(1).max(1);
+    if begins > first {
+        let detail =
+            format!("the file begins with record {begins}; if it is a part, add --first {begins}");
+        return Some(Tampering { sequence: first, kind: TamperingKind::Delete, detail });
+    }
+    let last = args.last.filter(|last| *last > ends)?;
+    let detail = format!("the file ends before record {last}");
+    Some(Tampering { sequence: ends + 1, kind: TamperingKind::TruncatedTail, detail })
+}
+
+/// Reads the log of a member, and compares it with checkpoints.
+pub(super) async fn live(
+    client: &mut Client,
+    mut signed: Signed,
+    args: &VerifyArgs,
+    session: &Session,
+) -> Outcome {
+    let first = args.first.unwrap_or(1).max(1);
+    let (first_sequence, last_sequence) = (Some(first), args.last);
+    let filter = pb::AuditFilter { first_sequence, last_sequence, ..Default::default() };
+    let (mut head, mut broken) = (Head { length: first - 1, ..Head::EMPTY }, None);
+    let reading = records::from_member(client, filter, |record| {
+        let links = record.previous == head.hash || first > 1 && record.sequence == first;
+        if broken.is_none() && links && record.sequence == head.length + 1 && record.is_intact() {
+            head = record.head();
+            signed.see(record);
+        } else if broken.is_none() {
+            let detail = "the agent has sent something else in its place".to_owned();
+            broken =
+                Some(Tampering { sequence: head.length + 1, kind: TamperingKind::Flip, detail });
+        }
+        Ok(())
+    });
+    reading.await?;
+    signed.finish((first, head), broken).show(session)
+}
+
+/// The gravest finding: its kind, its first and last record, and a sentence.
+type Fault = (&'static str, u64, u64, String);
+
+fn fault_of(mismatch: Mismatch) -> Fault {
+    match mismatch {
+        Mismatch::Rewritten { first, last } => {
+            let detail = format!(
+                "the chain was written anew from a record in {first}..{last} on; the checkpoint of {last} records has another one"
+            );
+            ("rewritten", first, last, detail)
+        }
+        Mismatch::Truncated { end, signed } => {
+            let detail = format!(
+                "the records end at {end}, and a checkpoint has {signed}; for an export that is older than it, add --last {end}"
+            );
+            (TamperingKind::TruncatedTail.label(), end + 1, signed, detail)
+        }
+        Mismatch::Forked { restore, at, signed } => {
+            let detail = format!(
+                "the cluster was restored from a backup at {at}, and continues that backup's chain; checkpoints of up to {signed} \
+                 records are of what the backup lacks. Verify these against an export from before the restore, and keep them apart"
+            );
+            ("forked", restore, signed.max(restore), detail)
+        }
+    }
+}
+
+impl Found {
+    fn fault(&self) -> Option<Fault> {
+        if let Some(Tampering { sequence, kind, detail }) = &self.broken {
+            return Some((kind.label(), *sequence, *sequence, shown(detail)));
+        }
+        let anchoring = self.anchoring.as_ref()?;
+        let unanchored = || {
+            let detail = "no checkpoint ends within these records; name a later one".to_owned();
+            (anchoring.matching == 0).then_some((
+                "unanchored",
+                self.first,
+                self.head.length,
+                detail,
+            ))
+        };
+        anchoring.difference.map(fault_of).or_else(unanchored)
+    }
+
+    /// Says what the checkpoints leave open.
+    fn doubts(&self) -> Vec<String> {
+        let Some(Anchoring { covered, uncovered_pruning, .. }) = self.anchoring else {
+            return vec![
+                "NOT ANCHORED: a rewritten or shortened file would pass too; add --checkpoint"
+                    .into(),
+            ];
+        };
+        let end = self.head.length;
+        let rest = (covered < end)
+            .then(|| format!("no checkpoint covers records {}..{end} yet", covered + 1));
+        let pruning = uncovered_pruning.map(|sequence| {
+            format!("record {sequence} is among them, and it alone accounts for pruned records")
+        });
+        rest.into_iter().chain(pruning).collect()
+    }
+
+    fn show(mut self, session: &Session) -> Outcome {
+        let (first, Head { length: last, hash }) = (self.first, self.head);
+        let Anchoring { matching, covered, .. } = self.anchoring.clone().unwrap_or_default();
+        let (fault, mut finding) = (self.fault(), Value::Null);
+        let text = if let Some((kind, from, to, detail)) = &fault {
+            finding =
+                json!({ "kind": kind, "sequence": from, "last_sequence": to, "detail": detail });
+            let verdict = match *kind {
+                "forked" => "FORKED BY A RESTORE",
+                "unanchored" => "NOT VERIFIED",
+                _ => "NOT INTACT",
+            };
+            format!("{verdict}: {} at record {from}: {detail}", kind.replace('_', " "))
+        } else {
+            let doubts = self.doubts();
+            self.warnings.extend(doubts);
+            let anchored = match matching {
+                0 => String::new(),
+                _ => format!(
+                    "; records up to {covered} match {}",
+                    words::count(matching, "checkpoint")
+                ),
+            };
+            format!("OK records {first}..{last}, every hash fits{anchored}\nhead {hash}")
+        };
+        let data = json!({
+            "intact": fault.is_none(),
+            "first_sequence": first,
+            "head": { "length": last, "hash": hash.to_string() },
+            "checkpoints": matching,
+            "covered_through": covered,
+            "finding": finding,
+            "warnings": self.warnings,
+        });
+        session.out.page(&Page::line(data, text).warnings(self.warnings))?;
+        Ok(if fault.is_none() { Exit::Success } else { Exit::Error })
+    }
+}
