@@ -14,6 +14,7 @@ mod agent;
 mod alterations;
 mod audit_bridge;
 mod backup_source;
+mod backups;
 mod calls;
 mod certificate;
 mod checkpoints;
@@ -75,6 +76,7 @@ mod windows;
 pub mod world;
 
 pub use agent::{AgentSeams, AuditStorage, RunningAgent};
+pub use backups::check_backups;
 pub use calls::check_calls;
 pub use certificate::{CertificateError, certificate};
 pub use collector::check_collectors;

@@ -342,6 +342,7 @@ impl Inside<'_> {
         crate::alterations::begin(&facts, self.clock.clone());
         crate::checkpoints::begin(&facts, self.clock.clone());
         troubles::begin(&agent.tasks, &facts, &self.keys, self.clock.clone());
+        crate::backups::begin(&agent, config, &sealer);
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();

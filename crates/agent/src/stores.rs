@@ -8,7 +8,7 @@ use holdfast_probe::AddressPolicy;
 
 /// Returns the store that a configuration names.
 pub(crate) fn open(config: &StoreConfig, policy: &AddressPolicy) -> Store {
-    let policy = policy.clone();
+    let policy = policy.for_servers();
     let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
     Store::new(config.clone(), Arc::new(Courier::new(may_dial)))
 }

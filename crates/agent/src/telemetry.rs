@@ -1,5 +1,6 @@
 //! Logs and metrics: set up once per process, before anything else runs.
 
+mod backups;
 mod drills;
 mod exposition;
 mod help;

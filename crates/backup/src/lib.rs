@@ -19,7 +19,9 @@ mod frames;
 mod header;
 mod keys;
 mod read;
+mod rehearsal;
 mod series;
+mod shelf;
 pub mod store;
 mod write;
 
@@ -33,7 +35,9 @@ pub use keys::{
     recipients_in,
 };
 pub use read::{BackupReader, RecordSink, Verified, verify, verify_plain};
+pub use rehearsal::{Rehearsed, Rehearser};
 pub use series::Series;
+pub use shelf::{KeepingRules, Shelf, head_of, series_of};
 pub use write::{Circumstances, RecordSource, Written, write};
 
 #[cfg(test)]

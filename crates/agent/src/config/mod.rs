@@ -5,6 +5,7 @@
 //! the log.
 
 mod audit;
+mod backup;
 mod calls;
 mod collectors;
 mod dns;
@@ -32,6 +33,7 @@ use holdfast_dns::{GeoConfig, QueryLogConfig};
 use holdfast_probe::AddressPolicy;
 
 pub use audit::AuditConfig;
+pub use backup::BackupConfig;
 pub use calls::Calls;
 pub use collectors::CollectorConfig;
 pub use dns::DnsGuard;
@@ -73,6 +75,8 @@ pub struct AgentConfig {
     pub otlp_metrics: Option<CollectorConfig>,
     /// Which programs it runs for hooks.
     pub hooks: HookCommands,
+    /// Its part in the schedule of backups, if it has one.
+    pub backup: Option<BackupConfig>,
     /// Whose orders it follows without a quorum.
     pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
 }

@@ -10,6 +10,7 @@ use holdfast_dns::{GeoConfig, QueryLogConfig};
 use holdfast_probe::{AddressPolicy, Cidr, CidrError};
 use serde::Deserialize;
 
+use super::backup::RawBackup;
 use super::calls::RawCalls;
 use super::collectors::RawCollector;
 use super::dns::RawDnsGuard;
@@ -58,6 +59,7 @@ pub(super) struct Raw {
     otlp_metrics: RawCollector,
     #[serde(default)]
     hooks: RawHooks,
+    backup: Option<RawBackup>,
     #[serde(default)]
     offline: super::offline::RawOffline,
 }
@@ -257,6 +259,7 @@ impl Raw {
             traces: self.traces.check(base, "traces", "traces")?,
             otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
             hooks: self.hooks.check()?,
+            backup: self.backup.map(|backup| backup.check(base)).transpose()?,
             audit: self.audit.check(base)?,
             offline_keys: self.offline.check()?,
             dns: Dns {

@@ -57,6 +57,7 @@ impl Exposition {
                 + &readiness::page_of(&view)
                 + &runs::page_of(&view, now)
                 + &drills::page_of(&view, now)
+                + &super::backups::page_of(&view.backups)
                 + &writers::page_of(&view, now);
             limited(&(self.handle.render() + &computed), &self.limits) + &services
         })

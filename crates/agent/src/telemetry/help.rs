@@ -33,6 +33,10 @@ pub(super) fn describe() {
         describe_gauge!(name, help);
     }
     describe_counter!("holdfast_reports_failed_total", "Reports that did not reach the leader");
+    describe_counter!(
+        "holdfast_backup_turns_total",
+        "Backups and rehearsals that this agent tried"
+    );
     describe_counter!("holdfast_suspicions_total", "First failures that made all observers look");
     describe_counter!("holdfast_task_restarts_total", "Background tasks that began again");
     describe_counter!("holdfast_lease_renewal_failures_total", "Renewals that no quorum confirmed");

@@ -127,6 +127,7 @@ fn every_metric_has_a_help_text_and_a_row_in_the_manual() {
     });
     let of_services = super::services::tests::sample()
         + &super::drills::tests::sample()
+        + &super::backups::tests::sample()
         + &super::writers::tests::sample()
         + &super::readiness::tests::sample()
         + &super::objectives::tests::sample()
@@ -160,6 +161,7 @@ fn every_metric_that_there_was_is_exported_with_its_labels() {
     let page = recorder.handle().render()
         + &super::services::tests::sample()
         + &super::drills::tests::sample()
+        + &super::backups::tests::sample()
         + &super::writers::tests::sample()
         + &super::readiness::tests::sample()
         + &super::objectives::tests::sample()

@@ -37,6 +37,8 @@ named!(
     DeliverOrderResponse,
     FinalizeUpgradeResponse,
     AuditRecord,
+    BackupEntry,
+    GetBackupsResponse,
     BeginOutsideChangeResponse,
     ChangeIncidentResponse,
     EndOutsideChangeResponse,

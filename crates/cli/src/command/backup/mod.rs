@@ -4,6 +4,7 @@ mod bundle;
 mod create;
 mod destination;
 mod keys;
+pub(crate) mod schedule;
 mod verify;
 
 use holdfast_backup::{BackupHeader, SeriesError};
@@ -22,6 +23,10 @@ pub(crate) enum BackupCommand {
     Verify(verify::Args),
     /// Pack keys, certificates and configuration files into one encrypted file. Needs no cluster.
     Bundle(bundle::Args),
+    /// List the newest scheduled backups, and say which were rehearsed.
+    List(schedule::ListArgs),
+    /// Show the schedule of backups, the last rehearsal, and what fails.
+    Status(schedule::StatusArgs),
 }
 
 /// Runs the command.
@@ -30,6 +35,8 @@ pub(crate) async fn run(command: BackupCommand, session: &Session) -> Outcome {
         BackupCommand::Create(args) => create::run(&args, session).await,
         BackupCommand::Verify(args) => verify::run(&args, session),
         BackupCommand::Bundle(args) => bundle::run(&args, session),
+        BackupCommand::List(args) => schedule::list(&args, session).await,
+        BackupCommand::Status(args) => schedule::status(&args, session).await,
     }
 }
 

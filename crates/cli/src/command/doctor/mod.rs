@@ -6,6 +6,7 @@
 mod abstentions;
 mod access;
 mod alerts;
+mod backups;
 mod checks;
 mod coverage;
 mod dns;
@@ -133,6 +134,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let off = safety::switches_off(&source.apart()).await.into_iter();
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(plans::judge(&source.apart()).await);
+    findings.extend(backups::judge(&source.apart()).await);
     let listed = zone::list(&client, true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));

@@ -1,0 +1,189 @@
+//! `holdfast backup list` and `status`: the group's record of its scheduled backups.
+
+use holdfast_core::Timestamp;
+use holdfast_core::backups::{BackupLedger, BackupWork};
+use holdfast_core::time::{millis, spelled};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
+
+use crate::client::{Client, backups};
+use crate::events::backups::rehearsed;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Cell, Column, Page, Table, Tone, fact, json, shown};
+use crate::reading::read;
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// What is said of a cluster without a schedule, and the next step.
+pub(crate) const UNPLANNED: (&str, &str) = (
+    "no backup is scheduled",
+    "add [backup] to the configuration of the agents; backups begin once a zone is declared",
+);
+
+/// Arguments of `backup list`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Arguments of `backup status`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatusArgs {
+    /// End with 2 if there is no backup, or something is wrong.
+    #[arg(long)]
+    exit_code: bool,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Something that is wrong with the scheduled backups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Concern {
+    /// The cluster has no backup that people can count on.
+    pub(crate) is_grave: bool,
+    pub(crate) text: String,
+    pub(crate) next: &'static str,
+}
+
+/// Returns the record in an answer, and the group's time.
+pub(crate) fn record_in(
+    answer: &pb::GetBackupsResponse,
+) -> Result<(BackupLedger, Timestamp), Failure> {
+    let ledger = BackupLedger::from_proto(answer.ledger.clone().unwrap_or_default());
+    let ledger = ledger.map_err(|error| {
+        Failure::error(format!("cannot read the record of backups: {error}"))
+            .next("use the release of the agents")
+    })?;
+    Ok((ledger, Timestamp(answer.now_ms)))
+}
+
+async fn fetch(client: &Client, stale: bool) -> Result<pb::GetBackupsResponse, Failure> {
+    let answer = read(client, "read the record of backups", stale, async |channel, consistency| {
+        let message = pb::GetBackupsRequest { consistency, group: 0 };
+        backups(channel).get_backups(client.request(message)).await
+    });
+    answer.await
+}
+
+pub(super) async fn list(args: &ListArgs, session: &Session) -> Outcome {
+    let answer = fetch(&session.client()?, args.stale).await?;
+    let (ledger, now) = record_in(&answer)?;
+    let titles = ["FILE", "AGE", "BYTES", "AUDIT", "REHEARSAL", "AGENT", "STORE"].map(Column::new);
+    let mut table = Table::new(titles.into_iter().chain([Column::wide("SHA256")]));
+    for entry in ledger.entries.iter().rev() {
+        table.row([
+            Cell::new(&entry.name),
+            Cell::new(words::since(now.0, entry.taken_at.0)),
+            Cell::new(entry.bytes),
+            Cell::new(if entry.follows.is_empty() { "whole" } else { "increment" }),
+            match entry.passed {
+                None => Cell::new("never"),
+                Some(true) => Cell::toned("passed", Tone::Good),
+                Some(false) => Cell::toned("failed", Tone::Bad),
+            },
+            Cell::new(&entry.agent),
+            Cell::new(&entry.store),
+            Cell::new(&entry.sha256),
+        ]);
+    }
+    let entries = answer.ledger.iter().flat_map(|ledger| &ledger.entries);
+    let page = Page::new(json!({ "backups": Vec::from_iter(entries.rev().map(json::of)) }));
+    session.out.page(&match table.is_empty() {
+        true => page.text("there is no scheduled backup; see: holdfast backup status").rows(table),
+        false => page.table(table),
+    })?;
+    Ok(Exit::Success)
+}
+
+pub(super) async fn status(args: &StatusArgs, session: &Session) -> Outcome {
+    let answer = fetch(&session.client()?, args.stale).await?;
+    let (ledger, now) = record_in(&answer)?;
+    let concerns = concerns(&ledger, now);
+    let is_well = concerns.is_empty() && ledger.every().is_some() && ledger.newest().is_some();
+    let told = concerns.iter().map(|it| json!({ "problem": it.text, "next_step": it.next }));
+    let mut data = json::of(&answer);
+    (data["healthy"], data["problems"]) = (json!(is_well), told.collect());
+    let facts = facts(&ledger, now).into_iter().map(fact);
+    let warnings = concerns.iter().map(|it| format!("{}; {}", shown(&it.text), it.next));
+    session.out.page(&facts.fold(Page::new(data), Page::text).warnings(warnings))?;
+    Ok(if args.exit_code && !is_well { Exit::Differs } else { Exit::Success })
+}
+
+fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
+    let mut facts = Vec::new();
+    for one in &ledger.schedules {
+        let rehearsals = match one.rehearse.is_zero() {
+            true => format!("no rehearsals: {}", one.unrehearsed),
+            false => format!("a rehearsal every {}", spelled(one.rehearse)),
+        };
+        let plan = format!("{} to {} every {}", one.agent, one.store, spelled(one.every));
+        facts.push(("schedule", format!("{plan}; {rehearsals}")));
+    }
+    if facts.is_empty() {
+        facts.push(("schedule", format!("{}; {}", UNPLANNED.0, UNPLANNED.1)));
+    }
+    let newest = ledger.newest().map(|entry| {
+        let age = words::since(now.0, entry.taken_at.0);
+        let rehearsal = if entry.passed.is_none() { "; it was never rehearsed" } else { "" };
+        format!("{} in {}, by {} {age} ago{rehearsal}", entry.name, entry.store, entry.agent)
+    });
+    facts.push(("newest", newest.unwrap_or("none".into())));
+    facts.push(("rehearsal", last_rehearsal(ledger, now)));
+    match (ledger.claim.as_ref().filter(|claim| claim.until > now), ledger.due(BackupWork::Take)) {
+        (Some(claim), _) if claim.work == BackupWork::Take => {
+            facts.push(("next", format!("{} takes it now", claim.agent)));
+        }
+        (_, Some(due)) if due > now => {
+            facts.push(("next", format!("in {}", words::duration(millis(due.since(now))))));
+        }
+        (_, Some(_)) => facts.push(("next", "due now".into())),
+        (_, None) => {}
+    }
+    facts
+}
+
+/// What came of the last rehearsal, and when.
+pub(crate) fn last_rehearsal(ledger: &BackupLedger, now: Timestamp) -> String {
+    ledger.rehearsed().map_or("no backup was ever rehearsed".into(), |last| {
+        format!("{} ago, {}", words::since(now.0, last.at.0), rehearsed(&last.to_proto()))
+    })
+}
+
+/// Returns what is wrong with a schedule; nothing without one.
+pub(crate) fn concerns(ledger: &BackupLedger, now: Timestamp) -> Vec<Concern> {
+    let Some(every) = ledger.every() else { return Vec::new() };
+    let concern = |is_grave, text, next| Concern { is_grave, text, next };
+    let (writing, restoring) =
+        ("see docs/runbooks/backup-fails.md", "see docs/runbooks/rehearsal-failed.md");
+    let mut all = Vec::new();
+    if ledger.overdue_at().is_some_and(|overdue| overdue <= now) {
+        let newest = ledger.newest().map_or("there is none".into(), |newest| {
+            format!("the newest is {} old", words::since(now.0, newest.taken_at.0))
+        });
+        let text = format!("a backup is due every {}, and {newest}", spelled(every));
+        all.push(concern(true, text, writing));
+    }
+    let failing = ledger.failures.iter();
+    all.extend(failing.map(|it| concern(false, format!("{}: {}", it.agent, it.why), writing)));
+    if ledger.schedules.iter().any(|schedule| schedule.every != every) {
+        let text = format!("the agents differ in backup.every; {} counts", spelled(every));
+        all.push(concern(false, text, "give all agents the same [backup]"));
+    }
+    let has_failed = ledger.rehearsed().is_some_and(|last| last.failure.is_some());
+    let due = ledger.rehearsed().zip(ledger.rehearse()).map(|(last, rhythm)| last.at + rhythm);
+    // The first rehearsal follows the first backup.
+    let due = due.or(ledger.rehearse().and(ledger.entries.first()).map(|first| first.taken_at));
+    let slack = every.saturating_mul(2).max(ledger.lease() * 4);
+    if has_failed && ledger.rehearse().is_some() {
+        all.push(concern(true, last_rehearsal(ledger, now), restoring));
+    } else if due.is_some_and(|due| due.max(ledger.since) + slack <= now) {
+        let text = format!("a rehearsal is overdue; {}", last_rehearsal(ledger, now));
+        all.push(concern(false, text, restoring));
+    }
+    all
+}
