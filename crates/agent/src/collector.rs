@@ -59,13 +59,7 @@ pub fn check_collectors(config: &AgentConfig) -> Result<(), String> {
 
 fn open(to: &CollectorConfig) -> Result<OtlpCollector, String> {
     let read = |key: &str, file: Option<&Path>| {
-        let Some(file) = file else { return Ok(None) };
-        let (table, name) = (to.table, file.display());
-        match saved::read(file) {
-            Ok(text) if text.trim().is_empty() => Err(format!("{table}.{key}: {name} is empty")),
-            Ok(text) => Ok(Some(text.trim().to_owned())),
-            Err(error) => Err(format!("{table}.{key}: cannot read {name}: {error}")),
-        }
+        file.map(|file| saved::filled(&format!("{}.{key}", to.table), file)).transpose()
     };
     let authorization = read("authorization", to.authorization.as_deref())?;
     Ok(OtlpCollector {

@@ -420,6 +420,7 @@ impl Inside<'_> {
         agent.begin_converging(Arc::new(KnownTime(agent.group.clone())));
         effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
         failovers::begin(agent, self.clock.clone(), config, policy);
+        crate::retention::begin(agent, config, policy, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
         crate::hooks::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone());
         pages::begin(agent, self.clock.clone(), &self.keys, config, policy);

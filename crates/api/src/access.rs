@@ -34,7 +34,7 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 113] = {
+const NEEDS: [(&str, Need); 119] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -147,6 +147,12 @@ const NEEDS: [(&str, Need); 113] = {
         ("SecretService/GetSealing", May(Read)),
         ("SecretService/UseSealingKey", On(Keys, "cluster/secrets")),
         ("SecretService/ResealSecrets", On(Keys, "cluster/secrets")),
+        ("RetentionService/GetRetention", May(Read)),
+        ("RetentionService/PreviewRetention", May(Read)),
+        ("RetentionService/SetRetention", On(Administer, "cluster/retention")),
+        ("RetentionService/PlaceHold", Change(Audit, "cluster/holds", &[])),
+        ("RetentionService/ReleaseHold", Change(Audit, "cluster/holds", &[])),
+        ("RetentionService/ForgetStream", On(Administer, "cluster/retention")),
         ("SloService/ListSlos", May(Read)),
         ("SloService/GetSlo", May(Read)),
         ("SloService/ReportEvents", Change(Report, "slo", &[2])),

@@ -28,6 +28,7 @@ use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
 use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
+use holdfast_wire::pb::v1::retention_service_server::RetentionServiceServer;
 use holdfast_wire::pb::v1::secret_service_server::SecretServiceServer;
 use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
 use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
@@ -200,6 +201,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         status,
         audit,
         backup,
+        retention,
         leases,
         cluster,
         dns,
@@ -225,6 +227,7 @@ fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(StatusServiceServer, status))
         .add_service(capped!(AuditServiceServer, audit))
         .add_service(capped!(BackupServiceServer, backup))
+        .add_service(capped!(RetentionServiceServer, retention))
         .add_service(capped!(AuthorizationServiceServer, leases))
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(CredentialServiceServer, credentials))

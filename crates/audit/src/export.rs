@@ -10,6 +10,7 @@ use std::ops::ControlFlow;
 
 use holdfast_core::audit::{Content, Hash, Head, Record};
 use holdfast_core::event::Event;
+use holdfast_core::retention::Coverage;
 use holdfast_core::stored;
 use holdfast_core::{Actor, RequestId, ServiceId, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -132,7 +133,8 @@ pub fn verify_export_with(
     replicated: Option<&Head>,
     seen: &mut dyn FnMut(&Record),
 ) -> Result<Verification, ExportError> {
-    let mut check = FileCheck { contiguity, walker: None, last: 0, jump: None };
+    let mut check =
+        FileCheck { contiguity, walker: None, last: 0, jump: None, coverage: Coverage::default() };
     let mut number = 0;
     loop {
         number += 1;
@@ -180,6 +182,8 @@ struct FileCheck {
     last: u64,
     /// A sequence was skipped: the sequence, until it shows up (reorder) or the file ends (delete).
     jump: Option<(u64, u64)>,
+    /// The stubs of a chain. A selection may lack any record, so its stubs hide nothing.
+    coverage: Coverage,
 }
 
 impl FileCheck {
@@ -217,7 +221,12 @@ impl FileCheck {
         self.last = record.sequence;
         self.walker
             .as_mut()
-            .map_or(ControlFlow::Continue(()), |w| w.link(record.sequence, &record.link()))
+            .map_or(ControlFlow::Continue(()), |w| w.link(record.sequence, &record.link()))?;
+        let covered = (self.contiguity == Contiguity::Chain).then(|| self.coverage.see(record));
+        match (covered, &mut self.walker) {
+            (Some(Err(stub)), Some(walker)) => walker.fail(stub.into()),
+            _ => ControlFlow::Continue(()),
+        }
     }
 
     /// Trusts the record before: at the file's beginning, and between the records of a selection.
@@ -253,7 +262,9 @@ impl FileCheck {
         if self.contiguity == Contiguity::Chain {
             walker.reach(replicated.map_or(0, |head| head.length));
         }
-        walker.finish(replicated)
+        let mut found = walker.finish(replicated);
+        found.account(self.coverage.finish().err());
+        found
     }
 }
 

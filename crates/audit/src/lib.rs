@@ -11,16 +11,19 @@
 //! is derived a second time must equal the stored one byte for byte. sled 0.34 does not fsync on Linux, so a record
 //! counts as durable only after a sync of our own.
 //!
-//! One chain is one sled directory. Retention by segments will rotate directories beneath [`AuditStore`]; the
-//! chain's base (the head before its first retained record) is already part of what is stored.
+//! One chain is one sled directory, and every sequence keeps its key. Pruning replaces a record by its stub, which
+//! keeps both hashes. The leader chooses the records ([`DueSearch`]), and the group records a pruning. Each writer
+//! carries it out when it stores that record. Verification accepts only the stubs that such a record accounts for.
 //!
-//! What must never become true: a record changed or deleted in place; a damaged directory deleted without a word;
-//! a failed sync tried again as if nothing had happened; a reader or DNS waiting for the writer.
+//! What must never become true: a record changed or deleted in place, except by a pruning in the chain; a damaged
+//! directory deleted without a word; a failed sync tried again as if nothing had happened; a reader or DNS waiting
+//! for the writer.
 #![warn(missing_docs)]
 
 mod alteration;
 mod anchor;
 mod checkpoint;
+mod due;
 mod error;
 mod export;
 mod log;
@@ -28,10 +31,12 @@ pub mod merkle;
 mod metrics;
 mod open;
 mod position;
+mod prune;
 mod query;
 mod recovery;
 mod salvage;
 mod shared;
+mod siem;
 mod store;
 mod tree;
 mod verify;
@@ -40,6 +45,7 @@ mod writer;
 pub use alteration::{Alteration, Scrubbed};
 pub use anchor::{Anchoring, Anchors, Mismatch};
 pub use checkpoint::AuditCheckpoint;
+pub use due::{DueCount, DueSearch};
 pub use error::{AppendError, BackfillError, ExportError, Halted, OpenError, StoreError};
 pub use export::{Contiguity, Exported, record_from_json, record_to_json, verify_export};
 pub use export::{parse_hash, verify_export_with};
@@ -48,6 +54,7 @@ pub use open::{Opened, Repair};
 pub use position::Durable;
 pub use query::{Filter, PAGE_BYTES, Page, Query};
 pub use shared::Health;
+pub use siem::{cloud_event, syslog_message};
 pub use store::{AuditStore, MemoryStore, ScanOrder, SledStore, Visit};
 pub use tree::{TreeError, TreeHead};
 pub use verify::{Tampering, TamperingKind, Verification};

@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 
 use holdfast_core::GroupId;
 use holdfast_core::audit::{Head, Record};
+use holdfast_core::retention::Coverage;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::alteration::{Alterations, Witness};
@@ -314,7 +315,16 @@ impl AuditLog {
         range: RangeInclusive<u64>,
         replicated: Option<Head>,
     ) -> Result<Verification, StoreError> {
-        verify::verify(self.store(), &self.shared().position(), range, replicated.as_ref())
+        let (store, position) = (self.store(), self.shared().position());
+        // While there is a hole, a stub may lack its record of pruning.
+        let mut coverage = position.hole.is_none().then(Coverage::default);
+        let mut found =
+            verify::verify(store, &position, range, replicated.as_ref(), coverage.as_mut())?;
+        if let Some(coverage) = coverage.filter(|_| found.finding.is_none()) {
+            let mut prunings = lock(&self.shared().prunings);
+            found.account(prunings.account_for(store, coverage, position.head.length)?);
+        }
+        Ok(found)
     }
 
     /// Marks the store, because most replicas have another chain. The next start sets it aside and

@@ -7,6 +7,8 @@
 use std::ops::{ControlFlow, RangeInclusive};
 
 use holdfast_core::audit::Record;
+use holdfast_core::event::Event;
+use holdfast_core::retention::PrunedClass;
 use holdfast_core::{RequestId, ServiceId, Timestamp};
 
 use crate::StoreError;
@@ -39,18 +41,27 @@ pub struct Filter {
     pub request_id: Option<RequestId>,
     /// In this part of the chain.
     pub sequences: Option<RangeInclusive<u64>>,
+    /// Not the stub of a pruned record.
+    pub whole_only: bool,
 }
 
 impl Filter {
     /// Whether a record is wanted.
     pub fn matches(&self, record: &Record) -> bool {
         let content = &record.content;
-        self.from.is_none_or(|from| content.at >= from)
-            && self.until.is_none_or(|until| content.at < until)
-            && self.service.as_ref().is_none_or(|service| content.service.as_ref() == Some(service))
+        self.covers(record)
+            && !(record.is_pruned() && (self.whole_only || self.actor.is_some()))
             && self.actor.as_ref().is_none_or(|actor| content.actor.name == *actor)
             && self.kind.as_ref().is_none_or(|kind| is_of_kind(content.event.kind(), kind))
             && self.request_id.is_none_or(|id| content.request_id == Some(id))
+    }
+
+    /// Whether a record is wanted by what its stub would still tell.
+    fn covers(&self, record: &Record) -> bool {
+        let content = &record.content;
+        self.from.is_none_or(|from| content.at >= from)
+            && self.until.is_none_or(|until| content.at < until)
+            && self.service.as_ref().is_none_or(|service| content.service.as_ref() == Some(service))
             && self.sequences.as_ref().is_none_or(|range| range.contains(&record.sequence))
     }
 
@@ -95,7 +106,7 @@ impl Default for Query {
 }
 
 /// What a search found.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Page {
     /// The records.
     pub records: Vec<Record>,
@@ -103,16 +114,18 @@ pub struct Page {
     pub next: Option<u64>,
     /// Stored records that could not be decoded: the chain needs verifying.
     pub undecodable: u64,
+    /// The stubs that were left out, and whose records may have been wanted.
+    pub pruned: Vec<PrunedClass>,
 }
 
 impl AuditLog {
     /// Searches. Looks at no more than 20,000 records, then hands out a token.
     pub fn query(&self, query: &Query) -> Result<Page, StoreError> {
         let Some(range) = self.narrow(query)? else {
-            return Ok(Page { records: Vec::new(), next: None, undecodable: 0 });
+            return Ok(Page::default());
         };
         let limit = query.limit.clamp(1, PAGE_RECORDS);
-        let mut page = Page { records: Vec::new(), next: None, undecodable: 0 };
+        let mut page = Page::default();
         let (mut seen, mut size, mut last) = (0, 0, None);
         self.store().scan(range, query.order, &mut |sequence, bytes| {
             if page.records.len() == limit || size >= PAGE_BYTES || seen == SCAN_RECORDS {
@@ -130,11 +143,24 @@ impl AuditLog {
                     size += bytes.len();
                     page.records.push(record);
                 }
-                Some(_) => {}
+                Some(record) => {
+                    if let Event::RecordPruned { class, .. } = record.content.event
+                        && query.filter.covers(&record)
+                    {
+                        let one = PrunedClass { class, records: 1, through: record.content.at };
+                        one.add_to(&mut page.pruned);
+                    }
+                }
             }
             ControlFlow::Continue(())
         })?;
         Ok(page)
+    }
+
+    /// The time of a record; `None` if it is not stored.
+    pub fn time_of(&self, sequence: u64) -> Result<Option<Timestamp>, StoreError> {
+        let record = self.store().get(sequence)?.as_deref().and_then(Record::from_bytes);
+        Ok(record.map(|record| record.content.at))
     }
 
     /// Where the newest `count` records that a filter lets through begin; one past the end where there are none. Looks at

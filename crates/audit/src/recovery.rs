@@ -11,6 +11,7 @@ use std::ops::ControlFlow;
 use holdfast_core::audit::{Head, Link, Record};
 
 use crate::position::Position;
+use crate::prune::{carry_out, prunings_in};
 use crate::store::{AuditStore, ScanOrder, StoreOpenError};
 use crate::verify::Walker;
 
@@ -22,6 +23,13 @@ pub(crate) fn recover(store: &dyn AuditStore, tail: u64) -> Result<Position, Sto
     check_tail(store, &marked, tail)?;
     let mut position = marked.clone();
     extend(store, &mut position).map_err(damaged)?;
+    // A crash may have come between a record of pruning and its stubs.
+    if position.hole.is_none() {
+        let unmarked = marked.head.length + 1..=position.head.length;
+        for (_, sequence) in prunings_in(store, unmarked).map_err(damaged)? {
+            carry_out(store, sequence, &marked.encode()).map_err(damaged)?;
+        }
+    }
     let unfilled = position.hole.as_ref().map(crate::position::Hole::missing);
     let beyond = position.head.length + 1..=u64::MAX;
     let mut cut = false;

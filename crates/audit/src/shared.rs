@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use crate::Halted;
 use crate::metrics::Metrics;
 use crate::position::{Durable, Position};
+use crate::prune::Prunings;
 
 /// Whether the log does its work.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +42,8 @@ pub(crate) struct Shared {
     health: watch::Sender<Health>,
     queued: AtomicUsize,
     pub(crate) metrics: Metrics,
+    /// Only those who verify use it.
+    pub(crate) prunings: Mutex<Prunings>,
 }
 
 impl Shared {
@@ -51,6 +54,7 @@ impl Shared {
             health: watch::Sender::new(health_of(position)),
             queued: AtomicUsize::new(0),
             metrics: Metrics::new(group),
+            prunings: Mutex::default(),
         };
         shared.publish(position);
         shared

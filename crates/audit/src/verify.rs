@@ -12,6 +12,7 @@ use std::fmt;
 use std::ops::{ControlFlow, RangeInclusive};
 
 use holdfast_core::audit::{Hash, Head, Link};
+use holdfast_core::retention::{Coverage, Uncovered};
 
 use crate::StoreError;
 use crate::position::Position;
@@ -56,6 +57,16 @@ pub struct Tampering {
     pub detail: String,
 }
 
+impl From<Uncovered> for Tampering {
+    fn from(Uncovered { sequence, reason }: Uncovered) -> Self {
+        Self {
+            sequence,
+            kind: TamperingKind::Delete,
+            detail: format!("it is a stub, and {reason}"),
+        }
+    }
+}
+
 impl fmt::Display for Tampering {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "record {}: {}: {}", self.sequence, self.kind.label(), self.detail)
@@ -67,6 +78,8 @@ impl fmt::Display for Tampering {
 pub struct Verification {
     /// How many records were checked and found good, before the first bad one.
     pub checked: u64,
+    /// How many of them are stubs of pruned records.
+    pub pruned: u64,
     /// The first sequence that was looked at.
     pub first: u64,
     /// The head that the good records reach.
@@ -82,6 +95,14 @@ impl Verification {
     pub fn is_ok(&self) -> bool {
         self.finding.is_none() && self.missing.is_none()
     }
+
+    /// Takes a stub that no pruning accounts for as the finding.
+    pub(crate) fn account(&mut self, uncovered: Option<Uncovered>) {
+        if let Some(stub) = uncovered.filter(|_| self.finding.is_none()) {
+            self.checked = self.checked.min(stub.sequence.saturating_sub(self.first));
+            self.finding = Some(stub.into());
+        }
+    }
 }
 
 /// Checks records in the order of their keys.
@@ -89,6 +110,7 @@ impl Verification {
 pub(crate) struct Walker {
     first: u64,
     checked: u64,
+    pruned: u64,
     /// The head that good records reach.
     head: Head,
     /// The last sequence that must be there.
@@ -102,7 +124,7 @@ impl Walker {
     /// A walk that begins after `before`, and must reach at least `until`.
     pub(crate) fn new(before: Head, until: u64) -> Self {
         let first = before.length + 1;
-        Self { first, checked: 0, head: before, until, doubt: None, finding: None }
+        Self { first, checked: 0, pruned: 0, head: before, until, doubt: None, finding: None }
     }
 
     /// Looks at the next key; breaks at the first bad record.
@@ -142,6 +164,7 @@ impl Walker {
         }
         self.head = link.head();
         self.checked += 1;
+        self.pruned += u64::from(link.is_pruned);
         ControlFlow::Continue(())
     }
 
@@ -175,6 +198,7 @@ impl Walker {
         }
         Verification {
             checked: self.checked,
+            pruned: self.pruned,
             first: self.first,
             head: self.head,
             finding: self.finding,
@@ -230,6 +254,7 @@ pub(crate) fn verify(
     position: &Position,
     range: RangeInclusive<u64>,
     replicated: Option<&Head>,
+    coverage: Option<&mut Coverage>,
 ) -> Result<Verification, StoreError> {
     let end = replicated.map_or(0, |head| head.length).max(position.head.length).min(*range.end());
     let Some(hole) = &position.hole else {
@@ -238,18 +263,20 @@ pub(crate) fn verify(
             (position.base, *range.start()),
             end,
             replicated.or(Some(&position.head)),
+            coverage,
         );
     };
     let lower_end = hole.low.length.min(end);
-    let mut below = walk(store, (position.base, *range.start()), lower_end, Some(&hole.low))?;
+    let mut below = walk(store, (position.base, *range.start()), lower_end, Some(&hole.low), None)?;
     below.missing = Some(hole.missing());
     if below.finding.is_some() || end <= hole.to.length {
         return Ok(below);
     }
     let start = (*range.start()).max(hole.to.length + 1);
-    let above = walk(store, (hole.to, start), end, replicated.or(Some(&position.head)))?;
+    let above = walk(store, (hole.to, start), end, replicated.or(Some(&position.head)), None)?;
     Ok(Verification {
         checked: below.checked + above.checked,
+        pruned: below.pruned + above.pruned,
         first: below.first,
         missing: below.missing,
         ..above
@@ -262,6 +289,7 @@ fn walk(
     (base, start): (Head, u64),
     end: u64,
     trusted: Option<&Head>,
+    mut coverage: Option<&mut Coverage>,
 ) -> Result<Verification, StoreError> {
     let before = match start.checked_sub(1) {
         Some(before) if before > base.length => match store.get(before)?.as_deref().map(Link::read)
@@ -279,7 +307,11 @@ fn walk(
         if key > end && walker.head.length >= end {
             return ControlFlow::Break(());
         }
-        walker.step(key, bytes)
+        walker.step(key, bytes)?;
+        match coverage.as_mut().map(|coverage| coverage.see_bytes(bytes)) {
+            Some(Err(stub)) => walker.fail(stub.into()),
+            Some(Ok(())) | None => ControlFlow::Continue(()),
+        }
     })?;
     Ok(walker.finish(trusted))
 }
@@ -288,5 +320,5 @@ fn unanchored(sequence: u64, kind: TamperingKind, how: &str) -> Verification {
     let detail = format!("the record before the range {how}");
     let finding = Some(Tampering { sequence, kind, detail });
     let head = Head { length: sequence - 1, hash: Hash::GENESIS };
-    Verification { checked: 0, first: sequence + 1, head, finding, missing: None }
+    Verification { checked: 0, pruned: 0, first: sequence + 1, head, finding, missing: None }
 }

@@ -13,10 +13,13 @@
 //! is unknown. Only a full disk leaves the earlier records as they were, so that the log can be
 //! mended.
 //!
-//! The log may derive a record again. Then it must equal the stored one. Otherwise this replica has
+//! A pruning is carried out with its record. While there is a hole, one that is not trusted yet, or
+//! may list missing records, waits until the hole is filled.
+//!
+//! The log may derive a record again. Then it must equal the stored one, or its stub. Otherwise this replica has
 //! diverged, and the writer halts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -26,6 +29,7 @@ use tokio::time::Instant;
 
 use crate::alteration::Witness;
 use crate::position::{Durable, Hole, Position};
+use crate::prune::{carry_out, pruning_in, prunings_in};
 use crate::recovery::{follows, recover};
 use crate::shared::Shared;
 use crate::store::{AuditStore, StoreOpenError};
@@ -70,6 +74,10 @@ struct Stage {
     ///
     /// So a crash never loses records on which the position relies.
     clear: bool,
+    /// The sequences of new records of pruning.
+    prunings: Vec<u64>,
+    /// The sequence from which prunings have waited for a hole that is filled now.
+    waited_from: Option<u64>,
     replies: Vec<DeferredReply>,
 }
 
@@ -144,6 +152,8 @@ impl Writer {
             position: self.position.clone(),
             puts: BTreeMap::new(),
             clear: false,
+            prunings: Vec::new(),
+            waited_from: None,
             replies: Vec::new(),
         };
         let mut group = group.into_iter();
@@ -205,6 +215,7 @@ impl Writer {
             }
             stage.position.head = record.head();
             stage.puts.insert(sequence, bytes.to_vec());
+            stage.prunings.extend(pruning_in(record).map(|_| sequence));
             return Ok(());
         }
         if stage.position.missing().is_some_and(|hole| hole.contains(&sequence)) {
@@ -217,6 +228,7 @@ impl Writer {
         }
         match self.stored(sequence, stage)? {
             Some(stored) if stored == bytes => Ok(()),
+            Some(stored) if is_stub_of(&stored, record) => Ok(()),
             Some(_) => {
                 Err(diverges(sequence, "it was derived again and differs from the stored one"))
             }
@@ -288,12 +300,36 @@ impl Writer {
     }
 
     fn write(&self, stage: &Stage) -> Result<(), StoreError> {
-        self.store.write(&stage.puts, &stage.position.encode())?;
+        if stage.prunings.is_empty() && stage.waited_from.is_none() {
+            self.store.write(&stage.puts, &stage.position.encode())?;
+        } else {
+            let old_mark = self.position.encode();
+            self.store.write(&stage.puts, &old_mark)?;
+            self.prune(stage, &old_mark)?;
+            self.store.write(&BTreeMap::new(), &stage.position.encode())?;
+        }
         self.store.sync()?;
         match stage.position.missing() {
             Some(range) if stage.clear => self.store.remove(range),
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// Carries out the prunings that need not wait.
+    ///
+    /// A hole may turn out to be filled from another chain, which must not prune what lies below it.
+    fn prune(&self, stage: &Stage, mark: &[u8]) -> Result<(), StoreError> {
+        let last = match &stage.position.hole {
+            None => stage.position.head.length,
+            Some(hole) if hole.start.length == 0 => hole.low.length,
+            Some(hole) => hole.start.length,
+        };
+        let mut sequences: BTreeSet<u64> = stage.prunings.iter().copied().collect();
+        if let Some(first) = stage.waited_from {
+            let waited = prunings_in(&*self.store, first..=last)?;
+            sequences.extend(waited.into_iter().map(|(_, sequence)| sequence));
+        }
+        sequences.range(..=last).try_for_each(|sequence| carry_out(&*self.store, *sequence, mark))
     }
 
     fn answer(&self, replies: Vec<DeferredReply>, trouble: Option<&Halted>) {
@@ -356,9 +392,20 @@ fn stage_backfill(records: &[Record], stage: &mut Stage) -> Result<Filled, Backf
         stage.position.hole = Some(emptied);
         return Err(BackfillError::WrongChain { sequence: low.length });
     }
+    let prunings = records.iter().filter(|record| pruning_in(record).is_some());
+    stage.prunings.extend(prunings.map(|one| one.sequence).filter(|one| puts.contains_key(one)));
+    if low.length == hole.to.length {
+        let done = if hole.start.length == 0 { hole.to } else { hole.start };
+        stage.waited_from.get_or_insert(done.length + 1);
+    }
     stage.position.hole = (low.length < hole.to.length).then_some(Hole { low, ..hole });
     stage.puts.append(&mut puts);
     Ok(Filled { taken, missing: stage.position.missing() })
+}
+
+/// Tells whether stored bytes are the stub of this record.
+fn is_stub_of(stored: &[u8], record: &Record) -> bool {
+    Link::read(stored).is_some_and(|link| link.is_pruned && link.hash == record.hash)
 }
 
 /// Makes a halt that lasts until people act.

@@ -37,6 +37,7 @@ use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::restore_service_client::RestoreServiceClient;
+use holdfast_wire::pb::v1::retention_service_client::RetentionServiceClient;
 use holdfast_wire::pb::v1::secret_service_client::SecretServiceClient;
 use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
@@ -151,6 +152,7 @@ stubs! {
     explain: ExplainServiceClient;
     status: StatusServiceClient;
     audit: AuditServiceClient;
+    retention: RetentionServiceClient;
     authorizations: AuthorizationServiceClient;
     backups: BackupServiceClient;
     cluster: ClusterServiceClient;

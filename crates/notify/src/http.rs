@@ -57,7 +57,7 @@ pub(crate) struct Answer {
 #[derive(Debug)]
 pub(crate) struct Http {
     pub(crate) dialer: Dialer,
-    tls: Tls,
+    pub(crate) tls: Tls,
 }
 
 /// A connection that can carry HTTP.

@@ -33,6 +33,7 @@ mod prometheus;
 mod published_page;
 mod receiver;
 mod secret;
+mod siem;
 mod slack;
 mod smtp;
 mod teams;
@@ -52,6 +53,7 @@ pub use prometheus::{PrometheusLogin, PrometheusServer, QueryFailure, QueryMomen
 pub use published_page::PublishedPage;
 pub use receiver::OpenReceiver;
 pub use secret::Secret;
+pub use siem::{EventCollector, NotTaken, SyslogServer};
 pub use slack::{SlackBot, SlackWebhook};
 pub use smtp::Smtp;
 pub use teams::Teams;

@@ -26,6 +26,7 @@ mod incidents;
 mod interchange;
 mod method;
 mod objectives;
+mod pruned;
 mod recipe;
 mod recoveries;
 mod reliability;
@@ -61,6 +62,16 @@ pub enum ReportError {
     /// A record does not fit its hash, or the one before it.
     #[error("audit record {0} does not fit its hash or the record before it")]
     Changed(u64),
+    /// Records of the period, or of the one before it, were pruned.
+    #[error(
+        "records of the class {class} were pruned up to {through}, so figures of this period or the one before would be wrong"
+    )]
+    Pruned {
+        /// Class of the records.
+        class: holdfast_core::retention::RetentionClass,
+        /// Time up to which the first such pruning reached.
+        through: holdfast_core::Timestamp,
+    },
     /// No record is older than the end of the period.
     #[error("the audit log has no record from before the end of {0}")]
     NoRecords(String),

@@ -17,6 +17,7 @@ use crate::history::{ServiceHistory, Setting};
 use crate::incidents::Incidents;
 use crate::method::{Declarations, Method};
 use crate::objectives::Objectives;
+use crate::pruned::Pruned;
 use crate::recipe::ReportRecipe;
 use crate::recoveries::Recoveries;
 use crate::reliability::Reliability;
@@ -45,6 +46,7 @@ pub struct Reporting {
     changes: Changes,
     recoveries: Recoveries,
     declarations: Declarations,
+    pruned: Pruned,
 }
 
 impl Reporting {
@@ -63,6 +65,7 @@ impl Reporting {
             changes: Changes::default(),
             recoveries: Recoveries::default(),
             declarations: Declarations::default(),
+            pruned: Pruned::default(),
         })
     }
 
@@ -76,6 +79,7 @@ impl Reporting {
     /// Takes the next record of the chain. Errors: it is not that, or the report gets too large.
     pub fn record(&mut self, record: &Record) -> Result<(), ReportError> {
         self.check(record)?;
+        self.pruned.record(record, &self.periods, &self.request.scope)?;
         let content = &record.content;
         if self.read.length == 0 {
             self.began_at = content.at;
@@ -102,6 +106,11 @@ impl Reporting {
             return Err(ReportError::TooMany { what, most: MOST_KEPT });
         }
         Ok(())
+    }
+
+    /// Says that the chain has ended. Errors: it has a stub that no pruning accounts for.
+    pub fn end(&self) -> Result<(), ReportError> {
+        self.pruned.finish()
     }
 
     /// Returns the end of the chain that the report rests on so far.

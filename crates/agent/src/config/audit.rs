@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_backup::store::StoreConfig;
 use serde::Deserialize;
 
+use super::audit_streams::{self, AuditStreamConfig, RawStream};
 use super::parse_duration;
 use super::raw::{Problem, problem};
 use super::store::RawStore;
@@ -22,6 +23,10 @@ pub struct AuditConfig {
     pub checkpoint_every: Duration,
     /// Stores that get the checkpoints.
     pub export: Vec<StoreConfig>,
+    /// Store that gets records before they are pruned.
+    pub archive_to: Option<StoreConfig>,
+    /// SIEMs that get the records.
+    pub streams: Vec<AuditStreamConfig>,
 }
 
 /// These keys as they are written.
@@ -30,6 +35,8 @@ pub struct AuditConfig {
 pub(super) struct RawAudit {
     checkpoint_every: Option<String>,
     export: Vec<RawStore>,
+    archive_to: Option<RawStore>,
+    streams: Vec<RawStream>,
 }
 
 impl RawAudit {
@@ -47,6 +54,12 @@ impl RawAudit {
             return Err(problem("audit.export", format!("at most {MOST_EXPORTS}")));
         }
         let export = self.export.into_iter().map(|store| store.check(base, "audit.export"));
-        Ok(AuditConfig { checkpoint_every, export: export.collect::<Result<_, _>>()? })
+        let archive_to = self.archive_to.map(|store| store.check(base, "audit.archive_to"));
+        Ok(AuditConfig {
+            checkpoint_every,
+            export: export.collect::<Result<_, _>>()?,
+            archive_to: archive_to.transpose()?,
+            streams: audit_streams::check(self.streams, base)?,
+        })
     }
 }

@@ -5,6 +5,7 @@
 //! the log.
 
 mod audit;
+mod audit_streams;
 mod backup;
 mod calls;
 mod collectors;
@@ -33,6 +34,7 @@ use holdfast_dns::{GeoConfig, QueryLogConfig};
 use holdfast_probe::AddressPolicy;
 
 pub use audit::AuditConfig;
+pub use audit_streams::{AuditStreamConfig, StreamTarget};
 pub use backup::BackupConfig;
 pub use calls::Calls;
 pub use collectors::CollectorConfig;

@@ -11,6 +11,16 @@ pub fn read(path: &Path) -> io::Result<String> {
     text(std::fs::read(path)?).map_err(io::Error::other)
 }
 
+/// Reads the file that a key names, without blanks around it. Errors: it is empty or unreadable.
+pub(crate) fn filled(key: &str, file: &Path) -> Result<String, String> {
+    let name = file.display();
+    match read(file) {
+        Ok(text) if text.trim().is_empty() => Err(format!("{key}: {name} is empty")),
+        Ok(text) => Ok(text.trim().to_owned()),
+        Err(error) => Err(format!("{key}: cannot read {name}: {error}")),
+    }
+}
+
 /// The text that these bytes are. Errors: the line that is no text, and what to do about that.
 pub fn text(bytes: Vec<u8>) -> Result<String, String> {
     let text = match &bytes[..] {

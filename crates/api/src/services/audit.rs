@@ -54,8 +54,9 @@ impl AuditService for Audit {
         };
         let order =
             if call.body.newest_first { ScanOrder::Descending } else { ScanOrder::Ascending };
+        let filter = filter(call.body.filter.as_ref())?;
         let query = Query {
-            filter: filter(call.body.filter.as_ref())?,
+            filter: Filter { whole_only: filter.kind.is_none(), ..filter },
             order,
             limit: page_size(call.body.page_size),
             after,
@@ -70,6 +71,7 @@ impl AuditService for Audit {
             records: page.records.iter().map(holdfast_wire::Convert::to_proto).collect(),
             next_page_token: page.next.map(|next| next.to_string()).unwrap_or_default(),
             head: Some(head.to_proto()),
+            pruned: page.pruned.iter().map(holdfast_wire::Convert::to_proto).collect(),
         };
         Ok(Response::new(response))
     }
@@ -231,6 +233,7 @@ fn verified(verification: &Verification, replicated: Option<Head>) -> pb::Verify
     pb::VerifyLogResponse {
         intact: verification.is_ok(),
         checked: verification.checked,
+        pruned: verification.pruned,
         first_sequence: verification.first,
         head: Some(verification.head.to_proto()),
         replicated_head: replicated.map(|head| head.to_proto()),
@@ -278,6 +281,7 @@ fn filter(proto: Option<&pb::AuditFilter>) -> Result<Filter, Refusal> {
         kind: given(&proto.kind),
         request_id: request,
         sequences,
+        whole_only: false,
     })
 }
 

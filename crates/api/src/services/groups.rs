@@ -36,6 +36,12 @@ to_group! {
     ListPendingChangesRequest
     SettleChangeRequest
     ListOwnedRequest
+    GetRetentionRequest
+    PreviewRetentionRequest
+    SetRetentionRequest
+    PlaceHoldRequest
+    ReleaseHoldRequest
+    ForgetStreamRequest
     ListAlertsRequest
     GetAlertRequest
     AcknowledgeAlertRequest

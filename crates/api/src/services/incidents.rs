@@ -12,6 +12,7 @@ use holdfast_core::impact::{IncidentDelays, ServiceImpact};
 use holdfast_core::incident::{
     ChangeReport, Incident, IncidentChange, NewIncident, OutsideChange, likely_changes,
 };
+use holdfast_core::retention::PrunedClass;
 use holdfast_core::time::millis;
 use holdfast_core::timeline::IncidentTimes;
 use holdfast_core::{Command, Timestamp, View};
@@ -40,13 +41,16 @@ pub(crate) struct Incidents(pub(crate) Context);
 
 impl Incidents {
     /// Reads the records of an incident's timeline, and returns whether later ones are left out.
+    ///
+    /// It adds the pruned records of that time to `pruned`.
     async fn records(
         &self,
         client: &Client,
         (id, incident): (IncidentId, &Arc<Incident>),
+        pruned: &mut Vec<PrunedClass>,
     ) -> Result<(Vec<Record>, bool), Refusal> {
         let (from, until) = incident.period();
-        let filter = Filter { from: Some(from), until, ..Filter::default() };
+        let filter = Filter { from: Some(from), until, whole_only: true, ..Filter::default() };
         let mut query = Query { filter, ..Query::default() };
         let mut found = Vec::new();
         for _ in 0..MOST_PAGES {
@@ -57,6 +61,7 @@ impl Incidents {
                 Ok(page)
             };
             let page = self.0.readers.read(client, read).await?;
+            page.pruned.iter().for_each(|one| one.add_to(pruned));
             found.extend(page.records);
             if found.len() > MOST_RECORDS {
                 found.truncate(MOST_RECORDS);
@@ -198,17 +203,20 @@ impl IncidentService for Incidents {
         let view = self.0.view(call.body.consistency, call.within).await?;
         let stored = view.incidents.get(&id);
         let stored = stored.ok_or_else(|| Refusal::not_found("incident", &id.to_string()))?;
-        let (records, shortened) = self.records(&call.caller.client, (id, stored)).await?;
+        let mut pruned = Vec::new();
+        let (records, shortened) =
+            self.records(&call.caller.client, (id, stored), &mut pruned).await?;
         let likely = likely_changes(&view.changes, &stored.services, stored.began_at);
         let index = view.answers.index;
         let times = stored.measured(&records);
         let now = self.0.deps.agreement.time();
-        let outages = stored.impact(&records, now);
+        let outages = if pruned.is_empty() { stored.impact(&records, now) } else { Vec::new() };
         let response = pb::GetIncidentResponse {
             incident: Some(incident((&id, stored))),
             timeline: timeline(stored, &records, &likely),
             shortened,
-            times: Some(measured(times, stored.delays(&times))),
+            times: pruned.is_empty().then(|| measured(times, stored.delays(&times))),
+            pruned: pruned.iter().map(holdfast_wire::Convert::to_proto).collect(),
             likely_changes: likely.into_iter().map(outside_change).collect(),
             index,
             impact: outages.into_iter().map(|one| impact(&view, one)).collect(),

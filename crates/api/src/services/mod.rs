@@ -30,6 +30,7 @@ mod recovery_time;
 mod registry;
 mod resources;
 pub(crate) mod restore;
+mod retention;
 mod revisions;
 mod runs;
 mod sealing;
@@ -56,7 +57,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 21] = [
+pub(crate) const NAMES: [&str; 22] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.RestoreService",
@@ -66,6 +67,7 @@ pub(crate) const NAMES: [&str; 21] = [
     "holdfast.v1.ExplainService",
     "holdfast.v1.StatusService",
     "holdfast.v1.AuditService",
+    "holdfast.v1.RetentionService",
     "holdfast.v1.AuthorizationService",
     "holdfast.v1.BackupService",
     "holdfast.v1.ClusterService",
@@ -96,6 +98,7 @@ pub(crate) struct Services {
     pub(crate) status: status::Overview,
     pub(crate) audit: audit::Audit,
     pub(crate) backup: backup::Backups,
+    pub(crate) retention: retention::Keeper,
     pub(crate) leases: authorization::Leases,
     pub(crate) cluster: cluster::Cluster,
     pub(crate) credentials: credentials::Keeper,
@@ -123,6 +126,7 @@ impl Services {
             status: status::Overview(context.clone()),
             audit: audit::Audit(context.clone()),
             backup: backup::Backups(context.clone()),
+            retention: retention::Keeper(context.clone()),
             leases: authorization::Leases(context.clone()),
             cluster: cluster::Cluster(context.clone()),
             credentials: credentials::Keeper(context.clone()),

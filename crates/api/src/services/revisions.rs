@@ -12,6 +12,7 @@ use holdfast_audit::{Filter, Query};
 use holdfast_core::audit::Record;
 use holdfast_core::event::Event;
 use holdfast_core::resource::Resource;
+use holdfast_core::retention::RetentionClass;
 use holdfast_core::revision::{Declaration, DeclarationKey, Revision};
 use holdfast_core::{Command, EndpointName, ServiceId, Timestamp, View, stored};
 use holdfast_seal::Sealer;
@@ -205,6 +206,10 @@ impl Declarations {
             let page = self.0.readers.read(client, move |audit| audit.query(&asked)).await;
             // A log that cannot be read leaves the doubt.
             let Ok(page) = page else { break };
+            // So does a pruned record, which may have been a registration.
+            if page.pruned.iter().any(|one| one.class == RetentionClass::Audit) {
+                break;
+            }
             page.records.into_iter().for_each(|record| moves.add(record));
             query.after = page.next;
             if page.next.is_none() {

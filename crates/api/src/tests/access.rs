@@ -217,6 +217,12 @@ RestoreService/CommitRestore        .      .         .        .        .        
 SecretService/GetSealing            x      x         x        x        x          x       x       x     x        x
 SecretService/UseSealingKey         .      .         .        .        .          .       x       x     .        .
 SecretService/ResealSecrets         .      .         .        .        .          .       x       x     .        .
+RetentionService/GetRetention       x      x         x        x        x          x       x       x     x        x
+RetentionService/PreviewRetention   x      x         x        x        x          x       x       x     x        x
+RetentionService/SetRetention       .      .         .        .        .          .       .       x     .        .
+RetentionService/PlaceHold          .      .         .        .        .          x       x       x     .        .
+RetentionService/ReleaseHold        .      .         .        .        .          x       x       x     .        .
+RetentionService/ForgetStream       .      .         .        .        .          .       .       x     .        .
 SloService/ListSlos                 x      x         x        x        x          x       x       x     x        x
 SloService/GetSlo                   x      x         x        x        x          x       x       x     x        x
 SloService/ReportEvents             .      x         x        .        x          .       x       x     .        .

@@ -5,7 +5,9 @@ mod backfill;
 mod export;
 mod mend;
 mod open;
+mod prune;
 mod query;
+mod siem;
 mod verify;
 
 use std::sync::Arc;

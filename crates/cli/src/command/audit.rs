@@ -1,9 +1,13 @@
 //! `holdfast audit …`: the audit chain of the member that is asked.
 
 mod anchored;
+mod archived;
 mod checkpoint;
+mod feed;
+mod hold;
 mod proof;
 pub(crate) mod recent;
+pub(crate) mod retention;
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -39,6 +43,15 @@ pub(crate) enum Args {
     Prove(proof::ProveArgs),
     /// Write records as JSON Lines to a file or to standard output.
     Export(ExportArgs),
+    /// Show and set how long records are kept.
+    #[command(subcommand)]
+    Retention(retention::Args),
+    /// Place, list and release legal holds, which keep records from being pruned.
+    #[command(subcommand)]
+    Hold(hold::Args),
+    /// Show the streams that send records to a SIEM.
+    #[command(subcommand)]
+    Stream(retention::StreamArgs),
 }
 
 /// Arguments of `audit tail`.
@@ -50,6 +63,12 @@ pub(crate) struct TailArgs {
     /// Show new records as they come, until Ctrl-C.
     #[arg(long, short)]
     follow: bool,
+    /// Write each record as one line for a SIEM.
+    #[arg(long, value_enum, value_name = "FORM")]
+    format: Option<feed::Form>,
+    /// Go on after the record that this file names, and keep it current; a new file begins with the first record.
+    #[arg(long, value_name = "FILE", requires = "follow", conflicts_with = "last")]
+    cursor: Option<PathBuf>,
     #[command(flatten)]
     filter: FilterArgs,
 }
@@ -106,6 +125,12 @@ pub(crate) struct ExportArgs {
 /// Runs a command about the audit chain.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     match args {
+        Args::Tail(args) if args.format.is_some() || args.cursor.is_some() => {
+            feed::run(&args, session).await
+        }
+        Args::Retention(args) => retention::run(args, session).await,
+        Args::Hold(args) => hold::run(args, session).await,
+        Args::Stream(args) => retention::run_for_streams(args, session).await,
         Args::Tail(args) => {
             let filter = args.filter.filter();
             if args.follow {
@@ -142,10 +167,14 @@ pub(crate) async fn list(
     newest_first: bool,
     limit: u32,
 ) -> Result<pb::ListRecordsResponse, Failure> {
-    match recent::searches().filter(|_| newest_first) {
-        Some(searches) => searches.list(client, filter, limit).await,
-        None => scan(client, filter, newest_first, limit).await,
+    let answer = match recent::searches().filter(|_| newest_first) {
+        Some(searches) => searches.list(client, filter, limit).await?,
+        None => scan(client, filter, newest_first, limit).await?,
+    };
+    if let Some(missing) = crate::events::retention::left_out(&answer.pruned) {
+        note(&format!("warning: {missing}"));
     }
+    Ok(answer)
 }
 
 /// Up to `limit` records that fit, page by page.
@@ -172,6 +201,7 @@ async fn scan(
         let page = page.await?.value;
         let stuck = page.next_page_token == all.next_page_token;
         all.records.extend(page.records);
+        all.pruned.extend(page.pruned);
         all.records.truncate(limit as usize);
         (all.next_page_token, all.head) = (page.next_page_token, page.head);
         if all.next_page_token.is_empty() || stuck || all.records.len() >= limit as usize {
@@ -234,7 +264,11 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
             Some(replicated) => format!(", the replicated head is at {}", replicated.length),
             None => String::new(),
         };
-        format!("OK {checked} {range}, every hash fits{against}\nhead {}", head.hash)
+        let pruned = match answer.pruned {
+            0 => String::new(),
+            stubs => format!(" ({stubs} pruned)"),
+        };
+        format!("OK {checked} {range}{pruned}, every hash fits{against}\nhead {}", head.hash)
     } else {
         format!("NOT INTACT: only {checked} {range} fit")
     };

@@ -39,6 +39,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
         holdfast_agent::check_keys(&config).map_err(|error| Failure::error(error.to_string()))?;
         check_calls(&config, clock::now()).map_err(Failure::error)?;
         check_collectors(&config).map_err(Failure::error)?;
+        holdfast_agent::check_retention(&config).map_err(Failure::error)?;
         check_commands(&config.hooks).map_err(Failure::error)?;
         holdfast_agent::check_backups(&config).map_err(Failure::error)?;
     }

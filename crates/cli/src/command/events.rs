@@ -14,7 +14,7 @@ use crate::reading::{report_age, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::words;
 
-pub(crate) use self::follow::follow;
+pub(crate) use self::follow::{StreamPosition, follow, follow_with, show};
 
 /// Arguments of `events`.
 #[derive(Debug, clap::Args)]

@@ -26,6 +26,7 @@ use crate::command::{apply, events, export, records, service};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
+use crate::output::note;
 use crate::reading::seek_quorum;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -87,6 +88,8 @@ struct Progress {
     at: Timestamp,
     /// Whether records are missing before or between those that were read.
     has_holes: bool,
+    /// Whether records were pruned.
+    has_stubs: bool,
 }
 
 /// Runs a command about policies.
@@ -222,6 +225,11 @@ impl Progress {
             return Err(Failure::error(message).next("export the log again: holdfast audit export"));
         }
         self.has_holes |= record.sequence != self.sequence + 1;
+        if record.is_pruned() && !std::mem::replace(&mut self.has_stubs, true) {
+            note(
+                "warning: records were pruned, so the replay may lack orders, pauses and verdicts",
+            );
+        }
         (self.sequence, self.at) = (record.sequence, record.content.at);
         for Candidate { changed, stored } in candidates {
             stored.iter_mut().chain([changed]).for_each(|(_, it)| it.record(&record.content));

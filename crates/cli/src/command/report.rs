@@ -106,6 +106,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         report_age(&client).await;
         reporting
     };
+    reporting.end().map_err(refused)?;
     let text = reporting.report().map_err(refused)?.written(form);
     let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
     if !undeclared.is_empty() {
@@ -193,6 +194,9 @@ pub(super) fn refused(error: ReportError) -> Failure {
             Exit::Error,
             "check the log with `holdfast audit verify`; a file must be exported without a filter",
         ),
+        ReportError::Pruned { .. } => {
+            (Exit::Error, "name a later period, or an export from before the pruning: --audit FILE")
+        }
         ReportError::NoRecords(_) => (Exit::Error, "name a later period: --period this-month"),
         ReportError::NoServices(_) => (Exit::Error, "check the name: holdfast service list"),
         ReportError::TooMany { .. } => (Exit::Error, "ask for a shorter time or fewer services"),

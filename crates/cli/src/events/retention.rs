@@ -1,5 +1,6 @@
 //! Words for the events of retention.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_core::resource::Period;
@@ -31,6 +32,14 @@ pub(crate) fn held(scope: Option<&pb::HoldScope>) -> String {
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     if parts.is_empty() { "all records".into() } else { format!("records {}", parts.join(" ")) }
+}
+
+/// Says that pruned records are missing from a history; `None` if none is.
+pub(crate) fn left_out(pruned: &[pb::PrunedClass]) -> Option<String> {
+    let through = words::moment(pruned.iter().map(|one| one.through_ms).max()?);
+    let classes: BTreeSet<&str> = pruned.iter().map(|one| class(one.class)).collect();
+    let classes = Vec::from_iter(classes).join(", ");
+    Some(format!("records up to {through} were pruned, and are missing here (classes: {classes})"))
 }
 
 pub(super) fn changed(event: &pb::RetentionChanged) -> String {

@@ -79,8 +79,22 @@ pub struct PrunedClass {
     pub class: RetentionClass,
     /// Number of pruned records.
     pub records: u64,
-    /// Time of the newest pruned record.
+    /// Time up to which records were pruned.
     pub through: Timestamp,
+}
+
+impl PrunedClass {
+    /// Adds this to the sum of its class in a list that ascends by class.
+    pub fn add_to(self, sums: &mut Vec<Self>) {
+        match sums.binary_search_by_key(&self.class, |sum| sum.class) {
+            Ok(place) => {
+                let sum = &mut sums[place];
+                sum.records = sum.records.saturating_add(self.records);
+                sum.through = sum.through.max(self.through);
+            }
+            Err(place) => sums.insert(place, self),
+        }
+    }
 }
 
 /// How far a stream to a SIEM has come.
@@ -137,11 +151,6 @@ impl Retention {
             self.rules.extend(rule.keep.map(|_| *rule));
         }
         self.rules.sort_by_key(|rule| rule.class);
-    }
-
-    /// Returns `true` if a hold keeps this record.
-    pub fn is_held(&self, content: &Content) -> bool {
-        self.holds.iter().any(|hold| hold.scope.covers(content))
     }
 
     /// Returns the cursor of a stream.

@@ -36,6 +36,7 @@ struct Search {
     searched: u64,
     /// Records that fit, the newest first.
     records: Vec<pb::AuditRecord>,
+    pruned: Vec<pb::PrunedClass>,
 }
 
 /// Returns the searches of the console; `None` on a terminal.
@@ -61,11 +62,13 @@ impl Searches {
         let end = head.as_ref().map_or(0, |head| head.length);
         let mut search = self.find(filter, limit, end);
         if let Some(rest) = search.rest(end) {
-            search.add(scan(client, rest, true, limit).await?.records, end);
+            let found = scan(client, rest, true, limit).await?;
+            search.pruned.extend(found.pruned);
+            search.add(found.records, end);
         }
-        let records = search.records.clone();
+        let (records, pruned) = (search.records.clone(), search.pruned.clone());
         self.keep(search);
-        Ok(pb::ListRecordsResponse { records, head, ..Default::default() })
+        Ok(pb::ListRecordsResponse { records, head, pruned, ..Default::default() })
     }
 
     /// Returns the kept search, or a new one. A log that ends before the searched part is another log.
@@ -80,6 +83,7 @@ impl Searches {
             begun_at,
             searched: 0,
             records: Vec::new(),
+            pruned: Vec::new(),
         })
     }
 

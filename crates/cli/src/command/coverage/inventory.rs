@@ -99,6 +99,12 @@ impl Inventory {
             let text = format!("drills before {since} are not checked: answers changed too often");
             self.unchecked.push(text);
         }
+        let moves = answer.pruned.iter().filter(|one| one.class() == pb::RetentionClass::Incident);
+        if let Some(through) = moves.map(|one| Timestamp(one.through_ms)).max() {
+            since = since.max(through);
+            self.unchecked
+                .push(format!("drills before {since} are not checked: records were pruned"));
+        }
         for record in answer.records {
             let record: Record = export::decode("record", Some(record))?;
             let record = record.content;

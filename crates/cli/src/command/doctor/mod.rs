@@ -18,6 +18,7 @@ mod offline;
 mod placement;
 mod plans;
 mod records;
+mod retention;
 mod secrets;
 mod services;
 mod signing;
@@ -135,6 +136,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(plans::judge(&source.apart()).await);
     findings.extend(backups::judge(&source.apart()).await);
+    findings.extend(retention::judge(&source.apart()).await);
     let listed = zone::list(&client, true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));

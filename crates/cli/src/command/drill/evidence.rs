@@ -205,6 +205,11 @@ async fn range_of(client: &mut Client, run: &DrillRun) -> Result<pb::AuditFilter
     let (from_ms, until_ms) = (Some(run.times.started_at.0), Some(last_at.0 + 1));
     let filter =
         pb::AuditFilter { kind: "drill.*".into(), from_ms, until_ms, ..Default::default() };
+    let during = pb::AuditFilter { kind: "record.pruned".into(), ..filter.clone() };
+    if !list(client, during, false, 1).await?.records.is_empty() {
+        let problem = format!("audit records from the time of run {} were pruned", run.id);
+        return Err(Failure::error(problem).next(format!("holdfast drill report {}", run.id)));
+    }
     let mut polling = Polling::within(CATCHING_UP);
     let ours = loop {
         let found = list(client, filter.clone(), false, MOST_SEARCHED).await?.records;

@@ -26,10 +26,26 @@ const RESUME_AFTER: Duration = Duration::from_secs(1);
 
 /// Shows the last records that fit and then what follows, until the output is closed or no member answers.
 pub(crate) async fn follow(session: &Session, filter: pb::AuditFilter, last: u32) -> Outcome {
+    let place = StreamPosition { shown: None, last, without_gaps: false };
+    follow_with(session, filter, place, |record| show(session, record)).await
+}
+
+/// Shows one record of a stream.
+pub(crate) fn show(session: &Session, record: &pb::AuditRecord) -> Result<(), Failure> {
+    let text = line(record, session.out.format == Format::Wide, clock::now());
+    session.out.event(&text, &json::of(record))
+}
+
+/// As [`follow`], from a place on, and with `take` for each record.
+pub(crate) async fn follow_with(
+    session: &Session,
+    filter: pb::AuditFilter,
+    mut place: StreamPosition,
+    mut take: impl FnMut(&pb::AuditRecord) -> Result<(), Failure>,
+) -> Outcome {
     let mut client = session.client()?;
     seek_quorum(&client).await;
-    let mut place = StreamPosition { shown: None, last };
-    if last == 0 {
+    if place.shown.is_none() && place.last == 0 {
         // What comes after this moment is shown wherever the stream is taken up again.
         let newest = list(&mut client, pb::AuditFilter::default(), true, 1).await?;
         place.shown = newest.head.map(|head| head.length);
@@ -38,7 +54,7 @@ pub(crate) async fn follow(session: &Session, filter: pb::AuditFilter, last: u32
     loop {
         client.renew();
         let before = place.shown;
-        let problem = match stream(&client, session, &filter, &mut place).await {
+        let problem = match stream(&client, &filter, &mut place, &mut take).await {
             Ok(()) => "the member ended the stream".to_owned(),
             Err(Interrupted::Refused(failure))
                 if failures == 0 || failure.exit() != Exit::Unavailable =>
@@ -71,9 +87,13 @@ pub(crate) async fn follow(session: &Session, filter: pb::AuditFilter, last: u32
 
 /// How far a stream has come.
 #[derive(Debug)]
-struct StreamPosition {
-    shown: Option<u64>,
-    last: u32,
+pub(crate) struct StreamPosition {
+    /// Sequence of the last record that was shown.
+    pub(crate) shown: Option<u64>,
+    /// Number of latest records to begin with, if none was.
+    pub(crate) last: u32,
+    /// Whether a member that lacks a record is left for another.
+    pub(crate) without_gaps: bool,
 }
 
 /// Why a stream ended.
@@ -86,9 +106,9 @@ enum Interrupted {
 
 async fn stream(
     client: &Client,
-    session: &Session,
     filter: &pb::AuditFilter,
     place: &mut StreamPosition,
+    take: &mut impl FnMut(&pb::AuditRecord) -> Result<(), Failure>,
 ) -> Result<(), Interrupted> {
     let message = pb::TailRecordsRequest {
         filter: Some(filter.clone()),
@@ -109,9 +129,14 @@ async fn stream(
         let Some(next) = next else { return Ok(()) };
         let next = next.map_err(|status| Interrupted::Broken(causes(&status)))?;
         let Some(record) = next.record else { continue };
+        let next = place.shown.filter(|_| place.without_gaps).map(|shown| shown + 1);
+        if let Some(next) = next.filter(|next| *next != record.sequence) {
+            let problem = format!("{} lacks record {next}", client.last_asked());
+            client.pass_over();
+            return Err(Interrupted::Broken(problem));
+        }
         place.shown = Some(record.sequence);
-        let text = line(&record, session.out.format == Format::Wide, clock::now());
-        session.out.event(&text, &json::of(&record)).map_err(Interrupted::Refused)?;
+        take(&record).map_err(Interrupted::Refused)?;
     }
 }
 

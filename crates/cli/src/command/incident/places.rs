@@ -144,6 +144,7 @@ fn changes(answer: &pb::GetIncidentResponse) -> String {
 
 fn timeline(answer: &pb::GetIncidentResponse) -> String {
     let mut lines = entries(answer, |_| true);
+    lines.extend(crate::events::retention::left_out(&answer.pruned));
     if answer.shortened {
         lines.push("later records are left out".to_owned());
     }

@@ -76,6 +76,7 @@ fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failu
         }
         Ok(())
     })?;
+    reporting.end().map_err(refused)?;
     let (computed, head) = computed.ok_or_else(|| {
         let message = format!("{} ends before record {through}", audit.display());
         Failure::error(format!("{message}, on which the report rests"))

@@ -159,7 +159,10 @@ async fn add_past(
             kind: kind.to_owned(),
             ..Default::default()
         };
-        let records = audit::list(client, filter, true, MOST_RECORDS).await?.records;
+        let pb::ListRecordsResponse { records, pruned, .. } =
+            audit::list(client, filter, true, MOST_RECORDS).await?;
+        gap =
+            gap.or_else(|| Some(format!("Some {}.", crate::events::retention::left_out(&pruned)?)));
         if records.len() >= MOST_RECORDS as usize {
             gap = Some(format!(
                 "Strips show only the last {MOST_RECORDS} changes of verdicts and of answers."

@@ -13,7 +13,7 @@ use crate::event::Event;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum RetentionClass {
-    /// What people and programs changed or were denied, and the ledgers of objectives.
+    /// What people and programs changed or were denied.
     Audit,
     /// Moves of services, incidents, runs of plans, and drills.
     Incident,
@@ -42,6 +42,10 @@ impl RetentionClass {
     }
 
     /// Returns the class of an event; `None` if its record is never pruned.
+    ///
+    /// These tell the history of the chain itself, or are the ledgers on which all later figures of
+    /// objectives rest.
+    #[expect(clippy::too_many_lines, reason = "one alternative each")]
     pub fn of(event: &Event) -> Option<Self> {
         use Event as E;
         Some(match event {
@@ -49,6 +53,8 @@ impl RetentionClass {
             | E::RecordPruned { .. }
             | E::RetentionChanged { .. }
             | E::AuditAltered { .. }
+            | E::ObjectiveRecorded { .. }
+            | E::GroupRestored(_)
             | E::GroupRecovered { .. } => return None,
             E::SelectionChanged { .. }
             | E::DecisionUnsettled
@@ -81,7 +87,49 @@ impl RetentionClass {
             E::NoticeDelivered { .. } | E::NoticeRefused { .. } | E::NoticeDropped { .. } => {
                 Self::Notification
             }
-            _ => Self::Audit,
+            E::ZoneApplied { .. }
+            | E::ZoneDeleted { .. }
+            | E::ZoneUpdated { .. }
+            | E::ResourceApplied { .. }
+            | E::ResourceDeleted { .. }
+            | E::ChangeExplained { .. }
+            | E::ChangeConfirmed { .. }
+            | E::ChangeStays { .. }
+            | E::TsigKeyApplied { .. }
+            | E::TsigKeyRemoved { .. }
+            | E::ZoneSigningChanged { .. }
+            | E::ZoneCopied { .. }
+            | E::ZoneStale { .. }
+            | E::ZoneFresh { .. }
+            | E::ServiceApplied { .. }
+            | E::ServiceDeleted
+            | E::EndpointRegistered { .. }
+            | E::EndpointDeregistered { .. }
+            | E::OverrideSet(_)
+            | E::OverrideEnded { .. }
+            | E::AutomationPaused(_)
+            | E::AutomationResumed { .. }
+            | E::AgentAdmitted { .. }
+            | E::AgentRemoved { .. }
+            | E::TermBegan { .. }
+            | E::SettingsChanged { .. }
+            | E::LogicVersionRaised { .. }
+            | E::CommandRefused { .. }
+            | E::MembershipRequested(_)
+            | E::PartPaused { .. }
+            | E::PartResumed { .. }
+            | E::BreakglassUsed { .. }
+            | E::SecretRead { .. }
+            | E::Guided(_)
+            | E::CertificateRevoked(_)
+            | E::JoinChanged { .. }
+            | E::Backup(_)
+            | E::Spooled { .. }
+            | E::SealingKeyUsed { .. }
+            | E::SecretsResealed { .. }
+            | E::AccessChanged(_)
+            | E::LockdownBegan(_)
+            | E::LockdownEnded { .. } => Self::Audit,
         })
     }
 }

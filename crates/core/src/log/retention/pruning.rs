@@ -31,7 +31,7 @@ pub struct Pruning {
     pub class: RetentionClass,
     /// First and last sequence of each run of records, ascending.
     pub ranges: Vec<(u64, u64)>,
-    /// Time of the newest record.
+    /// Time of the newest record, or of a later one that replaced a record.
     pub through: Timestamp,
     /// Digest of the last stub, in hexadecimal.
     pub digest: String,

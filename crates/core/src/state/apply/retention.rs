@@ -137,15 +137,8 @@ impl State {
             return invalid("the records must be archived before they are pruned");
         }
         let kept = self.retention_mut();
-        let class = pruning.class;
-        let mut sum = PrunedClass { class, records: pruning.records(), through: pruning.through };
-        if let Some(before) = kept.pruned.iter().find(|before| before.class == class) {
-            sum.records = sum.records.saturating_add(before.records);
-            sum.through = sum.through.max(before.through);
-        }
-        kept.pruned.retain(|before| before.class != class);
-        kept.pruned.push(sum);
-        kept.pruned.sort_by_key(|sum| sum.class);
+        let (class, through) = (pruning.class, pruning.through);
+        PrunedClass { class, records: pruning.records(), through }.add_to(&mut kept.pruned);
         kept.revision = kept.revision.saturating_add(1);
         work.say_of_itself(None, Event::AuditPruned(pruning.clone()));
         Ok(())

@@ -1,0 +1,111 @@
+//! The leader prunes audit records, and streams them to SIEMs.
+//!
+//! ```text
+//! audit store ─▶ streams ─▶ SIEM, and then the cursor into the log
+//!      └───────▶ pruning: behind every cursor ─▶ archive ─▶ the pruning into the log
+//! ```
+//!
+//! All progress is in the replicated state, so the next leader goes on from there.
+
+mod lag;
+mod pruning;
+mod sender;
+mod streams;
+
+use std::sync::Arc;
+
+use holdfast_audit::AuditLog;
+use holdfast_consensus::{Group, RaftRole};
+use holdfast_core::retention::{Retention, RetentionReport};
+use holdfast_core::seam::Clock;
+use holdfast_core::stored::needed_for;
+use holdfast_core::{Actor, Command};
+use holdfast_notify::Courier;
+use holdfast_probe::AddressPolicy;
+
+use self::pruning::Pruner;
+use self::sender::Sender;
+use crate::agent::RunningAgent;
+use crate::config::AgentConfig;
+
+/// The group and the audit log of this agent.
+#[derive(Clone)]
+struct Chain {
+    group: Group,
+    audit: AuditLog,
+}
+
+impl Chain {
+    /// Returns the retention, if this agent leads a group that knows of it.
+    fn led(&self) -> Option<Arc<Retention>> {
+        let leads = self.group.status().borrow().role == RaftRole::Leader;
+        let view = self.group.view().borrow().clone();
+        let report = Command::ReportRetention(RetentionReport::Problem(String::new()));
+        (leads && needed_for(&report) <= view.answers.logic_version).then(|| view.retention.clone())
+    }
+
+    /// Has the group decide on a report. Errors: why it did not, or refused it.
+    async fn report(&self, report: RetentionReport) -> Result<(), String> {
+        let command = Command::ReportRetention(report);
+        let outcome = self.group.propose(None, Actor::system(), command).await;
+        let outcome = outcome.map_err(|error| error.to_string())?;
+        outcome.result.map(drop).map_err(|refusal| refusal.to_string())
+    }
+
+    /// Reads the audit log on a thread that may wait for the disk.
+    async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&AuditLog) -> Result<T, holdfast_audit::StoreError> + Send + 'static,
+    ) -> Result<T, String> {
+        let audit = self.audit.clone();
+        let read = tokio::task::spawn_blocking(move || work(&audit)).await;
+        let read = read.map_err(|error| error.to_string())?;
+        read.map_err(|error| format!("the audit store cannot be read: {error}"))
+    }
+}
+
+/// Begins the tasks. The policy decides which addresses the agent may connect to.
+pub(crate) fn begin(
+    agent: &RunningAgent,
+    config: &AgentConfig,
+    policy: &AddressPolicy,
+    clock: Arc<dyn Clock>,
+) {
+    let chain = Chain { group: agent.group.clone(), audit: agent.audit.clone() };
+    let pruner = Arc::new(Pruner {
+        chain: chain.clone(),
+        archive: config.audit.archive_to.as_ref().map(|to| crate::stores::open(to, policy)),
+        streams: config.audit.streams.iter().map(|stream| stream.name.clone()).collect(),
+        agent: config.node.name.to_string(),
+    });
+    let token = agent.tasks.cancel_token();
+    agent.tasks.supervise("prune", move || {
+        let (pruner, token) = (pruner.clone(), token.clone());
+        async move { token.run_until_cancelled(pruner.run()).await.unwrap_or_default() }
+    });
+    let policy = policy.clone();
+    let courier = Arc::new(Courier::new(move |ip| policy.check(ip).map_err(|why| why.to_string())));
+    let senders = config.audit.streams.iter().map(|stream| Sender {
+        stream: stream.clone(),
+        cluster: config.cluster.id.clone(),
+        courier: courier.clone(),
+        clock: clock.clone(),
+    });
+    let (senders, token) = (senders.collect::<Arc<[Sender]>>(), agent.tasks.cancel_token());
+    agent.tasks.supervise("audit-streams", move || {
+        let (chain, senders, token) = (chain.clone(), senders.clone(), token.clone());
+        async move {
+            token.run_until_cancelled(streams::run(&chain, &senders)).await.unwrap_or_default()
+        }
+    });
+}
+
+/// Checks the files that streams and the archive need. Errors: the key, and what is wrong.
+pub fn check_retention(config: &AgentConfig) -> Result<(), String> {
+    if let Some(store) = &config.audit.archive_to {
+        store.check().map_err(|why| format!("audit.archive_to: {why}"))?;
+    }
+    config.audit.streams.iter().enumerate().try_for_each(|(place, stream)| {
+        sender::check(stream).map_err(|why| format!("audit.streams[{place}].{why}"))
+    })
+}

@@ -1,0 +1,132 @@
+//! `holdfast audit hold …`: legal holds, which keep records whatever their age.
+
+use holdfast_core::retention::HoldScope;
+use holdfast_core::{ServiceId, Timestamp};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use super::retention::{ShowArgs, fetch};
+use crate::client::{Client, retention};
+use crate::command::events::moment;
+use crate::events::retention::{held, left_out};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Cell, Column, Page, Table, json};
+use crate::session::{Outcome, Session};
+use crate::words;
+
+/// Commands of `audit hold`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Keep records from being pruned: all, or those of a time or a service.
+    Place(PlaceArgs),
+    /// Show the legal holds in force.
+    List(ShowArgs),
+    /// End a legal hold; its old records are pruned at once.
+    Release(ReleaseArgs),
+}
+
+/// Arguments of `audit hold place`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PlaceArgs {
+    /// Only records about this service, or about no service.
+    #[arg(long, value_name = "NAME")]
+    service: Option<ServiceId>,
+    /// Only records from this moment on, such as 90d for 90 days ago, or 2026-01-31T14:00:00Z.
+    #[arg(long, value_parser = moment, value_name = "MOMENT")]
+    since: Option<Timestamp>,
+    /// Only records before this moment [default: future ones too].
+    #[arg(long, value_parser = moment, value_name = "MOMENT")]
+    until: Option<Timestamp>,
+    /// Reason for the hold, such as the number of the case.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+}
+
+/// Arguments of `audit hold release`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ReleaseArgs {
+    /// Id of the hold.
+    id: u64,
+    /// Reason for ending the hold.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+}
+
+/// Runs a command about legal holds.
+pub(super) async fn run(args: Args, session: &Session) -> Outcome {
+    let page = match args {
+        Args::Place(args) => place(args, &session.client()?).await?,
+        Args::List(args) => list(&fetch(&session.client()?, args.stale).await?),
+        Args::Release(args) => release(args, session).await?,
+    };
+    session.out.page(&page)?;
+    Ok(Exit::Success)
+}
+
+async fn place(args: PlaceArgs, client: &Client) -> Result<Page, Failure> {
+    let scope = HoldScope { from: args.since, until: args.until, service: args.service }.to_proto();
+    let message = pb::PlaceHoldRequest {
+        request_id: client.request_id(),
+        scope: Some(scope.clone()),
+        reason: args.reason,
+        ..Default::default()
+    };
+    let answer = client.settle("place the legal hold", async |channel| {
+        retention(channel).place_hold(client.request(message.clone())).await
+    });
+    let answer = answer.await?.value;
+    let text = format!("hold {} keeps {}", answer.id, held(Some(&scope)));
+    Ok(Page::line(json::of(&answer), text).warnings(doubts(client, scope).await))
+}
+
+/// Says why a new hold may keep less than was meant. It is in force whatever happens here.
+async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
+    let kept = fetch(client, true).await.ok().and_then(|answer| answer.retention);
+    let mut pruned = kept.unwrap_or_default().pruned;
+    pruned.retain(|one| one.through_ms >= scope.from_ms.unwrap_or(0));
+    let mut doubts = Vec::from_iter(left_out(&pruned));
+    if let Some(id) = scope.service {
+        let consistency = pb::Consistency::Stale.into();
+        let message = pb::GetServiceRequest { service: id.clone(), consistency };
+        let found = client.call("look for the service", async |channel| {
+            crate::client::registry(channel).get_service(client.request(message.clone())).await
+        });
+        if found.await.is_err_and(|failure| failure.is_about_absence()) {
+            doubts.push(format!("no service {id} is declared now; check its name"));
+        }
+    }
+    doubts
+}
+
+fn list(answer: &pb::GetRetentionResponse) -> Page {
+    let mut table = Table::new(["ID", "KEEPS", "BY", "SINCE", "REASON"].map(Column::new));
+    for hold in answer.retention.iter().flat_map(|kept| &kept.holds) {
+        table.row([
+            Cell::new(hold.id),
+            Cell::new(held(hold.scope.as_ref())),
+            Cell::new(&hold.by),
+            Cell::new(words::moment(hold.at_ms)),
+            Cell::new(&hold.reason),
+        ]);
+    }
+    match table.is_empty() {
+        true => Page::line(json::of(answer), "no legal holds").rows(table),
+        false => Page::new(json::of(answer)).table(table),
+    }
+}
+
+async fn release(
+    ReleaseArgs { id, reason }: ReleaseArgs,
+    session: &Session,
+) -> Result<Page, Failure> {
+    let what = format!("release legal hold {id}");
+    session.confirm(&what)?;
+    let client = session.client()?;
+    let request_id = client.request_id();
+    let message = pb::ReleaseHoldRequest { request_id, id, reason, ..Default::default() };
+    let answer = client.settle(what, async |channel| {
+        retention(channel).release_hold(client.request(message.clone())).await
+    });
+    Ok(Page::line(json::of(&answer.await?.value), format!("hold {id} is released")))
+}
