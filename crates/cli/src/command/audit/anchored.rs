@@ -90,7 +90,9 @@ pub(super) fn file(path: &Path, args: &VerifyArgs, session: &Session) -> Outcome
     let checked = verify_export_with(&mut input, Contiguity::Chain, None, &mut seen);
     let checked = checked.map_err(|error| unreadable(&error))?;
     let Some(begins) = begins else {
-        let why = checked.finding.map_or("it has no record".to_owned(), |bad| shown(&bad.detail));
+        let why = checked
+            .finding
+            .map_or("it has no record".to_owned(), |bad| shown(&bad.detail).into_owned());
         return Err(unreadable(&why));
     };
     let cut = cut_off((begins, checked.head.length), args);
@@ -171,7 +173,7 @@ fn fault_of(mismatch: Mismatch) -> Fault {
 impl Found {
     fn fault(&self) -> Option<Fault> {
         if let Some(Tampering { sequence, kind, detail }) = &self.broken {
-            return Some((kind.label(), *sequence, *sequence, shown(detail)));
+            return Some((kind.label(), *sequence, *sequence, shown(detail).into_owned()));
         }
         let anchoring = self.anchoring.as_ref()?;
         let unanchored = || {

@@ -170,7 +170,7 @@ impl Trust {
             let why = format!("{signer} signed it, who is no agent of cluster {}", one.cluster);
             return Err(distrusted(&why, next));
         }
-        Ok(shown(&signer.to_string()))
+        Ok(shown(&signer.to_string()).into_owned())
     }
 
     /// Returns the warning that goes with `--allow-unsigned`.

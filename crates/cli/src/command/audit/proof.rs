@@ -181,7 +181,7 @@ pub(super) fn verify(file: &Path, trust: &Trust) -> Result<Page, Failure> {
                 let (told, content) = (record.to_proto(), &record.content);
                 data["record"] = json::of(&told);
                 let (at, actor) = (content.at, &content.actor.name);
-                shown(&format!("{at} {actor} {} {}", told.kind, detail_of(&told)))
+                shown(&format!("{at} {actor} {} {}", told.kind, detail_of(&told))).into_owned()
             };
             format!("OK record {sequence} is one of {later}\nhash {hash}\n{what}")
         }

@@ -14,10 +14,10 @@ pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
             let text = format!("the audit store of {name} was altered: {}", node.audit_alteration);
             let next =
                 "holdfast audit search --kind audit.altered; see docs/runbooks/audit-altered.md";
-            findings.push(Finding::warning("audit", shown(&text), next));
+            findings.push(Finding::warning("audit", shown(&text).into_owned(), next));
         }
         if !node.checkpoint_problem.is_empty() {
-            let text = shown(&format!("{name}: {}", node.checkpoint_problem));
+            let text = format!("{name}: {}", shown(&node.checkpoint_problem));
             let next = format!("mend that store, or audit.export in the configuration of {name}");
             findings.push(Finding::warning("audit", text, next));
         }
