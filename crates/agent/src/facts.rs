@@ -234,6 +234,7 @@ impl AgentFacts {
         if let Some(file) = &self.sources.dns_file {
             file.measure();
         }
+        self.sources.certificate.iter().for_each(|certificate| certificate.measure());
         if let Some(expires) = self.certificate_expires() {
             metrics::gauge!("holdfast_certificate_expiry_timestamp_seconds")
                 .set((expires.0 / 1000) as f64);
@@ -326,13 +327,15 @@ fn quorum_part(status: &GroupStatus) -> HealthPart {
 
 fn certificate_part(certificate: &Renewal) -> HealthPart {
     let (expires, ended) = (certificate.expires(), certificate.has_ended());
+    let revoked = certificate.is_revoked();
     let detail = match ended {
+        false if revoked => "it is revoked: make a new one with `holdfast ca renew`".to_owned(),
         false => format!("valid until {expires}"),
         true => format!(
-            "it ended {expires}, and others refuse new connections: make a new one with `holdfast ca issue agent`"
+            "it ended {expires}, and others refuse new connections: make a new one with `holdfast ca renew`"
         ),
     };
-    HealthPart { part: "certificate", ready: !ended, detail }
+    HealthPart { part: "certificate", ready: !ended && !revoked, detail }
 }
 
 /// What an agent says that does not run, and why, while DNS goes on from its last view.

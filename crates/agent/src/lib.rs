@@ -56,9 +56,11 @@ mod released;
 #[path = "../../../tests/released/keys.rs"]
 mod released_keys;
 mod renewal;
+mod replacing;
 mod replicas;
 mod restoring;
 mod retention;
+mod revocations;
 mod run;
 mod seams;
 mod stores;
@@ -73,6 +75,7 @@ mod troubles;
 mod unsealing;
 mod updates;
 mod verify;
+mod welcome;
 mod windows;
 pub mod world;
 
@@ -91,6 +94,7 @@ pub use keyring::{KeySourceError, check_keys};
 pub use pages::write_files;
 pub use privileges::PrivilegeError;
 pub use probe_once::probe_once;
+pub use replacing::replace_files;
 pub use retention::check_retention;
 pub use run::{AgentError, run};
 pub use seams::{SystemClock, SystemEntropy};

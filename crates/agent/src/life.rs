@@ -318,8 +318,8 @@ impl Inside<'_> {
         so_far.lived = true;
         so_far.look_away().await;
         if let Some(tls) = tls.clone() {
-            let token = agent.tasks.cancel_token();
-            agent.tasks.supervise("certificate", move || tls.clone().follow(token.clone()));
+            tls.begin(&agent.tasks, &agent.group);
+            crate::welcome::begin(&agent.tasks, &agent.group);
         }
         let indicators = self.begin_exchanges(&agent, &dns_addresses);
         let facts = AgentFacts::new(Sources {

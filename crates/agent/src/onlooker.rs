@@ -1,7 +1,7 @@
 //! DNS of an agent that does not run, as the address of a listener is taken, a file is missing or a disk has no room: it
 //! follows what the others decide. Without that it would answer dead endpoints for as long as the trouble lasts.
 //!
-//! It takes part in nothing and writes nothing but the mark of a removal. An agent whose certificate has ended follows nobody,
+//! It takes part in nothing and writes nothing but revocations and the mark of a removal. An agent whose certificate has ended follows nobody,
 //! as the others refuse it.
 
 use std::sync::Arc;
@@ -46,8 +46,7 @@ impl Onlooker {
 
     /// Takes new certificates when their files change.
     pub(crate) fn renew(&self, tls: Arc<Renewal>) {
-        let token = self.tasks.cancel_token();
-        self.tasks.supervise("certificate", move || tls.clone().follow(token.clone()));
+        tls.begin(&self.tasks, &self.group);
     }
 
     /// Ends it: the agent runs, or is to end.

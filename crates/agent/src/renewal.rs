@@ -2,14 +2,16 @@
 //! agent trusts.
 //!
 //! Files are looked at by content, so that replaced links are seen. What cannot be used (a pair of which one half is
-//! written, a certificate of another agent, an authority that did not sign it) leaves in use what is, is told, and is tried
-//! again at the next change. Connections that are open go on as they began.
+//! written, a certificate of another agent, an authority that did not sign it) leaves in use what is, and is tried again
+//! at each look. It is told if it lasts. Connections that are open go on as long as their authority is trusted.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use holdfast_consensus::Group;
 use holdfast_core::Timestamp;
 use holdfast_core::seam::Clock;
 use holdfast_wire::tls::{ClientTls, LiveTls, ServerTls, TlsMaterial};
@@ -18,12 +20,14 @@ use tokio_util::sync::CancellationToken;
 use crate::agent::listens;
 use crate::certificate::certificate;
 use crate::config::{AgentConfig, Tls};
+use crate::revocations::{self, Revoked};
+use crate::tasks::Tasks;
 
 /// New files are seen after this time at most.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// What the files hold, or why one cannot be read.
-type Seen = Result<Vec<Vec<u8>>, String>;
+/// What the files hold, or why one cannot be read; and whether that is in use.
+type Seen = (Result<Vec<Vec<u8>>, String>, bool);
 
 /// The certificate in use, and what is wrong with newer files.
 pub(crate) struct Renewal {
@@ -48,7 +52,50 @@ impl Renewal {
     ) -> Arc<Self> {
         let problem = nameless(config, &material);
         let (config, live) = (config.clone(), LiveTls::new(material));
+        live.revoke(Revoked::read(&config.node.data_dir).serials());
         Arc::new(Self { config, clock, live, problem: Mutex::new(problem) })
+    }
+
+    /// Begins to follow the files, and the revocations of a group.
+    pub(crate) fn begin(self: Arc<Self>, tasks: &Tasks, group: &Group) {
+        revocations::begin(tasks, group, self.clone());
+        let token = tasks.cancel_token();
+        tasks.supervise("certificate", move || self.clone().follow(token.clone()));
+    }
+
+    /// Refuses the certificates with these serials, and no others.
+    pub(crate) fn revoke(&self, serials: BTreeSet<String>) {
+        self.live.revoke(serials);
+    }
+
+    /// The serials that are refused.
+    pub(crate) fn revoked(&self) -> Arc<BTreeSet<String>> {
+        self.live.revoked()
+    }
+
+    pub(crate) fn data_dir(&self) -> &Path {
+        &self.config.node.data_dir
+    }
+
+    /// Whether the certificate in use is revoked, as far as this agent has heard.
+    pub(crate) fn is_revoked(&self) -> bool {
+        self.revoked().contains(&self.live.material().certificate().serial)
+    }
+
+    /// Sets the gauges of the authorities and of revocations.
+    pub(crate) fn measure(&self) {
+        let material = self.live.material();
+        let ends = material.authorities().iter().map(|one| (one.ends.0 / 1000) as f64);
+        // Places do not come and go as names would: an authority that has left keeps no series.
+        for (place, ends) in [
+            ("own", (material.signer().ends.0 / 1000) as f64),
+            ("first", ends.clone().fold(f64::MAX, f64::min)),
+            ("last", ends.fold(0.0, f64::max)),
+        ] {
+            metrics::gauge!("holdfast_authority_expiry_timestamp_seconds", "authority" => place)
+                .set(ends);
+        }
+        metrics::gauge!("holdfast_certificates_revoked").set(self.revoked().len() as f64);
     }
 
     pub(crate) fn server(&self) -> ServerTls {
@@ -76,11 +123,13 @@ impl Renewal {
 
     /// What is wrong with the certificate in use, or with newer files.
     pub(crate) fn problem(&self) -> Option<String> {
-        self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        let problem = self.problem.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let revoked = "its certificate is revoked: make a new one with `holdfast ca renew`";
+        problem.or_else(|| self.is_revoked().then(|| revoked.to_owned()))
     }
 
     /// Looks at the files until cancelled.
-    pub(crate) async fn follow(self: Arc<Self>, cancel: CancellationToken) {
+    async fn follow(self: Arc<Self>, cancel: CancellationToken) {
         let mut seen = None;
         while cancel.run_until_cancelled(tokio::time::sleep(LOOK_EVERY)).await.is_some() {
             let (itself, before) = (self.clone(), seen.clone());
@@ -92,11 +141,16 @@ impl Renewal {
     /// Takes over what the files hold if that is new and right; returns what was seen.
     fn look(&self, before: Option<Seen>) -> Option<Seen> {
         let Tls::Mutual { cert, key, ca, .. } = &self.config.tls else { return before };
-        let seen = [cert, key, ca].into_iter().map(|file| read(file)).collect();
-        if before.as_ref() == Some(&seen) {
+        let seen: Result<Vec<_>, _> = [cert, key, ca].into_iter().map(|file| read(file)).collect();
+        let (now, lasts) =
+            (self.clock.now(), before.as_ref().is_some_and(|(files, _)| *files == seen));
+        let has_ended = self.live.material().authorities().iter().any(|one| one.ends < now);
+        if lasts && !has_ended && before.as_ref().is_some_and(|(_, is_used)| *is_used) {
             return before;
         }
-        let problem = match certificate(&self.config, self.clock.now()) {
+        let loaded = certificate(&self.config, now);
+        let is_used = loaded.is_ok();
+        let problem = match loaded {
             Ok(Some(material)) => {
                 if !material.is_same(&self.live.material()) {
                     tracing::info!(expires = %material.expires(), "new certificate files are in use");
@@ -105,13 +159,18 @@ impl Renewal {
                 nameless(&self.config, &material)
             }
             Ok(None) => None,
+            // The other half of a pair may be on its way.
+            Err(_) if !lasts => return Some((seen, false)),
             Err(error) => {
-                tracing::warn!(%error, "the new certificate files cannot be used; the old certificate stays in use");
-                Some(format!("it goes on with its old certificate: {error}"))
+                let problem = Some(format!("it goes on with its old certificate: {error}"));
+                if self.problem() != problem {
+                    tracing::warn!(%error, "the new certificate files cannot be used; the old certificate stays in use");
+                }
+                problem
             }
         };
         *self.problem.lock().unwrap_or_else(PoisonError::into_inner) = problem;
-        Some(seen)
+        Some((seen, is_used))
     }
 }
 
@@ -201,10 +260,12 @@ mod tests {
 
         files.issue("a2", 7);
         let seen = renewal.look(seen);
+        assert_eq!(renewal.problem(), None, "more may be written");
+        let seen = renewal.look(seen);
         assert_eq!(renewal.expires(), second, "the old one stays in use");
         assert!(renewal.problem().is_some_and(|why| why.contains("names agent a2")));
         std::fs::remove_file(files.dir.path().join("key.pem")).expect("it is there");
-        let seen = renewal.look(seen);
+        let seen = renewal.look(renewal.look(seen));
         assert!(renewal.problem().is_some_and(|why| why.contains("key.pem")));
 
         files.issue_at([127, 0, 0, 9], "a1", 8);

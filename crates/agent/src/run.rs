@@ -408,6 +408,12 @@ impl NodeFacts for AgentFacts {
         self.indicators().problem(slo)
     }
 
+    fn for_newcomer(&self, address: std::net::IpAddr) -> holdfast_api::Newcomer {
+        let own = crate::agent::listens(self.config())
+            .and_then(|at| at.peer.parse::<std::net::SocketAddr>().ok());
+        self.config().shared.for_newcomer(own.map(|own| own.ip()), address)
+    }
+
     fn manual(&self) -> Option<String> {
         self.config().cluster.manual.clone()
     }

@@ -40,10 +40,11 @@ const REPEAT_EVERY: Duration = Duration::from_secs(600);
 const PATIENCE: Duration = Duration::from_secs(10);
 
 const DAY: Duration = Duration::from_secs(86_400);
-/// Time before the end of a certificate from which people are warned.
-const CERTIFICATE_WARNING: Duration = Duration::from_secs(14 * DAY.as_secs());
-/// Time before the end of a certificate from which they must act soon.
-const CERTIFICATE_ERROR: Duration = Duration::from_secs(3 * DAY.as_secs());
+/// Days before the end of a certificate from which its alert has each severity.
+const CERTIFICATE_STAGES: [(u32, Severity); 4] =
+    [(1, Severity::Critical), (7, Severity::Error), (14, Severity::Warning), (30, Severity::Info)];
+/// The same before logic version 14. The check of plans goes by the severity, so all agents change at once.
+const EARLIER_STAGES: [(u32, Severity); 2] = [(3, Severity::Error), (14, Severity::Warning)];
 /// Largest difference between an agent's clock and the group's time that is no trouble.
 ///
 /// The group's time may differ from all clocks for a while, but seldom by as much.
@@ -52,8 +53,8 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 /// Health of an agent, as it sees itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Health {
-    /// Time until the end of the certificate; `None` without one.
-    certificate_left: Option<Duration>,
+    /// Severity of the certificate's end, if that is near.
+    certificate: Option<Severity>,
     /// The audit store takes no records.
     audit_halted: bool,
     /// The audit store was found altered a short while ago.
@@ -108,7 +109,9 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
     let (view, fires) = (group.view().borrow().clone(), quorum_alert_fires(group));
     let status = group.status().borrow().clone();
     Health {
-        certificate_left: facts.certificate_expires().map(|ends| ends.since(now)),
+        certificate: facts
+            .certificate_expires()
+            .and_then(|ends| severity_of_end(ends.since(now), group.logic_version())),
         audit_halted: facts.audit_halted(),
         audit_altered: group.logic_version() >= Attestation::FROM
             && crate::alterations::latest(&facts.replicas().audit, now).is_some(),
@@ -121,6 +124,12 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
     }
 }
 
+fn severity_of_end(left: Duration, logic_version: u32) -> Option<Severity> {
+    let is_new = logic_version >= holdfast_core::credentials::Credentials::FROM;
+    let stages: &[(u32, Severity)] = if is_new { &CERTIFICATE_STAGES } else { &EARLIER_STAGES };
+    stages.iter().find(|(days, _)| left < DAY * *days).map(|(_, severity)| *severity)
+}
+
 fn quorum_alert_fires(group: &Group) -> bool {
     let key = AlertKey::new(AgentTrouble::Quorum.family().label(), "cluster");
     let view = group.view().borrow().clone();
@@ -130,13 +139,8 @@ fn quorum_alert_fires(group: &Group) -> bool {
 impl Health {
     /// Returns the conditions that hold, given how far the clock is off.
     fn conditions(self, clock_off: Duration) -> Vec<AgentCondition> {
-        let certificate = self.certificate_left.and_then(|left| match left {
-            _ if left < CERTIFICATE_ERROR => Some(Severity::Error),
-            _ if left < CERTIFICATE_WARNING => Some(Severity::Warning),
-            _ => None,
-        });
         let all = [
-            (AgentTrouble::Certificate, certificate),
+            (AgentTrouble::Certificate, self.certificate),
             (AgentTrouble::Clock, (clock_off > CLOCK_TOLERANCE).then_some(Severity::Warning)),
             (AgentTrouble::AuditStore, self.audit_halted.then_some(Severity::Error)),
             (AgentTrouble::Disk, self.disk_full.then_some(Severity::Warning)),
@@ -314,13 +318,20 @@ mod tests {
 
     #[test]
     fn each_trouble_has_its_condition_and_a_healthy_agent_none() {
-        let healthy = Health { certificate_left: Some(CERTIFICATE_WARNING), ..Health::default() };
+        let healthy = Health { certificate: severity_of_end(DAY * 30, 14), ..Health::default() };
         assert_eq!(healthy.conditions(CLOCK_TOLERANCE), []);
-        let ends = |left| Health { certificate_left: Some(left), ..healthy };
+        let ends = |days: u32, rules| Health {
+            certificate: severity_of_end(DAY * days, rules),
+            ..healthy
+        };
         let (warning, error) = (Severity::Warning, Severity::Error);
         for (found, trouble, severity) in [
-            (ends(CERTIFICATE_ERROR), AgentTrouble::Certificate, warning),
-            (ends(Duration::ZERO), AgentTrouble::Certificate, error),
+            (ends(3, 13), AgentTrouble::Certificate, warning),
+            (ends(0, 13), AgentTrouble::Certificate, error),
+            (ends(29, 14), AgentTrouble::Certificate, Severity::Info),
+            (ends(13, 14), AgentTrouble::Certificate, warning),
+            (ends(6, 14), AgentTrouble::Certificate, error),
+            (ends(0, 14), AgentTrouble::Certificate, Severity::Critical),
             (Health { audit_halted: true, ..healthy }, AgentTrouble::AuditStore, error),
             (Health { audit_altered: true, ..healthy }, AgentTrouble::AuditAltered, error),
             (Health { disk_full: true, ..healthy }, AgentTrouble::Disk, warning),

@@ -26,6 +26,7 @@ use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::backup_service_client::BackupServiceClient;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
+use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
 use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
 use holdfast_wire::pb::v1::drill_service_client::DrillServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
@@ -41,6 +42,7 @@ use holdfast_wire::pb::v1::retention_service_client::RetentionServiceClient;
 use holdfast_wire::pb::v1::secret_service_client::SecretServiceClient;
 use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
+use holdfast_wire::tls::TlsMaterial;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::Instant;
@@ -119,7 +121,22 @@ pub(crate) struct Client {
 #[derive(Debug, Clone)]
 struct Member {
     address: String,
-    channel: Channel,
+    /// The connection, and the certificate that it shows.
+    line: Arc<Mutex<(Channel, Option<Arc<TlsMaterial>>)>>,
+}
+
+impl Member {
+    /// Its connection, which is a new one after the certificate's files have changed.
+    fn channel(&self, security: &Security) -> Channel {
+        let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
+        if let (Some(shown), Some(newest)) = (&line.1, security.material())
+            && !Arc::ptr_eq(shown, &newest)
+            && let Ok(endpoint) = endpoint(&self.address, Some(&newest))
+        {
+            *line = (endpoint.connect_lazy(), Some(newest));
+        }
+        line.0.clone()
+    }
 }
 
 /// An answer, and when it was given.
@@ -156,6 +173,7 @@ stubs! {
     authorizations: AuthorizationServiceClient;
     backups: BackupServiceClient;
     cluster: ClusterServiceClient;
+    credentials: CredentialServiceClient;
     dns: DnsServiceClient;
     alerts: AlertServiceClient;
     hooks: HookServiceClient;
@@ -177,8 +195,12 @@ impl Client {
             .members
             .iter()
             .map(|address| {
-                let channel = endpoint(address, &connection.security)?.connect_lazy();
-                Ok(Member { address: address.clone(), channel })
+                let shown = connection.security.material();
+                let channel = endpoint(address, shown.as_deref())?.connect_lazy();
+                Ok(Member {
+                    address: address.clone(),
+                    line: Arc::new(Mutex::new((channel, shown))),
+                })
             })
             .collect::<Result<Vec<_>, Failure>>()?;
         let deadline = Mutex::new(Instant::now() + timeout);
@@ -410,7 +432,9 @@ impl Client {
         let member = &self.members[place];
         let limit = self.attempt_limit(left);
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
-        let said = tokio::time::timeout(limit, attempt(member.channel.clone())).await.ok();
+        let said = tokio::time::timeout(limit, attempt(member.channel(&self.connection.security)))
+            .await
+            .ok();
         let speaks_tls = match &said {
             Some(Ok(_)) => false,
             Some(Err(status)) => self.needs_tls(&member.address, Some(status)).await,
@@ -508,7 +532,7 @@ impl Client {
         };
         let next = match &self.connection.security {
             Security::Mutual(_) if any(&[ENDED_CERTIFICATE]) => {
-                "the agents' certificates have ended: make new ones with holdfast ca issue agent, in the place of the old"
+                "the agents' certificates have ended: make new ones with holdfast ca renew --all, and copy them over the old"
             }
             Security::Mutual(_) if any(&["certificate", "handshake", "Certificate"]) => {
                 "check that --ca, --cert and --key are of the cluster's own authority"
@@ -626,24 +650,21 @@ fn may_have_acted(status: &Status) -> bool {
     }
 }
 
-fn endpoint(address: &str, security: &Security) -> Result<Endpoint, Failure> {
+fn endpoint(address: &str, shown: Option<&TlsMaterial>) -> Result<Endpoint, Failure> {
     let unusable = |error: tonic::transport::Error| {
         let cause = error.source().map_or_else(String::new, |cause| format!(": {cause}"));
         Failure::usage(format!("cannot use the endpoint {address}: {error}{cause}"))
     };
-    let scheme = match security {
-        Security::Mutual(_) => "https",
-        Security::Plaintext => "http",
-    };
+    let scheme = if shown.is_some() { "https" } else { "http" };
     let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"))
         .map_err(unusable)?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEP_ALIVE_INTERVAL)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
-    match security {
-        Security::Mutual(material) => endpoint.tls_config(material.client(None)).map_err(unusable),
-        Security::Plaintext => Ok(endpoint),
+    match shown {
+        Some(material) => endpoint.tls_config(material.client(None)).map_err(unusable),
+        None => Ok(endpoint),
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use holdfast_agent::config::mistakes;
 use holdfast_core::Timestamp;
@@ -12,6 +13,7 @@ use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use serde::Deserialize;
 
 use crate::failure::Failure;
+use crate::following::Following;
 use crate::options::Options;
 use crate::saved;
 
@@ -67,9 +69,19 @@ impl ContextTls {
 #[derive(Debug, Clone)]
 pub(crate) enum Security {
     /// Mutual TLS.
-    Mutual(Box<TlsMaterial>),
+    Mutual(Arc<Following>),
     /// Nobody proves anything; on loopback only.
     Plaintext,
+}
+
+impl Security {
+    /// The certificate that new connections show; `None` in plaintext.
+    pub(crate) fn material(&self) -> Option<Arc<TlsMaterial>> {
+        match self {
+            Self::Mutual(following) => Some(following.material()),
+            Self::Plaintext => None,
+        }
+    }
 }
 
 /// Whom to ask, and how.
@@ -178,9 +190,9 @@ fn mutual(tls: ContextTls, now: Timestamp) -> Result<Security, Failure> {
             "make one with `holdfast ca issue user NAME`, or add --plaintext for an agent on loopback without TLS",
         ));
     };
-    let material = TlsMaterial::load(&TlsFiles { cert, key, ca: vec![ca] }, now)
+    let material = Following::begin(TlsFiles { cert, key, ca: vec![ca] }, now)
         .map_err(|error| Failure::error(error.to_string()))?;
-    Ok(Security::Mutual(Box::new(material)))
+    Ok(Security::Mutual(material))
 }
 
 fn listed(missing: &[&str]) -> String {

@@ -14,6 +14,7 @@ mod durable;
 mod events;
 mod exit;
 mod failure;
+mod following;
 mod manifest;
 mod number;
 mod options;

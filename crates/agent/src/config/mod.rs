@@ -21,6 +21,7 @@ mod propagation;
 mod raw;
 pub mod saved;
 mod series;
+mod shared;
 mod sockets;
 mod store;
 
@@ -43,6 +44,7 @@ pub use duration::{format_duration, parse_duration};
 pub use hooks::{HookCommand, HookCommands};
 pub use key_command::KeyCommand;
 pub use series::SeriesLimits;
+pub use shared::SharedConfig;
 
 /// A checked configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -79,6 +81,8 @@ pub struct AgentConfig {
     pub hooks: HookCommands,
     /// Its part in the schedule of backups, if it has one.
     pub backup: Option<BackupConfig>,
+    /// What agents that join take over; empty unless it was read from a file.
+    pub shared: SharedConfig,
     /// Whose orders it follows without a quorum.
     pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
 }
@@ -290,7 +294,7 @@ impl AgentConfig {
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
         let text = saved::read(path)
             .map_err(|source| ConfigError::Unreadable { path: path.into(), source })?;
-        Self::parse(&text, path)
+        Ok(Self { shared: SharedConfig::of(&text), ..Self::parse(&text, path)? })
     }
 
     /// Checks a text that stands in `path`.

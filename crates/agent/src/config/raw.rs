@@ -251,6 +251,7 @@ impl Raw {
             max_reply_without_cookie: self.dns.max_reply_without_cookie,
         };
         let config = AgentConfig {
+            shared: super::SharedConfig::default(),
             node: self.node.check(base, &cluster)?,
             raft: self.raft.check(&cluster.members)?,
             probe: self.probe.check()?,

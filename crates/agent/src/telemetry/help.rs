@@ -20,6 +20,8 @@ pub(super) fn describe() {
         ("holdfast_services_undecidable", "Services whose failure the group could not decide"),
         ("holdfast_zone_copies_failing", "Copied zones that no primary has renewed for long"),
         ("holdfast_certificate_expiry_timestamp_seconds", "End of the agent's certificate"),
+        ("holdfast_authority_expiry_timestamp_seconds", "End of a trusted authority"),
+        ("holdfast_certificates_revoked", "Revoked certificates that the agent refuses"),
         ("holdfast_data_disk_free_bytes", "Free space on the disk of the data directory"),
         ("holdfast_data_disk_size_bytes", "Size of the disk of the data directory"),
         ("holdfast_audit_divergent_peers", "Agents whose audit chain differs from this agent's"),

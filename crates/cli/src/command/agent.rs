@@ -1,7 +1,9 @@
 //! `holdfast agent --config FILE`: runs an agent until it is told to stop.
 
+mod join;
+
 use std::error::Error;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_agent::{Start, telemetry};
@@ -12,23 +14,46 @@ use crate::command::check_config;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output;
-use crate::session::Outcome;
+use crate::session::{Outcome, Session};
 
 /// Arguments of `agent`.
 #[derive(Debug, clap::Args)]
+#[command(subcommand_negates_reqs = true)]
 pub(crate) struct Args {
+    #[command(subcommand)]
+    command: Option<Below>,
     /// The agent's configuration file in TOML.
-    #[arg(long, short, value_name = "FILE")]
-    config: PathBuf,
+    #[arg(long, short, value_name = "FILE", required = true)]
+    config: Option<PathBuf>,
     /// Replace the running agent of this data directory without a lost DNS answer; if none runs, start as usual.
     #[arg(long)]
     replace: bool,
 }
 
+/// Commands of `agent`.
+#[derive(Debug, clap::Subcommand)]
+enum Below {
+    /// Get certificate, keys and configuration of a new agent for a token.
+    Join(join::Args),
+}
+
+/// Runs an agent, or prepares a new one.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    match (args.command, args.config) {
+        (None, Some(file)) => serve(&file, args.replace).await,
+        (Some(Below::Join(join)), None) if !args.replace => {
+            let file = join::run(&join, session).await?;
+            if join.start { serve(&file, false).await } else { Ok(Exit::Success) }
+        }
+        _ => Err(Failure::usage("`agent join` writes a new configuration")
+            .next("leave out --config and --replace, and name its directory with --dir")),
+    }
+}
+
 /// Runs an agent until it is told to stop or another one has taken its place. SIGTERM and SIGINT stop it in good order; a second one ends the process at once.
-pub(crate) async fn run(args: Args) -> Outcome {
-    let config = check_config::read(&args.config)?;
-    let unusable = |error| Failure::error(format!("{}: {error}", args.config.display()));
+async fn serve(file: &Path, replace: bool) -> Outcome {
+    let config = check_config::read(file)?;
+    let unusable = |error| Failure::error(format!("{}: {error}", file.display()));
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
     telemetry::start_metrics().map_err(unusable)?;
     let shutdown = CancellationToken::new();
@@ -41,7 +66,7 @@ pub(crate) async fn run(args: Args) -> Outcome {
     };
     // A task of its own, because an agent whose disk hangs may block this one.
     tokio::spawn(signals.heed(shutdown.clone()));
-    let start = if args.replace { Start::Replace } else { Start::Alone };
+    let start = if replace { Start::Replace } else { Start::Alone };
     let ended = holdfast_agent::run(config, start, shutdown).await;
     ended.map(|()| Exit::Success).map_err(|error| Failure::error(chain(&error)))
 }

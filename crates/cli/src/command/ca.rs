@@ -1,11 +1,20 @@
-//! `holdfast ca …`: a certificate authority for people without a PKI, kept as two files in a directory.
+//! `holdfast ca …`: a certificate authority for people without a PKI, kept in a directory ([`store`]).
 //!
-//! Keys are readable by their owner alone, and no file is ever overwritten. What is told as written outlasts a power
+//! Keys are readable by their owner alone, and only `renew` and `rotate` replace files. What is told as written outlasts a power
 //! cut: without its key an authority issues nothing more.
+
+mod list;
+mod obstacles;
+pub(crate) mod renew;
+mod revoke;
+mod rotate;
+pub(crate) mod store;
+mod usage;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use futures_util::FutureExt as _;
 use holdfast_core::pem;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
 use serde_json::json;
@@ -21,7 +30,9 @@ use crate::session::{Outcome, Session};
 /// Mode of files with keys: the owner reads and writes.
 pub(crate) const KEY_MODE: u32 = 0o600;
 /// Mode of files with certificates.
-const CERT_MODE: u32 = 0o644;
+pub(crate) const CERT_MODE: u32 = 0o644;
+/// Days for which a certificate is valid where nobody says.
+pub(crate) const DAYS: u32 = 365;
 
 /// Commands of `ca`.
 #[derive(Debug, clap::Subcommand)]
@@ -30,6 +41,14 @@ pub(crate) enum Args {
     Init(InitArgs),
     /// Make a certificate and its private key: NAME.pem and NAME.key.
     Issue(IssueArgs),
+    /// Replace certificates by new ones for the same holders, also expired ones.
+    Renew(renew::Args),
+    /// Replace the authority and every certificate, in four steps.
+    Rotate(rotate::Args),
+    /// Have the cluster refuse certificates from now on.
+    Revoke(revoke::Args),
+    /// Show certificates, revocations and open join tokens.
+    List(list::Args),
 }
 
 /// Arguments of `ca init`.
@@ -70,7 +89,7 @@ pub(crate) struct IssueArgs {
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
     /// Number of days for which the certificate is valid.
-    #[arg(long, default_value_t = 365, value_name = "DAYS")]
+    #[arg(long, default_value_t = DAYS, value_name = "DAYS")]
     days: u32,
 }
 
@@ -96,10 +115,14 @@ impl From<RoleArg> for CertificateRole {
 }
 
 /// Runs a command about certificates.
-pub(crate) fn run(args: Args, session: &Session) -> Outcome {
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let page = match args {
         Args::Init(args) => init(&args)?,
         Args::Issue(args) => issue(args)?,
+        Args::Renew(args) => renew::run(&args)?,
+        Args::Rotate(args) => rotate::run(&args, session).boxed_local().await?,
+        Args::Revoke(args) => revoke::run(&args, session).boxed_local().await?,
+        Args::List(args) => list::run(&args, session).boxed_local().await?,
     };
     session.out.page(&page)?;
     Ok(Exit::Success)
@@ -174,7 +197,8 @@ fn issue(args: IssueArgs) -> Result<Page, Failure> {
     Ok(Page::line(data, text))
 }
 
-fn load(dir: &Path) -> Result<Authority, Failure> {
+/// The authority of a directory that signs. Errors: its files are not usable.
+pub(crate) fn load(dir: &Path) -> Result<Authority, Failure> {
     let read = |name: &str, why_not: fn(&[u8]) -> &'static str, next: &str| {
         let path = dir.join(name);
         saved::pem(&path, why_not).map_err(|error| {
@@ -202,7 +226,7 @@ fn write_pair(cert: (&Path, &str), key: (&Path, &str)) -> Result<(), Failure> {
                 "{} exists and is not overwritten",
                 path.display()
             ))
-            .next("move it away, or name another directory"));
+            .next("move it away, or name another directory; `holdfast ca renew` replaces a certificate"));
         }
     }
     write(key, KEY_MODE)?;

@@ -3,6 +3,7 @@
 mod change;
 mod members;
 mod status;
+mod token;
 
 use futures_util::FutureExt as _;
 
@@ -21,6 +22,8 @@ pub(crate) enum Args {
     Members,
     /// Add an agent as a learner, which receives the log and does not vote.
     Add(change::AddArgs),
+    /// Make a one-time token by which a machine joins: see `holdfast agent join`.
+    Token(token::Args),
     /// Give a learner a vote.
     Promote(change::MemberArgs),
     /// Remove a member from the cluster.
@@ -44,6 +47,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Members => members::run(session).await,
         // The futures are boxed so that the largest of them does not size all.
         Args::Add(args) => change::add(args, session).boxed_local().await,
+        Args::Token(args) => token::run(&args, session).boxed_local().await,
         Args::Promote(args) => change::promote(&args, session).boxed_local().await,
         Args::Remove(args) => change::remove(&args, session).boxed_local().await,
         Args::Update(args) => change::update(&args, session).boxed_local().await,

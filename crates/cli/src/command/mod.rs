@@ -77,9 +77,9 @@ pub(crate) async fn run(cli: Cli) -> Result<ExitCode, Failure> {
     let session = Session::new(cli.options);
     let exit = match cli.command {
         Command::Demo(args) => demo::run(&args, &session).await,
-        Command::Agent(args) => agent::run(args).await,
+        Command::Agent(args) => agent::run(args, &session).await,
         Command::CheckConfig(args) => check_config::run(&args, &session),
-        Command::Ca(args) => ca::run(args, &session),
+        Command::Ca(args) => ca::run(args, &session).await,
         Command::Secret(args) => secret::run(args, &session).await,
         Command::Status(args) => status::run(&args, &session).await,
         Command::Ui(args) => ui::run(&args, &session).await,

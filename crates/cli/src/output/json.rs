@@ -74,6 +74,7 @@ named!(
     DumpAnswersResponse,
     ExplainServiceResponse,
     GetAlertResponse,
+    OpenToken,
     CheckPlansResponse,
     GetRunResponse,
     ListRunsResponse,

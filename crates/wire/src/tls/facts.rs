@@ -24,6 +24,8 @@ pub struct CertificateFacts {
     pub holder: String,
     /// Whom it names; `None` for an authority.
     pub identity: Option<Identity>,
+    /// Its beginning.
+    pub begins: Timestamp,
     /// Its end.
     pub ends: Timestamp,
     /// Its public key in DER.
@@ -41,14 +43,16 @@ impl CertificateFacts {
             Some(identity) => Identity { cluster: None, ..identity.clone() }.to_string(),
             None => name.map_or_else(|| parsed.subject().to_string(), str::to_owned),
         };
-        let seconds = u64::try_from(parsed.validity().not_after.timestamp()).unwrap_or(0);
+        let stamp =
+            |seconds: i64| Timestamp(u64::try_from(seconds).unwrap_or(0).saturating_mul(1000));
         let serial = HEXLOWER.encode(parsed.raw_serial());
         Some(Self {
             serial: canonical_serial(&serial).unwrap_or(serial),
             fingerprint: Hash::of(der),
             holder,
             identity,
-            ends: Timestamp(seconds.saturating_mul(1000)),
+            begins: stamp(parsed.validity().not_before.timestamp()),
+            ends: stamp(parsed.validity().not_after.timestamp()),
             public_key: parsed.public_key().raw.to_vec(),
             der: der.to_vec(),
         })

@@ -56,6 +56,7 @@ fn meant(base: &Path) -> AgentConfig {
     };
     let second = Duration::from_secs(1);
     AgentConfig {
+        shared: SharedConfig::default(),
         node: Node {
             id: AgentId(1),
             name: of("eu-1"),

@@ -17,10 +17,6 @@ use crate::survey::{Margin, Member, Survey, dismissal};
 use crate::words;
 
 const DAY_MS: u64 = 86_400_000;
-/// A certificate that ends sooner is a warning.
-const CERTIFICATE_WARNING_MS: u64 = 30 * DAY_MS;
-/// A certificate that ends sooner is bad.
-const CERTIFICATE_BAD_MS: u64 = 7 * DAY_MS;
 /// A replica that is further behind is a warning.
 const LAG_WARNING: u64 = 1_000;
 /// A clock that is further off is a warning, in milliseconds.
@@ -366,17 +362,8 @@ pub(super) fn certificates(survey: &Survey, now: u64) -> Vec<Finding> {
 
 /// Does a certificate end soon?
 pub(super) fn certificate(whose: &str, ends: Option<u64>, now: u64) -> Option<Finding> {
-    let left = ends?.saturating_sub(now);
-    let text = match left {
-        0 => format!("{whose} has expired"),
-        _ => format!("{whose} ends in {}", words::duration(left)),
-    };
-    let next = "make a new one with holdfast ca issue, and put it in the place of the old one";
-    match left {
-        CERTIFICATE_WARNING_MS.. => None,
-        CERTIFICATE_BAD_MS.. => Some(Finding::warning("certificates", text, next)),
-        _ => Some(Finding::bad("certificates", text, next)),
-    }
+    let remedy = "holdfast ca renew, and copy the new files over the old ones";
+    super::expiry::ending(whose, ends?.saturating_sub(now), remedy)
 }
 
 /// Is the audit chain of every member intact?

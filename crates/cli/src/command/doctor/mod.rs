@@ -11,6 +11,7 @@ mod checks;
 mod coverage;
 mod dns;
 mod evidence;
+mod expiry;
 mod hearing;
 mod indicators;
 mod newcomers;
@@ -29,7 +30,6 @@ use serde_json::{Value, json};
 
 use crate::clock;
 use crate::command::{safety, zone};
-use crate::context::Security;
 use crate::exit::Exit;
 use crate::output::{Cell, Column, Page, Table, Tone};
 use crate::session::{Outcome, Session};
@@ -143,7 +143,8 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(access::judge(&mut session.client()?).await);
     findings.extend(checks::clocks(&survey, now.0));
     findings.extend(checks::certificates(&survey, now.0));
-    if let Security::Mutual(material) = &client.connection().security {
+    findings.extend(expiry::authorities(&survey, now.0));
+    if let Some(material) = client.connection().security.material() {
         findings.extend(checks::certificate(
             "your own certificate",
             Some(material.expires().0),

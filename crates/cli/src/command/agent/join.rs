@@ -1,0 +1,272 @@
+//! `holdfast agent join`: redeems a token, and writes all that a new agent needs.
+//!
+//! The machine first stores a secret of its own, the claim. The cluster binds the token to it, so a
+//! run that died can be repeated here, and nowhere else. The configuration is written last. The
+//! leader adds the agent as soon as it runs.
+
+use std::io::Read as _;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use holdfast_agent::AgentConfig;
+use holdfast_core::credentials::Invitation;
+use holdfast_core::hash::Hash;
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::internal::v1::JoinGrant;
+use holdfast_wire::tls::{TlsMaterial, redeem_token};
+use holdfast_wire::token::{JoinSecret, random_bytes};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use toml::{Table, Value};
+
+use crate::command::ca::renew::facts_of;
+use crate::command::ca::store::{Store, put};
+use crate::command::ca::{CERT_MODE, KEY_MODE};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::Page;
+use crate::session::Session;
+use crate::{clock, durable, saved};
+
+/// Name of the configuration in the directory.
+const CONFIG: &str = "holdfast.toml";
+/// Name of the machine's secret, while a join is under way.
+const CLAIM: &str = "join.claim";
+/// Most bytes that are read as a token.
+const LONGEST_TOKEN: u64 = 4096;
+/// Pause before the agents are asked again.
+const ROUND_PAUSE: Duration = Duration::from_secs(1);
+
+/// Arguments of `agent join`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// API address of an agent of the cluster; more are asked one after the other.
+    #[arg(value_name = "IP:PORT", required = true)]
+    addresses: Vec<String>,
+    /// File with the token from `holdfast cluster token`; - is standard input.
+    #[arg(long, value_name = "FILE")]
+    token_file: PathBuf,
+    /// Directory for holdfast.toml, certificates and keys.
+    #[arg(long, default_value = "/etc/holdfast", value_name = "DIR")]
+    dir: PathBuf,
+    /// Data directory of the new agent.
+    #[arg(long, default_value = "/var/lib/holdfast", value_name = "DIR")]
+    data_dir: PathBuf,
+    /// Address at which it answers DNS; may be given again [default: its own, at the other agent's port].
+    #[arg(long, value_name = "IP:PORT")]
+    dns: Vec<SocketAddr>,
+    /// Address for metrics and readiness [default: as the other agent's].
+    #[arg(long, value_name = "IP:PORT")]
+    http: Option<SocketAddr>,
+    /// Run the agent at once.
+    #[arg(long)]
+    pub(super) start: bool,
+}
+
+/// Joins, and returns the file of the configuration.
+pub(super) async fn run(args: &Args, session: &Session) -> Result<PathBuf, Failure> {
+    let addresses: Vec<SocketAddr> =
+        args.addresses.iter().map(|one| address(one)).collect::<Result<_, _>>()?;
+    let token = read_token(&args.token_file)?;
+    let (config, claim_file) = (args.dir.join(CONFIG), args.dir.join(CLAIM));
+    let is_repeated = claim_file.exists();
+    if !is_repeated {
+        check_place(args)?;
+    }
+    let claim = claim(&claim_file)?;
+    let _lock = Store(&args.dir).lock()?;
+    let grant = redeem(&addresses, (&token, &claim), session).await.inspect_err(|failure| {
+        // Where an agent may have taken the claim, only this secret can finish the join.
+        if !is_repeated && !failure.is_open() {
+            let _ = std::fs::remove_file(&claim_file);
+        }
+    })?;
+    let page = install(args, &token, &grant)?;
+    std::fs::remove_file(&claim_file).map_err(|error| {
+        Failure::error(format!("cannot remove {}: {error}", claim_file.display()))
+    })?;
+    session.out.page(&page)?;
+    Ok(config)
+}
+
+fn address(text: &str) -> Result<SocketAddr, Failure> {
+    text.parse().map_err(|_| match text.contains("hfj1.") {
+        true => Failure::usage(
+            "a token is no argument, because every user of the machine can read those",
+        )
+        .next("make a new token, and give it with --token-file"),
+        false => Failure::usage(format!("{text:.60?} is not IP:PORT"))
+            .next("name an agent's listen.api, such as 10.0.0.1:7444"),
+    })
+}
+
+fn read_token(file: &Path) -> Result<JoinSecret, Failure> {
+    let next = "give the file that `holdfast cluster token` wrote, or - for standard input";
+    let name = file.to_string_lossy();
+    if name.contains("hfj1.") {
+        return Err(Failure::usage("--token-file takes a file, and not the token").next(next));
+    }
+    let mut bytes = Vec::new();
+    let read = match &*name {
+        "-" => std::io::stdin().take(LONGEST_TOKEN).read_to_end(&mut bytes),
+        _ => std::fs::File::open(file)
+            .and_then(|file| file.take(LONGEST_TOKEN).read_to_end(&mut bytes)),
+    };
+    let name = if name == "-" { "standard input".into() } else { name };
+    let refused = |why: String| Failure::error(format!("{name} has no token: {why}")).next(next);
+    read.map_err(|error| refused(error.to_string()))?;
+    let text = saved::text(bytes).map_err(refused)?;
+    JoinSecret::parse(&text).map_err(|why| refused(why.to_owned()))
+}
+
+/// Errors: the machine has an agent, or files that a join would replace.
+fn check_place(args: &Args) -> Result<(), Failure> {
+    let own =
+        [CONFIG, "agent.pem", "agent.key", "ca.pem", "seal.key"].map(|name| args.dir.join(name));
+    if let Some(file) = own.iter().find(|file| file.exists()) {
+        return Err(Failure::error(format!("{} exists and is not overwritten", file.display())).next(
+            "if this machine has joined, start its agent; else move the file away, or name another --dir",
+        ));
+    }
+    if args.data_dir.join("raft").exists() {
+        return Err(Failure::error(format!(
+            "{} has the data of an agent",
+            args.data_dir.display()
+        ))
+        .next("empty it if that agent is no member any more, or name another --data-dir"));
+    }
+    Ok(())
+}
+
+/// The secret of this machine, which is on disk before anybody hears it.
+fn claim(file: &Path) -> Result<[u8; 32], Failure> {
+    let unusable = |error| Failure::error(format!("cannot keep {}: {error}", file.display()));
+    if file.metadata().is_ok_and(|found| found.len() == 0) {
+        // A run that died as it wrote has told nobody.
+        std::fs::remove_file(file).map_err(unusable)?;
+    }
+    if !file.exists() {
+        let secret: [u8; 32] =
+            random_bytes().ok_or_else(|| Failure::error("the system gives no random numbers"))?;
+        durable::write_new(file, &secret, KEY_MODE).map_err(unusable)?;
+    }
+    Ok(Hash::of(&std::fs::read(file).map_err(unusable)?).0)
+}
+
+async fn redeem(
+    addresses: &[SocketAddr],
+    (token, claim): (&JoinSecret, &[u8; 32]),
+    session: &Session,
+) -> Result<JoinGrant, Failure> {
+    let until = Instant::now() + session.options.patience();
+    let mut is_open = false;
+    loop {
+        let mut refusals = Vec::new();
+        for address in addresses {
+            match redeem_token(*address, token, claim).await {
+                Ok(grant) => return Ok(grant),
+                Err(refusal) => refusals.push(refusal),
+            }
+        }
+        let again = refusals.iter().all(|refusal| refusal.again);
+        is_open |= refusals.iter().any(|refusal| refusal.again);
+        if !again || Instant::now() + ROUND_PAUSE >= until {
+            let refusal =
+                refusals.into_iter().min_by_key(|refusal| refusal.again).unwrap_or_default();
+            let exit = if again { Exit::Unavailable } else { Exit::Denied };
+            return Err(Failure::new(exit, refusal.problem).next(refusal.next_step).open(is_open));
+        }
+        sleep(ROUND_PAUSE).await;
+    }
+}
+
+/// Checks what the agent has given, and writes it.
+fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, Failure> {
+    let wrong = |why: String| {
+        Failure::error(format!("the cluster's answer is not usable: {why}"))
+            .next("mend that, and run the same command again")
+    };
+    let invitation = Invitation::from_proto(grant.invitation.clone().unwrap_or_default())
+        .map_err(|error| wrong(error.to_string()))?;
+    let pair = token
+        .unpack(&invitation.parcel)
+        .ok_or_else(|| wrong("the token does not open it".into()))?;
+    let cert = facts_of(&pair)?.pem();
+    let key = pair.find("-----BEGIN PRIVATE KEY").map_or("", |start| &pair[start..]);
+    TlsMaterial::from_pem(&cert, key, &grant.authorities, clock::now())
+        .map_err(|error| wrong(error.to_string()))?;
+    let (file, text) =
+        (args.dir.join(CONFIG), configuration(args, grant, &invitation).map_err(wrong)?);
+    let config = AgentConfig::parse(&text, &file).map_err(|error| wrong(error.to_string()))?;
+
+    let [pem, private, ca, seal] =
+        ["agent.pem", "agent.key", "ca.pem", "seal.key"].map(|name| args.dir.join(name));
+    put(&[
+        (&private, key, KEY_MODE),
+        (&pem, &cert, CERT_MODE),
+        (&ca, &grant.authorities, CERT_MODE),
+    ])?;
+    if !grant.sealing_keys.is_empty() {
+        put(&[(&seal, &grant.sealing_keys, KEY_MODE)])?;
+    }
+    put(&[(&file, &text, CERT_MODE)])?;
+
+    let mut warnings = Vec::new();
+    if !grant.notes.is_empty() {
+        let keys = grant.notes.join(", ");
+        warnings.push(format!("the other agent also sets these; add what this one needs: {keys}"));
+    }
+    if let Err(error) = TcpListener::bind(config.listen.peer) {
+        warnings.push(format!(
+            "the token is for {}, where this machine cannot listen: {error}",
+            config.listen.peer
+        ));
+    }
+    let (name, shown) = (&invitation.member.name, file.display().to_string());
+    let text = format!(
+        "{name} is agent {} of cluster {}: {shown}\nnext: start it within a day, and the leader lets it in: holdfast agent --config {shown}",
+        grant.id, grant.cluster
+    );
+    let data = json!({ "cluster": grant.cluster, "id": grant.id, "name": name, "config": shown, "warnings": warnings });
+    Ok(Page::line(data, text).warnings(warnings))
+}
+
+/// The text of the configuration. Errors: why there is none.
+fn configuration(
+    args: &Args,
+    grant: &JoinGrant,
+    invitation: &Invitation,
+) -> Result<String, String> {
+    let mut table: Table = grant.settings.parse().map_err(|_| "its settings are no TOML")?;
+    let data_dir = std::path::absolute(&args.data_dir).map_err(|error| error.to_string())?;
+    let member = &invitation.member;
+    let mut values: Vec<(&str, &str, Value)> = vec![
+        ("node", "name", member.name.as_str().into()),
+        ("node", "id", i64::try_from(grant.id).map_err(|error| error.to_string())?.into()),
+        ("node", "region", member.region.as_str().into()),
+        ("node", "data_dir", data_dir.display().to_string().into()),
+        ("listen", "peer", member.peer_address.as_str().into()),
+        ("listen", "api", member.api_address.as_str().into()),
+        ("cluster", "id", grant.cluster.as_str().into()),
+        ("tls", "cert", "agent.pem".into()),
+        ("tls", "key", "agent.key".into()),
+        ("tls", "ca", "ca.pem".into()),
+    ];
+    if !args.dns.is_empty() {
+        let all: Vec<String> = args.dns.iter().map(ToString::to_string).collect();
+        values.push(("listen", "dns", all.into()));
+    }
+    values.extend(args.http.map(|address| ("listen", "http", Value::from(address.to_string()))));
+    if !grant.sealing_keys.is_empty() {
+        values.push(("secrets", "keys", vec!["file:seal.key"].into()));
+    }
+    for (section, key, value) in values {
+        let section = table.entry(section).or_insert_with(|| Table::new().into());
+        section
+            .as_table_mut()
+            .ok_or("its settings have no sections")?
+            .insert(key.to_owned(), value);
+    }
+    Ok(table.to_string())
+}

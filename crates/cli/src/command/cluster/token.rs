@@ -1,0 +1,232 @@
+//! `holdfast cluster token`: a one-time token by which a machine becomes an agent.
+//!
+//! The authority's key stays here. This command makes the new agent's key and certificate, and gives
+//! them to the cluster encrypted under the token. It writes the agent's key nowhere.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use holdfast_core::credentials::{Credentials, Invitation};
+use holdfast_core::membership::Member;
+use holdfast_core::{AgentName, RegionName};
+use holdfast_wire::Convert as _;
+use holdfast_wire::ca::{CertificateRole, Subject};
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::tls::CertificateFacts;
+use holdfast_wire::token::JoinSecret;
+use serde_json::json;
+
+use crate::client::{Client, credentials};
+use crate::command::ca::renew::{facts_of, failed};
+use crate::command::ca::store::{Store, put};
+use crate::command::ca::{CERT_MODE, DAYS, KEY_MODE, load};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Page, note};
+use crate::session::{Outcome, Session};
+use crate::survey::{cluster_of, knowing};
+use crate::{clock, durable, words};
+
+/// Arguments of `cluster token`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Name of the new member.
+    #[arg(long)]
+    name: AgentName,
+    /// Region of the new member.
+    #[arg(long, required_unless_present = "cancel")]
+    region: Option<RegionName>,
+    /// Address at which other agents reach the member.
+    #[arg(long, value_name = "IP:PORT", required_unless_present = "cancel")]
+    peer: Option<SocketAddr>,
+    /// Address at which clients reach the member.
+    #[arg(long, value_name = "IP:PORT", required_unless_present = "cancel")]
+    api: Option<SocketAddr>,
+    /// Time within which the token must be used, at most 7d.
+    #[arg(long = "for", value_parser = words::parse_duration, default_value = "1h", value_name = "DURATION")]
+    lasting: Duration,
+    /// Give the member no vote.
+    #[arg(long)]
+    learner: bool,
+    /// Directory with ca.pem and ca.key.
+    #[arg(long, default_value = ".", value_name = "DIR")]
+    dir: PathBuf,
+    /// Number of days for which the member's certificate is valid.
+    #[arg(long, default_value_t = DAYS, value_name = "DAYS")]
+    days: u32,
+    /// New file for the token, which only you can read [default: standard output].
+    #[arg(long, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// End the open token of this name instead, and revoke a certificate that it has given out.
+    #[arg(long, conflicts_with_all = ["region", "peer", "api", "learner", "out"])]
+    cancel: bool,
+}
+
+pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
+    let client = knowing(&session.client()?, Credentials::FROM).await?;
+    let (Some(region), Some(peer), Some(api)) = (&args.region, args.peer, args.api) else {
+        return cancel(args, &client, session).await;
+    };
+    if [peer, api].iter().any(|at| at.ip().is_unspecified() || at.port() == 0) || peer == api {
+        return Err(Failure::usage("others could not reach the member at these addresses").next(
+            "give its own IP address with two ports, such as 10.0.0.4:7443 and 10.0.0.4:7444",
+        ));
+    }
+    let store = Store(&args.dir);
+    let _lock = store.lock()?;
+    let member = Member {
+        name: args.name.to_string(),
+        region: region.to_string(),
+        peer_address: peer.to_string(),
+        api_address: api.to_string(),
+        directory: 0,
+    };
+    let (token, invitation, certificate) = invite(args, member, [peer, api])?;
+    let address = check_authority(store, &client, &token).await?;
+    if let Some(out) = &args.out {
+        durable::write_new(out, format!("{}\n", token.reveal()).as_bytes(), KEY_MODE).map_err(
+            |error| {
+                Failure::error(format!("cannot write {}: {error}", out.display()))
+                    .next("name a new file")
+            },
+        )?;
+    }
+    // A number that was given before would bring the answer for another secret.
+    let request_id = uuid::Uuid::new_v4().to_string();
+    let message =
+        pb::CreateJoinTokenRequest { request_id, invitation: Some(invitation.to_proto()) };
+    let answer = client.settle(format!("make a token for {}", args.name), async |channel| {
+        credentials(channel).create_join_token(client.request(message.clone())).await
+    });
+    let id = answer
+        .await
+        .map_err(|failure| {
+            args.out.iter().for_each(|out| drop(std::fs::remove_file(out)));
+            if failure.is_open() {
+                failure.instead("run the command again; it replaces the token")
+            } else {
+                failure
+            }
+        })?
+        .value
+        .id;
+    if let Err(failure) = file(store, &args.name, &certificate) {
+        note(&format!(
+            "warning: {}; `holdfast ca renew` will not know {}",
+            failure.message(),
+            args.name
+        ));
+    }
+    tell(args, session, (&token, id), &address)
+}
+
+fn tell(args: &Args, session: &Session, (token, id): (&JoinSecret, u64), address: &str) -> Outcome {
+    let until = clock::now() + args.lasting;
+    let next = format!(
+        "the token lets {} join once as agent {id}, until {}\nnext, on its machine: holdfast agent join {address} --token-file FILE",
+        args.name,
+        words::moment(until.0)
+    );
+    let data = json!({
+        "name": args.name.as_str(),
+        "id": id,
+        "expires_at_ms": until.0,
+        "token": args.out.is_none().then(|| token.reveal()),
+        "file": args.out.as_ref().map(|out| out.display().to_string()),
+    });
+    let text = match args.out {
+        Some(_) => next,
+        None => {
+            note(&next);
+            token.reveal()
+        }
+    };
+    session.out.page(&Page::line(data, text))?;
+    Ok(Exit::Success)
+}
+
+fn invite(
+    args: &Args,
+    member: Member,
+    addresses: [SocketAddr; 2],
+) -> Result<(JoinSecret, Invitation, CertificateFacts), Failure> {
+    let authority = load(&args.dir)?;
+    let mut addresses = addresses.map(|address| address.ip()).to_vec();
+    addresses.dedup();
+    let (name, role) = (member.name.clone(), CertificateRole::Agent);
+    let subject = Subject { role, name, groups: Vec::new(), dns_names: Vec::new(), addresses };
+    let issued = authority.issue(&subject, clock::now(), args.days).map_err(failed)?;
+    let certificate = facts_of(&issued.cert_pem)?;
+    let unlucky = || Failure::error("the system gives no random numbers");
+    let token =
+        JoinSecret::new(authority.facts().map_err(failed)?.fingerprint).ok_or_else(unlucky)?;
+    let invitation = Invitation {
+        member,
+        voter: !args.learner,
+        digest: token.digest(),
+        parcel: token
+            .pack(&format!("{}{}", issued.cert_pem, issued.key_pem))
+            .ok_or_else(unlucky)?,
+        serial: certificate.serial.clone(),
+        certificate_ends: certificate.ends,
+        lasting: args.lasting,
+    };
+    Ok((token, invitation, certificate))
+}
+
+/// Returns the address of an agent that the token's holder would trust. Errors: the one that answers is none.
+async fn check_authority(
+    store: Store<'_>,
+    client: &Client,
+    token: &JoinSecret,
+) -> Result<String, Failure> {
+    let dir = store.0.display();
+    if store.is_rotating() {
+        return Err(Failure::new(Exit::Blocked, "the authority is being replaced")
+            .next(format!("finish that first: holdfast ca rotate --dir {dir}")));
+    }
+    let node = cluster_of(client, false).await?.value.node.unwrap_or_default();
+    if node.certificate.is_none_or(|shown| shown.signer != token.pin().to_string()) {
+        let message = format!("{} shows no certificate of the authority in {dir}", node.name);
+        return Err(Failure::error(message).next("name the directory of its authority with --dir"));
+    }
+    Ok(client.last_asked().to_owned())
+}
+
+/// Files the certificate, so that `ca renew` and `ca rotate` know it.
+fn file(store: Store<'_>, name: &AgentName, certificate: &CertificateFacts) -> Result<(), Failure> {
+    let file = store.0.join(format!("{name}.pem"));
+    if let Ok(before) = CertificateFacts::read(&file) {
+        if before[0].holder != certificate.holder {
+            return Err(Failure::error(format!("{} is of {}", file.display(), before[0].holder)));
+        }
+        store.keep(name.as_str(), &before[0])?;
+        set_aside(&file.with_extension("key"), &before[0].serial, store)?;
+    }
+    put(&[(&file, &certificate.pem(), CERT_MODE)])
+}
+
+/// Moves the key of an earlier certificate away, because it does not belong to the new one.
+fn set_aside(key: &Path, serial: &str, store: Store<'_>) -> Result<(), Failure> {
+    let name = key.file_stem().unwrap_or_default().to_string_lossy();
+    match std::fs::rename(key, store.0.join("former").join(format!("{name}-{serial}.key"))) {
+        Err(error) if key.exists() => {
+            Err(Failure::error(format!("cannot move {}: {error}", key.display())))
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn cancel(args: &Args, client: &Client, session: &Session) -> Outcome {
+    let name = args.name.to_string();
+    let message =
+        pb::CancelJoinTokenRequest { request_id: client.request_id(), name: name.clone() };
+    let answer = client.settle(format!("cancel the token of {name}"), async |channel| {
+        credentials(channel).cancel_join_token(client.request(message.clone())).await
+    });
+    answer.await?;
+    let text = format!("the token of {name} has ended; a member of that name stays one");
+    session.out.page(&Page::line(json!({ "name": name, "cancelled": true }), text))?;
+    Ok(Exit::Success)
+}
