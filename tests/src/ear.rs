@@ -216,7 +216,11 @@ fn read(stream: &mut BufReader<TcpStream>, from: IpAddr) -> Result<Heard> {
         let Some((name, value)) = line.split_once(':') else { break };
         headers.insert(name.to_ascii_lowercase(), value.trim().to_owned());
     }
-    let length = headers.get("content-length").context("no length")?;
+    let Some(length) = headers.get("content-length") else {
+        // A check asks without a body.
+        anyhow::ensure!(line.starts_with("GET "), "no length");
+        return Ok(Heard { at: Instant::now(), from, path, headers, body: Value::Null });
+    };
     let mut body = vec![0; length.parse()?];
     stream.read_exact(&mut body)?;
     let body = serde_json::from_slice(&body)?;

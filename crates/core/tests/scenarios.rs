@@ -9,6 +9,8 @@
 mod alerts;
 #[path = "scenarios/calls.rs"]
 mod calls;
+#[path = "scenarios/custody.rs"]
+mod custody;
 #[path = "scenarios/incidents.rs"]
 mod incidents;
 #[path = "scenarios/keys.rs"]

@@ -5,11 +5,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, bail, ensure};
 use holdfast_tests::cluster::{Build, Cluster, LIMIT};
+use holdfast_tests::guide::{Guide, Reader};
 use holdfast_tests::process::must;
 use holdfast_tests::scenario::{NAME, scenario_as};
 use holdfast_tests::{Scene, poll, scenario};
 
+use crate::power::Disk;
 use crate::upgrades::absence::store_all;
+
+const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/disk-full.md"));
 
 /// What the log says when there is no room.
 const FULL: &str = "os error 28";
@@ -167,11 +171,31 @@ fn change_until_full(cluster: &Cluster, places: &[usize]) -> Result<()> {
     })
 }
 
+/// Makes room on the disk of the hurt agent, which `filler` fills.
+fn follow_the_runbook(scene: &Scene, filler: &Path) -> Result<()> {
+    let (node, filler) = (&scene.cluster.nodes()[HURT], filler.to_string_lossy());
+    let here = |block: &str| {
+        let block = block.replace("/var/lib/holdfast", &node.data().to_string_lossy());
+        let block = block.replace("203.0.113.13:7444", &node.api().to_string());
+        block.replace("/var/log/app/debug.log", &filler)
+    };
+    let reader = Reader { host: scene.cluster.client.clone(), dir: scene.dir() };
+    let ([find], [see]) = (RUNBOOK.steps(1)?, RUNBOOK.steps(2)?);
+    let ([free], [check]) = (RUNBOOK.steps(3)?, RUNBOOK.steps(4)?);
+    // Doctor fails when it finds something.
+    let names_it = |line: &str| line.contains(&node.name) && line.contains("disk");
+    reader.does_until(&format!("({find}) || true"), |said| said.lines().any(names_it))?;
+    let seen = reader.does(&here(&see))?;
+    ensure!(seen.contains("100%") && seen.trim_end().ends_with(&*filler), "{seen}");
+    reader.does(&here(&free))?;
+    reader.does_until(&here(&check), |said| !said.contains("nearly full")).map(drop)
+}
+
 #[test]
 fn a_full_disk_stops_one_agent_which_goes_on_by_itself() -> Result<()> {
     scenario(|scene| {
         scene.cluster.kill9(HURT)?;
-        let disk = SmallDisk::under(scene.cluster.nodes()[HURT].data(), "48m")?;
+        let disk = SmallDisk(Disk::under(scene.cluster.nodes()[HURT].data())?.directory);
         scene.cluster.start_node(HURT)?;
         scene.cluster.await_ready()?;
         let filler = disk.use_up()?;
@@ -180,7 +204,7 @@ fn a_full_disk_stops_one_agent_which_goes_on_by_itself() -> Result<()> {
         scene.eu.kill()?;
         scene.cluster.await_answer(&[0, 1], NAME, &scene.answer_us())?;
 
-        std::fs::remove_file(filler)?;
+        follow_the_runbook(scene, &filler)?;
         scene.cluster.await_ready()?;
         scene.await_everywhere(&scene.answer_us())?;
         await_whole_chain(&scene.cluster)

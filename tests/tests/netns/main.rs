@@ -13,6 +13,7 @@ mod bad_requests;
 mod clients;
 mod console;
 mod copies;
+mod custody;
 mod dashboards;
 mod disks;
 mod endpoints;

@@ -189,6 +189,18 @@ impl World {
             "answer" | "explain" | "deadline" | "blocked" | "endpoints" | "serves" => {
                 self.ask(words)
             }
+            _ => self.guard(words),
+        }
+    }
+
+    /// Sealing keys, requests for access and lockdowns.
+    fn guard(&mut self, words: &Words) {
+        match words.verb.as_str() {
+            "sealed" => self.trace.extend(crate::custody::shown(&self.state.view())),
+            verb if crate::custody::VERBS.contains(&verb) => {
+                let command = crate::custody::command(words, &self.state.view());
+                self.apply_as_person(command);
+            }
             _ => self.lead(words),
         }
     }

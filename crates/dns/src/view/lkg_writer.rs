@@ -170,7 +170,11 @@ impl LkgWriter {
         let Some(newest) = self.newest() else { return false };
         let (newest, written) =
             (newest.agreed(), self.written.as_ref().map(|(_, answers)| answers));
-        written.is_none_or(|on_disk| on_disk.names != newest.names || on_disk.zones != newest.zones)
+        written.is_none_or(|on_disk| {
+            on_disk.names != newest.names
+                || on_disk.zones != newest.zones
+                || on_disk.tsig_keys != newest.tsig_keys
+        })
     }
 
     /// Writes the newest view if the file does not hold it. Returns the pause until the next write.
