@@ -23,6 +23,8 @@ pub struct BackupOrder {
     pub sealed: bool,
     /// Its audit records.
     pub since: Since,
+    /// Whether a quorum has just confirmed that the node has every acknowledged change.
+    pub confirmed: bool,
 }
 
 /// A piece of a backup on its way to a client.

@@ -70,11 +70,12 @@ impl BackupHeader {
     }
 }
 
-/// Returns the ids of the keys that seal the secrets in force. Older revisions may need others.
+/// Returns the key in force and those of the present secrets. Older revisions may need others.
 pub fn keys_needed(state: &Snapshot) -> Vec<SealingKeyId> {
     let signing = state.zones.values().flat_map(|zone| &zone.signing.keys);
     let mut ids: BTreeSet<_> = signing.map(|key| key.private.key).collect();
     ids.extend(state.tsig_keys.values().map(|key| key.secret.key));
+    ids.extend(state.sealing.key);
     for service in state.services.values() {
         ids.extend(named_in(&stored::encode(&service.spec.checks, state.logic_version).bytes));
     }

@@ -56,7 +56,12 @@ impl BackupSource for ForClients {
         let locks = self.locks(&order)?;
         let busy = |_| NoBackup::Unable(format!("this agent already sends {AT_ONCE} backups"));
         let turn = Arc::clone(&self.turns).try_acquire_owned().map_err(busy)?;
-        let taking = self.taker.prepare(order.since).await.map_err(refusal)?;
+        let mut taking = self.taker.prepare(order.since).await.map_err(refusal)?;
+        if taking.circumstances.quorum && !order.confirmed {
+            // The agent hears a leader and lags, so only its last entry is certain.
+            taking.circumstances.quorum = false;
+            taking.circumstances.known_until = taking.state.at;
+        }
         let index = taking.state.index;
         let (pieces, waiting) = mpsc::channel(CHUNKS_AHEAD);
         let out =

@@ -18,6 +18,8 @@ use crate::refusal::Refusal;
 
 /// How long a quorum may take to confirm the state.
 const CONFIRMED_WITHIN: Duration = Duration::from_secs(2);
+/// The same, for a client that takes a backup without one.
+const BRIEFLY: Duration = Duration::from_millis(250);
 
 /// BackupService.
 #[derive(Debug)]
@@ -43,10 +45,12 @@ impl BackupService for Backups {
         request: Request<pb::CreateBackupRequest>,
     ) -> Result<Response<Self::CreateBackupStream>, Status> {
         let call = Call::of(request)?;
-        let order = order(&call.body)?;
-        if !call.body.without_quorum {
-            // So the backup has every change that was acknowledged before.
-            self.0.read(call.within.min(CONFIRMED_WITHIN)).await?;
+        let mut order = order(&call.body)?;
+        let patience = if call.body.without_quorum { BRIEFLY } else { CONFIRMED_WITHIN };
+        match self.0.read(call.within.min(patience)).await {
+            Ok(_) => order.confirmed = true,
+            Err(_) if call.body.without_quorum => {}
+            Err(refusal) => return Err(refusal.into()),
         }
         let readers = readers(&order);
         let (index, pieces) = self.0.deps.backups.begin(order).await.map_err(refusal)?;
@@ -69,7 +73,7 @@ fn order(request: &pb::CreateBackupRequest) -> Result<BackupOrder, Refusal> {
         ),
     };
     let sealed = request.sealed || request.recipients.is_empty();
-    Ok(BackupOrder { recipients: request.recipients.clone(), sealed, since })
+    Ok(BackupOrder { recipients: request.recipients.clone(), sealed, since, confirmed: false })
 }
 
 /// Who can open the backup.
