@@ -132,12 +132,22 @@ fn services(cluster: &Cluster, place: usize) -> Result<Vec<pb::ServiceEntry>> {
     })
 }
 
-/// Every audit record that an agent has, oldest first.
+/// Every audit record that an agent has, oldest first, with the stubs of pruned ones.
 pub fn records(cluster: &Cluster, place: usize) -> Result<Vec<Record>> {
+    let mut all = listed(cluster, place, "")?;
+    if all.iter().any(|record| record.content.event.kind() == "audit.pruned") {
+        all.extend(listed(cluster, place, "record.pruned")?);
+        all.sort_by_key(|record| record.sequence);
+    }
+    Ok(all)
+}
+
+fn listed(cluster: &Cluster, place: usize, kind: &str) -> Result<Vec<Record>> {
+    let filter = Some(pb::AuditFilter { kind: kind.to_owned(), ..pb::AuditFilter::default() });
     let found = cluster.call(place, async |channel| {
         let mut client = AuditServiceClient::new(channel);
         let mut request =
-            pb::ListRecordsRequest { page_size: PAGE, ..pb::ListRecordsRequest::default() };
+            pb::ListRecordsRequest { filter, page_size: PAGE, ..pb::ListRecordsRequest::default() };
         let mut found = Vec::new();
         loop {
             let page = client.list_records(request.clone()).await?.into_inner();
@@ -171,6 +181,10 @@ fn check_export(cluster: &Cluster, one: &Testimony) -> Result<()> {
 fn check_records(one: &Testimony, view: &View, one_selection: &mut OneSelection) -> Result<()> {
     let head = check_chain(Head::EMPTY, &one.records)?;
     ensure!(Some(head) == view.audit, "S14: the records end elsewhere than the state says");
+    if one.records.iter().any(Record::is_pruned) {
+        // The other checkers need every verdict and every move.
+        return Ok(());
+    }
     // All at once: the view is the last one, and shows neither the rules nor the verdicts that a declaration found.
     Evidence::default().check(view, &one.records)?;
     Budget::default().check(view, &one.records)?;

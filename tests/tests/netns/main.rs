@@ -43,6 +43,7 @@ mod rejoining;
 mod replacements;
 mod restore;
 mod restored;
+mod retention;
 mod rolling;
 mod servers;
 mod standstill;

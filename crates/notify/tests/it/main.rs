@@ -8,5 +8,6 @@ mod http;
 mod otlp;
 mod prometheus;
 mod server;
+mod siem;
 mod slack;
 mod smtp;

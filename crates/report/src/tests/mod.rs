@@ -2,5 +2,6 @@
 
 mod group;
 mod interchange;
+mod pruned;
 mod reports;
 mod what_if;

@@ -162,3 +162,6 @@ impl State {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests;
