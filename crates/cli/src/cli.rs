@@ -149,7 +149,7 @@ pub(crate) enum Command {
     /// Show and change the settings of the whole group.
     #[command(subcommand)]
     Settings(settings::Args),
-    /// Follow, search, verify and export the audit log.
+    /// Follow, search, verify, export and prune the audit log.
     #[command(subcommand)]
     Audit(audit::Args),
     /// Report availability, failures and recovery times of a month or quarter.
@@ -390,6 +390,9 @@ mod tests {
         "settings show",
         "settings set --ttl-floor 10s --max-moves none",
         "audit tail --last 5",
+        "audit tail --follow --cursor siem.cursor --format syslog",
+        "audit retention set audit=7y probe=forever --archive required --reason policy",
+        "audit hold place --service shop --since 90d --reason case",
         "audit search --service shop --kind verdict.* --since 1h --limit 7",
         "report --period 2027-Q1 --time-zone Europe/Paris --team payments --out q1.html",
         "report --service shop --service web --audit a.jsonl --format md",

@@ -10,8 +10,10 @@ use holdfast_core::audit::Record;
 use holdfast_tests::cluster::{Build, Cluster, LIMIT};
 use holdfast_tests::ear::{Answer, Ear};
 use holdfast_tests::guide::{Guide, Reader};
+use holdfast_tests::manifest::{BRISK, Service, WEB};
 use holdfast_tests::process::Process;
 use holdfast_tests::scenario::{bare_scenario, scenario_as};
+use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, epilogue, holdfast, poll};
 use serde_json::Value;
 
@@ -29,21 +31,21 @@ fn restart_with(cluster: &mut Cluster, more: &str) -> Result<()> {
     cluster.revive()
 }
 
-/// Makes records of a service `web` that are soon of no use.
+/// Declares a service and deletes it, so that none of its declarations stands.
 fn churn(cluster: &Cluster, name: &str) -> Result<()> {
-    let rest = "kind: Service\nname: NAME\nspec:\n  dns: { name: NAME.hf.test }\n  pools:\n    - name: eu\n      \
-                endpoints: [{ name: e, address: 10.77.0.21, port: 80 }]\n";
-    cluster.apply(&rest.replace("NAME", name))?;
+    let endpoints = [("eu", Ipv4Addr::new(10, 77, 0, 21), HTTP)];
+    cluster
+        .apply(&Service { name, endpoints: &endpoints, check: WEB, failover: BRISK }.to_yaml())?;
     cluster.cli(&["delete", "service", name, "--yes"])?.ok().map(drop)
 }
 
-/// Waits until an agent has only stubs of a service, and returns its records.
-fn await_pruned(cluster: &Cluster, place: usize, service: &str) -> Result<Vec<Record>> {
+/// Waits until an agent has only stubs of the declarations of a service.
+fn await_pruned(cluster: &Cluster, place: usize, service: &str) -> Result<()> {
     poll::until(&format!("the pruning of {service}"), LIMIT, || {
         let records = epilogue::records_of(cluster, place, service)?;
-        let is_left = |one: &&Record| one.content.event.kind().starts_with("service.");
-        ensure!(records.iter().any(Record::is_pruned) && records.iter().find(is_left).is_none());
-        Ok(records)
+        let is_left = |one: &Record| one.content.event.kind().starts_with("service.");
+        ensure!(records.iter().any(Record::is_pruned) && !records.iter().any(is_left));
+        Ok(())
     })
 }
 
@@ -105,9 +107,13 @@ fn old_records_are_pruned_at_every_agent_but_for_a_hold_and_the_rest_verifies() 
         let ([verify], [archived]) = (KEEP.steps(4)?, KEEP.steps(5)?);
         ensure!(reader.does(&verify)?.contains(" pruned)"));
         // A pruning that a change of the rules overtook has left a file that fits none.
-        reader.does("for file in archive/*; do grep -q \"${file#*/}\" after.jsonl || rm \"$file\"; done")?;
+        reader.does(
+            "for file in archive/*; do grep -q \"${file#*/}\" after.jsonl || rm \"$file\"; done",
+        )?;
         reader.does(&archived)?;
-        reader.does("grep -lh '\"service\":\"web\"' archive/* | sed -n 1p | xargs sed 1d > short.jsonl")?;
+        reader.does(
+            "grep -lh '\"service\":\"web\"' archive/* | sed -n 1p | xargs sed 1d > short.jsonl",
+        )?;
         refused(&reader, "holdfast audit retention verify-archive short.jsonl", "not the archive")?;
         refused(&reader, "holdfast report --period this-month", "were pruned up to")?;
         reader.does("holdfast report verify before.md --audit before.jsonl")?;
@@ -173,7 +179,11 @@ impl Consumers {
             let all: BTreeSet<_> =
                 records.iter().map(|one| (one.sequence, one.hash.to_string())).collect();
             for (name, got) in self.got(dir)? {
-                ensure!(got == all, "{name} differs by {:?}", got.symmetric_difference(&all).next());
+                ensure!(
+                    got == all,
+                    "{name} differs by {:?}",
+                    got.symmetric_difference(&all).next()
+                );
             }
             let listed = cluster.cli(&["audit", "stream", "list", "-o", "json"])?.json()?;
             ensure!([0, 1].iter().all(|one| listed["lags"][*one]["records"] == 0), "{listed}");
@@ -187,7 +197,8 @@ fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed() -
     bare_scenario(|scene| {
         let dir = scene.dir().to_owned();
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
-        let mut consumers = Consumers { ear: Ear::start(&mut scene.lab, SIEM)?, running: Vec::new() };
+        let mut consumers =
+            Consumers { ear: Ear::start(&mut scene.lab, SIEM)?, running: Vec::new() };
         consumers.start(&reader)?;
         let streams = SEND.block("2.", "toml")?.replace("logs.example.com", &SIEM.to_string());
         for node in scene.cluster.nodes() {
@@ -196,7 +207,10 @@ fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed() -
         let streams = streams.replace("https://siem.example.com", &consumers.ear.url());
         restart_with(&mut scene.cluster, &streams)?;
         let forged = "x\n99 <110>1 - - - - - [holdfast@32473 sequence=\"999\" id=\"0\"]";
-        scene.cluster.cli(&["audit", "hold", "place", "--until", "1d", "--reason", forged])?.ok()?;
+        scene
+            .cluster
+            .cli(&["audit", "hold", "place", "--until", "1d", "--reason", forged])?
+            .ok()?;
         consumers.await_all(&scene.cluster, &dir)?;
         ensure!(consumers.ear.heard()[0].header("authorization") == "Bearer hunter2");
 
@@ -204,7 +218,8 @@ fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed() -
         churn(&scene.cluster, "web")?;
         reader.does("holdfast audit retention set audit=1s --below-floor --reason test --yes")?;
         let waits = "behind, and pruning waits for it";
-        reader.does_until("holdfast doctor 2>&1 || true", |said| said.matches(waits).count() == 2)?;
+        reader
+            .does_until("holdfast doctor 2>&1 || true", |said| said.matches(waits).count() == 2)?;
         let leader = scene.cluster.leader()?;
         poll::until("the lag of a stream", LIMIT, || {
             let lag = "holdfast_audit_stream_lag_seconds";

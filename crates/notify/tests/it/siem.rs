@@ -25,7 +25,9 @@ async fn events_go_singly_or_as_a_batch_and_a_refusal_shows_no_secret() {
         ca_pem: None,
     };
     let (courier, event) = (courier(), json!({ "id": "1" }));
-    for (body, kind) in [(event.clone(), "cloudevents+json"), (json!([event]), "cloudevents-batch+json")] {
+    for (body, kind) in
+        [(event.clone(), "cloudevents+json"), (json!([event]), "cloudevents-batch+json")]
+    {
         assert_eq!(courier.send_events(&body, &to, AT).await, Ok(()));
         let heard = server.heard().await;
         for part in [kind, "authorization: Bearer hunter2", "webhook-signature: v1,"] {

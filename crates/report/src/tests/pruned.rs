@@ -22,7 +22,10 @@ fn outages() -> Group {
         group.at(&format!("{day} 12:10:02")).sees("shop", "e1 e2", true, 2);
     }
     let rules = vec![KeepRule { class: CLASS, keep: Some(Duration::from_secs(30 * 86_400)) }];
-    change(group.at("06-01 00:00:00"), RetentionChange::Keep { rules, needs_archive: None, below_floor: false });
+    change(
+        group.at("06-01 00:00:00"),
+        RetentionChange::Keep { rules, needs_archive: None, below_floor: false },
+    );
     group
 }
 
@@ -32,7 +35,8 @@ fn change(group: &mut Group, change: RetentionChange) {
 
 /// Replaces the verdicts that are `wanted` by stubs, and returns their pruning.
 fn stubbed(group: &mut Group, wanted: impl Fn(&Record) -> bool) -> Pruning {
-    let is_verdict = |record: &&Record| matches!(record.content.event, Event::VerdictChanged { .. });
+    let is_verdict =
+        |record: &&Record| matches!(record.content.event, Event::VerdictChanged { .. });
     let chosen = group.records.iter().filter(is_verdict).filter(|record| wanted(record));
     let number = group.state.snapshot().retention.revision;
     let (pruning, stubs) = Pruning::of(number, CLASS, &chosen.cloned().collect::<Vec<_>>());
@@ -82,6 +86,7 @@ fn a_hold_on_both_periods_keeps_their_report() {
 #[test]
 fn an_outage_that_is_hidden_by_stubs_gives_no_report() {
     let mut group = outages();
-    let (first, _) = stubbed(&mut group, |record| record.content.at > time("04-01 00:00:00")).span();
+    let (first, _) =
+        stubbed(&mut group, |record| record.content.at > time("04-01 00:00:00")).span();
     assert_eq!(report(&group, "2027-04"), Err(ReportError::Changed(first)));
 }

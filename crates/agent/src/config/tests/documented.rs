@@ -24,6 +24,9 @@ file = "queries.jsonl"
 [metrics]
 [traces]
 [otlp_metrics]
+[[audit.streams]]
+name = "siem"
+url = "https://siem.example.com/events"
 [hooks.commands.routes]
 argv = ["/usr/local/bin/move-routes"]
 [secrets.command]
