@@ -7,6 +7,7 @@
 
 mod abuse;
 mod alerts;
+mod auditor;
 mod backup_files;
 mod bad_input;
 mod bad_requests;

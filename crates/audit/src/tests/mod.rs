@@ -1,5 +1,7 @@
 //! Tests of the whole crate: chains made by the core's own rules, over sled in a directory or the store in memory.
 
+mod alteration;
+mod anchor;
 mod append;
 mod backfill;
 mod export;
@@ -8,6 +10,7 @@ mod open;
 mod prune;
 mod query;
 mod siem;
+mod tree;
 mod verify;
 
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use super::*;
 use crate::{OpenError, Opened};
 
-async fn filled_directory(count: u64) -> (tempfile::TempDir, PathBuf) {
+pub(super) async fn filled_directory(count: u64) -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().expect("a directory");
     let path = dir.path().join("audit");
     let (log, _) = AuditLog::open(&path, &Config::default()).expect("opens");
@@ -22,7 +22,7 @@ fn reopen(path: &Path) -> (AuditLog, Opened) {
 }
 
 /// What a kill leaves: the files as they are at this moment, while the log is open.
-fn copy_files(from: &Path, to: &Path) {
+pub(super) fn copy_files(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("creates");
     for entry in fs::read_dir(from).expect("lists") {
         let entry = entry.expect("lists");
