@@ -16,6 +16,7 @@ use holdfast_core::seam::Clock;
 use holdfast_wire::tls::{DocumentSignature, TlsMaterial};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::config::AgentConfig;
 use crate::facts::AgentFacts;
 
 /// Time of the last checkpoint that a store has taken from this agent.
@@ -66,6 +67,12 @@ pub(crate) fn signed(
     let signature = DocumentSignature::of(&checkpoint.statement(), by, checkpoint.at);
     let DocumentSignature { chain, bytes, .. } = signature.map_err(|error| error.to_string())?;
     Ok(AuditCheckpoint { certificates: chain, signature: bytes, ..checkpoint })
+}
+
+/// Checks what the stores of checkpoints need on this machine. Errors: what is wrong with one.
+pub fn check_checkpoints(config: &AgentConfig) -> Result<(), String> {
+    let mut stores = config.audit.export.iter();
+    stores.try_for_each(|store| store.check().map_err(|why| format!("audit.export: {why}")))
 }
 
 /// Begins to write checkpoints, if the configuration names a store for them.

@@ -83,6 +83,7 @@ pub use agent::{AgentSeams, AuditStorage, RunningAgent};
 pub use backups::check_backups;
 pub use calls::check_calls;
 pub use certificate::{CertificateError, certificate};
+pub use checkpoints::check_checkpoints;
 pub use collector::check_collectors;
 pub use config::{AgentConfig, ConfigError};
 pub use facts::AgentFacts;

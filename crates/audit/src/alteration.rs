@@ -225,8 +225,17 @@ impl AuditLog {
         }
         let length = end.length.min(before.length + SCRUB_RECORDS);
         let read = self.hashes(before, length);
+        // The hash of a stub proves nothing; this compares stubs with their records of pruning.
+        let verified = read.is_ok().then(|| self.verify(before.length + 1..=length, None));
         if self.health() != Health::Writable {
             return Scrubbed::Postponed;
+        }
+        if let Some(bad) = verified.and_then(|verified| verified.ok()?.finding) {
+            return Scrubbed::Found(Alteration::new(
+                bad.sequence,
+                Some(bad.sequence),
+                bad.to_string(),
+            ));
         }
         let (first, last, reason) = match read.map(|hashes| hashes[hashes.len() - 1]) {
             Ok(hash) if length < end.length => return Scrubbed::Reached(Head { length, hash }),

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 const GUIDE: Guide = Guide(include_str!("../../../docs/guides/show-an-auditor.md"));
 const REASON: &str = "for the change of the core switch";
 const RECEIVER: &str = "apiVersion: holdfast/v1\nkind: Receiver\nmetadata: { name: pager }\nspec:\n  \
-    type: webhook\n  url: http://10.77.0.1:9/hook\n  token: a-secret-of-the-pager-0123456789\n";
+    type: slack\n  url: https://10.77.0.1:9/services/T012/B012/0123456789\n";
 
 /// Starts three agents whose configurations end with `more`, and gives the log a few records.
 fn start(lab: &mut Lab, dir: &Path, more: &str) -> Result<Cluster> {
@@ -32,7 +32,7 @@ fn start(lab: &mut Lab, dir: &Path, more: &str) -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// The records of a kind, as sentences of a table.
+/// Returns the records of a kind.
 fn search(cluster: &Cluster, kind: &str) -> Result<Vec<Value>> {
     let found = cluster.cli(&["audit", "search", "--kind", kind, "-o", "json"])?.json()?;
     Ok(found["records"].as_array().cloned().unwrap_or_default())
@@ -71,7 +71,8 @@ fn forgeries_are_pinpointed(auditor: &Reader<'_>, verify: &str) -> Result<()> {
     let paused = lines.iter().position(|line| line.contains(REASON)).context("no pause")?;
     let finding = |lines: &[&str]| -> Result<Value> {
         std::fs::write(&path, format!("\u{feff}{}\r\n", lines.join("\r\n")))?;
-        let said = auditor.does(&format!("! {} -o json", verify.trim_end().replace("\\\n", " ")))?;
+        let said =
+            auditor.does(&format!("! {} -o json", verify.trim_end().replace("\\\n", " ")))?;
         let found = &serde_json::from_str::<Value>(&said)?["finding"];
         Ok(json!([found["kind"], found["sequence"]]))
     };
@@ -106,7 +107,8 @@ fn only_the_cluster_signs(auditor: &Reader<'_>) -> Result<()> {
     };
     let last = "evidence/checkpoints/checkpoint-last.json";
     let with = |ca| format!("--file evidence/audit.jsonl --checkpoint forged.json --ca {ca}");
-    let (ours, proof) = (with("evidence/authorities.pem"), "--proof forged.json --ca evidence/authorities.pem");
+    let (ours, proof) =
+        (with("evidence/authorities.pem"), "--proof forged.json --ca evidence/authorities.pem");
     auditor.does("holdfast ca init --cluster other --dir other")?;
     let unsigned = |it: &mut Value| (it["certificates"], it["signature"]) = (json!([]), json!(""));
     let other_leaf = |it: &mut Value| it["path"][0] = json!("0".repeat(64));
@@ -149,7 +151,7 @@ fn an_auditor_verifies_the_log_without_the_cluster_and_finds_each_forgery() -> R
 
     cluster.apply(RECEIVER)?;
     for _ in 0..3 {
-        cluster.cli(&["get", "receiver/pager"])?.ok()?;
+        cluster.cli(&["get", "receiver", "pager"])?.ok()?;
     }
     let reads = || {
         let all = search(&cluster, "secret.read")?;

@@ -1,6 +1,7 @@
 //! Chains against checkpoints: a cut end, a rewrite, and the fork of a restore.
 
 use holdfast_core::audit::Hash;
+use holdfast_core::restoration::RestoredBackup;
 
 use super::*;
 use crate::merkle::{leaf, root};
@@ -79,5 +80,13 @@ fn checkpoints_of_what_a_restore_has_abandoned_are_a_fork_and_excuse_no_rewrite(
 }
 
 fn restored() -> Event {
-    @@RESTORED@@
+    Event::GroupRestored(RestoredBackup {
+        generation: 2,
+        state_hash: String::new(),
+        index: 20,
+        agent: "a1".into(),
+        known_until: Timestamp(1),
+        missing_records: 0,
+        reason: String::new(),
+    })
 }

@@ -40,6 +40,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
         check_calls(&config, clock::now()).map_err(Failure::error)?;
         check_collectors(&config).map_err(Failure::error)?;
         holdfast_agent::check_retention(&config).map_err(Failure::error)?;
+        holdfast_agent::check_checkpoints(&config).map_err(Failure::error)?;
         check_commands(&config.hooks).map_err(Failure::error)?;
         holdfast_agent::check_backups(&config).map_err(Failure::error)?;
     }

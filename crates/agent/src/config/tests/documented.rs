@@ -24,6 +24,8 @@ file = "queries.jsonl"
 [metrics]
 [traces]
 [otlp_metrics]
+[audit]
+export = ["checkpoints"]
 [[audit.streams]]
 name = "siem"
 url = "https://siem.example.com/events"
