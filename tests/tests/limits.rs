@@ -8,6 +8,7 @@ type Value = (&'static str, &'static str, &'static str);
 
 const AUDIT: &str = "audit/src/query.rs";
 const ARRIVAL: &str = "api/src/arrival.rs";
+const CREDENTIALS: &str = "core/src/log/credentials.rs";
 const PLACES: &str = "api/src/places.rs";
 const SERVER: &str = "api/src/server.rs";
 const PEERS: &str = "wire/src/peer/server.rs";
@@ -28,6 +29,19 @@ const INCIDENT: &str = "core/src/incident";
 
 /// The first cell of each row, and its values in order.
 const ROWS: &[(&str, &[Value])] = &[
+    ("revoked certificates, until a day after their ends", &[(CREDENTIALS, "MOST_REVOKED", "")]),
+    ("certificates in one revocation", &[(CREDENTIALS, "MOST_AT_ONCE", "")]),
+    ("open join tokens", &[(CREDENTIALS, "MOST_TOKENS", "")]),
+    ("time within which a join token must be used", &[(CREDENTIALS, "LONGEST", "")]),
+    (
+        "tries a second with one join token, and with all unknown ones, at one agent",
+        &[("api/src/joins.rs", "RATE", "per_second")],
+    ),
+    ("such tries in one burst", &[("api/src/joins.rs", "RATE", "burst")]),
+    (
+        "clients whose last certificate an agent remembers",
+        &[("wire/src/tls/trust.rs", "MOST_SEEN", "")],
+    ),
     ("requests a second, in the long run", &[(SERVER, "RATE", "0")]),
     (
         "failures, failovers, incidents and changes of both periods",

@@ -11,6 +11,7 @@ mod auditor;
 mod backup_files;
 mod bad_input;
 mod bad_requests;
+mod certificates;
 mod clients;
 mod console;
 mod copies;

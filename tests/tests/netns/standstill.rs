@@ -67,20 +67,9 @@ fn expire_certificate(cluster: &Cluster) -> Result<()> {
 
 /// Gives the hurt agent a new certificate, as the runbook says.
 fn renew_by_the_runbook(cluster: &Cluster) -> Result<()> {
-    let (node, new) = (&cluster.nodes()[HURT], tempfile::tempdir()?);
-    let [issue] = RUNBOOK.commands("Renew it")?;
-    let (address, dir) = (node.address().to_string(), new.path().display().to_string());
-    let words = issue.split(' ').skip(2).map(|word| match word {
-        "NAME" => node.name.as_str(),
-        "IP" => address.as_str(),
-        "DIR" => dir.as_str(),
-        word => word,
-    });
-    ca(&cluster.pki, &words.collect::<Vec<_>>())?;
-    for end in ["key", "pem"] {
-        let file = format!("{}.{end}", node.name);
-        std::fs::copy(new.path().join(&file), cluster.pki.join(&file))?;
-    }
+    let [renew] = RUNBOOK.commands("Renew it")?;
+    let renew = renew.replace("NAME", &cluster.nodes()[HURT].name);
+    ca(&cluster.pki, &renew.split(' ').skip(2).collect::<Vec<_>>())?;
     Ok(())
 }
 

@@ -3,6 +3,8 @@
 //! Keys are readable by their owner alone, and only `renew` and `rotate` replace files. What is told as written outlasts a power
 //! cut: without its key an authority issues nothing more.
 
+#[cfg(test)]
+mod lifecycle_tests;
 mod list;
 mod obstacles;
 pub(crate) mod renew;

@@ -1,5 +1,8 @@
 //! `ChangeCredentials`: revokes certificates, and takes tokens from their invitation to their end.
 
+#[cfg(test)]
+mod tests;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;

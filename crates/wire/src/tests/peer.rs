@@ -1,6 +1,8 @@
 //! Two agents over real sockets, with mutual TLS: what is asked arrives, what is refused is understood, and who is no
 //! agent is not heard.
 
+mod trust;
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 

@@ -4,6 +4,7 @@ mod attestation;
 mod backups;
 mod call;
 mod command;
+mod credentials;
 mod custody;
 mod drill;
 mod event;
@@ -67,6 +68,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 
 pub(super) use self::command::*;
+pub(super) use self::credentials::kept_credentials;
 use self::drill::{drill_command, drill_event};
 pub(super) use self::event::*;
 pub(super) use self::incident::*;

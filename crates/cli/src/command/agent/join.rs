@@ -122,8 +122,7 @@ fn read_token(file: &Path) -> Result<JoinSecret, Failure> {
 
 /// Errors: the machine has an agent, or files that a join would replace.
 fn check_place(args: &Args) -> Result<(), Failure> {
-    let own =
-        [CONFIG, "agent.pem", "agent.key", "ca.pem", "seal.key"].map(|name| args.dir.join(name));
+    let own = [CONFIG, "ca.pem", "seal.key"].map(|name| args.dir.join(name));
     if let Some(file) = own.iter().find(|file| file.exists()) {
         return Err(Failure::error(format!("{} exists and is not overwritten", file.display())).next(
             "if this machine has joined, start its agent; else move the file away, or name another --dir",
@@ -200,16 +199,21 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
         (args.dir.join(CONFIG), configuration(args, grant, &invitation).map_err(wrong)?);
     let config = AgentConfig::parse(&text, &file).map_err(|error| wrong(error.to_string()))?;
 
-    let [pem, private, ca, seal] =
-        ["agent.pem", "agent.key", "ca.pem", "seal.key"].map(|name| args.dir.join(name));
-    put(&[
-        (&private, key, KEY_MODE),
-        (&pem, &cert, CERT_MODE),
-        (&ca, &grant.authorities, CERT_MODE),
-    ])?;
+    let name = config.node.name.as_str();
+    let mut files = vec![
+        (format!("{name}.key"), key, KEY_MODE),
+        (format!("{name}.pem"), cert.as_str(), CERT_MODE),
+        ("ca.pem".to_owned(), grant.authorities.as_str(), CERT_MODE),
+    ];
     if !grant.sealing_keys.is_empty() {
-        put(&[(&seal, &grant.sealing_keys, KEY_MODE)])?;
+        files.push(("seal.key".to_owned(), grant.sealing_keys.as_str(), KEY_MODE));
     }
+    let private = args.dir.join(&files[0].0);
+    if std::fs::read(&private).is_ok_and(|found| found != key.as_bytes()) {
+        return Err(Failure::error(format!("{} exists and is not overwritten", private.display()))
+            .next("move it away, and run the same command again"));
+    }
+    files.iter().try_for_each(|(name, text, mode)| put(&[(&args.dir.join(name), *text, *mode)]))?;
     put(&[(&file, &text, CERT_MODE)])?;
 
     let mut warnings = Vec::new();
@@ -223,7 +227,7 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
             config.listen.peer
         ));
     }
-    let (name, shown) = (&invitation.member.name, file.display().to_string());
+    let shown = file.display().to_string();
     let text = format!(
         "{name} is agent {} of cluster {}: {shown}\nnext: start it within a day, and the leader lets it in: holdfast agent --config {shown}",
         grant.id, grant.cluster
@@ -249,8 +253,8 @@ fn configuration(
         ("listen", "peer", member.peer_address.as_str().into()),
         ("listen", "api", member.api_address.as_str().into()),
         ("cluster", "id", grant.cluster.as_str().into()),
-        ("tls", "cert", "agent.pem".into()),
-        ("tls", "key", "agent.key".into()),
+        ("tls", "cert", format!("{}.pem", member.name).into()),
+        ("tls", "key", format!("{}.key", member.name).into()),
         ("tls", "ca", "ca.pem".into()),
     ];
     if !args.dns.is_empty() {

@@ -389,6 +389,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             .prop_map(|(term, leader)| Command::BeginTerm { term, leader: AgentId(leader) }),
         settings_change().prop_map(Command::ChangeSettings),
         replay_command().boxed(),
+        credentials::credential_command().boxed(),
         drill_command().boxed(),
         backups::backup_command().boxed(),
         retention_command().boxed(),

@@ -209,6 +209,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         incident_event().boxed(),
         custody::custody_event().boxed(),
         spooled_event().boxed(),
+        credentials::credential_event().boxed(),
         drill_event().boxed(),
         backups::backup_event().boxed(),
         retention_event().boxed(),
