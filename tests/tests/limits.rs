@@ -67,6 +67,18 @@ const ROWS: &[(&str, &[Value])] = &[
     ),
     ("services and endpoints that a drill lists, each", &[(DRILL, "MOST_LISTED", "")]),
     ("signals in `blocked_by` and in `abort_on`, each", &[(DRILL, "MOST_SIGNALS", "")]),
+    (
+        "reads of secrets of one caller that are recorded by name",
+        &[("api/src/attester.rs", "MOST_OF_CALLER", "")],
+    ),
+    (
+        "callers whose reads of secrets an agent remembers",
+        &[("api/src/attester.rs", "MOST_CALLERS", "")],
+    ),
+    (
+        "alterations of its audit store that an agent keeps",
+        &[("audit/src/alteration.rs", "MOST_KEPT", "")],
+    ),
     ("legal holds", &[("core/src/log/retention.rs", "MOST_HOLDS", "")]),
     ("streams to a SIEM", &[("core/src/log/retention.rs", "MOST_STREAMS", "")]),
     ("records of one pruning", &[("core/src/log/retention/pruning.rs", "MOST_RECORDS", "")]),

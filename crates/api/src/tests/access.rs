@@ -60,7 +60,7 @@ pub(super) fn begin(node: &Node) {
     outcome.result.expect("it is newer");
 }
 
-async fn person(node: &Node, authority: &Authority, name: &str) -> Channel {
+pub(super) async fn person(node: &Node, authority: &Authority, name: &str) -> Channel {
     let tls = material(authority, CertificateRole::User, name).client(None);
     node.tls_channel(tls).await.expect("it is one of ours")
 }
@@ -95,7 +95,7 @@ fn resource(kind: &str, name: &str, spec: &[(&str, &[&str])]) -> api::ApplyResou
     }
 }
 
-fn binding(name: &str, role: &str, subject: &str) -> api::ApplyResourceRequest {
+pub(super) fn binding(name: &str, role: &str, subject: &str) -> api::ApplyResourceRequest {
     resource("Binding", name, &[("role", &[role]), ("subjects", &[subject])])
 }
 
@@ -232,7 +232,7 @@ StatusService/PreviewStatusPage     x      x         x        x        x        
 ";
 
 /// Begins with one admin, and without the bindings that give everybody rights.
-async fn closed(node: &Node, authority: &Authority) -> ResourceServiceClient<Channel> {
+pub(super) async fn closed(node: &Node, authority: &Authority) -> ResourceServiceClient<Channel> {
     let mut root = with_an_admin(node, authority).await;
     for wide in ["people", "programs"] {
         root.delete_resource(gone(wide)).await.expect("root stays");

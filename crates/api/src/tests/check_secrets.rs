@@ -10,7 +10,7 @@ use super::fixture::{Node, apply, registry, service};
 use crate::agreement::Consensus as _;
 
 /// The service with a check that sends these headers.
-fn asking(name: &str, headers: &[(&str, &str)]) -> pb::Service {
+pub(super) fn asking(name: &str, headers: &[(&str, &str)]) -> pb::Service {
     let header = |(name, value): &(&str, &str)| pb::Header {
         name: (*name).to_owned(),
         value: (*value).to_owned(),

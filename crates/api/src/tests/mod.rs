@@ -3,6 +3,7 @@
 mod access;
 mod alerts;
 mod answers;
+mod attested;
 mod audit;
 mod backups;
 mod beats;
