@@ -319,7 +319,7 @@ fn restored(event: &pb::GroupRestored) -> String {
     let pb::GroupRestored { agent, index, state_hash, .. } = event;
     // A generation is the moment of its restore.
     let age = words::duration(event.generation.saturating_sub(event.known_until_ms));
-    let until = holdfast_core::Timestamp(event.known_until_ms);
+    let until = Timestamp(event.known_until_ms);
     let text = format!(
         "from the backup of {until} ({age} old) by {agent}, index {index}, state {state_hash:.12}"
     );

@@ -168,22 +168,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         any::<(u64, u64)>()
             .prop_map(|(term, leader)| Event::TermBegan { term, leader: AgentId(leader) }),
         any::<u32>().prop_map(|version| Event::LogicVersionRaised { version }),
-        (any::<(u64, u64, u64, u64)>(), text(), text(), text()).prop_map(
-            |((generation, index, until, missing_records), state_hash, agent, reason)| {
-                Event::GroupRestored(holdfast_core::restoration::RestoredBackup {
-                    generation,
-                    state_hash,
-                    index,
-                    agent,
-                    known_until: holdfast_core::Timestamp(until),
-                    missing_records,
-                    reason,
-                })
-            }
-        ),
-        recovery().prop_map(|(generation, survivor, left_out, reason)| {
-            Event::GroupRecovered { generation, survivor, left_out, reason }
-        }),
+        generation_event().boxed(),
         (dns_name(), text(), any::<(u32, u32, u32)>(), text()).prop_map(
             |(zone, from, (serial, added, removed), digest)| Event::ZoneCopied {
                 zone,
@@ -231,6 +216,27 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
             command,
             reason,
             message
+        }),
+    ]
+}
+
+fn generation_event() -> impl Strategy<Value = Event> {
+    prop_oneof![
+        (any::<(u64, u64, u64, u64)>(), text(), text(), text()).prop_map(
+            |((generation, index, until, missing_records), state_hash, agent, reason)| {
+                Event::GroupRestored(holdfast_core::restoration::RestoredBackup {
+                    generation,
+                    state_hash,
+                    index,
+                    agent,
+                    known_until: Timestamp(until),
+                    missing_records,
+                    reason,
+                })
+            }
+        ),
+        recovery().prop_map(|(generation, survivor, left_out, reason)| {
+            Event::GroupRecovered { generation, survivor, left_out, reason }
         }),
     ]
 }
