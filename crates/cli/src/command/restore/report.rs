@@ -110,6 +110,12 @@ fn warnings(offer: &Offer, state: &Snapshot, answer: &pb::StageRestoreResponse) 
             "notifications that waited are held ({held}): holdfast alert notifications"
         ));
     }
+    let now = answer.place.unwrap_or_default().at_ms;
+    if let Some(lockdown) = state.elevations.lockdown.as_ref().filter(|one| one.expires_at.0 > now)
+    {
+        let end = words::moment(lockdown.expires_at.0);
+        all.push(format!("the lockdown of incident {} is in force until {end}", lockdown.incident));
+    }
     if !state.pending.is_empty() {
         all.push(
             "changes that the backup has as unconfirmed are undone when their time is over".into(),

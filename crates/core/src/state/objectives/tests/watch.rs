@@ -33,3 +33,11 @@ fn a_failover_that_waited_for_the_quorum_is_downtime_from_the_first_failed_probe
         assert_eq!((group.current().raw.unknown, group.bad()), (unknown, ago));
     }
 }
+
+#[test]
+fn the_time_between_a_backup_and_its_restore_has_no_data() {
+    let mut group = silent_for(3_600_000);
+    let age = group.now.since(group.state.data.at);
+    group.state = crate::state::testing::restored(&group.state, age);
+    assert_eq!((group.current().raw.unknown, group.bad()), (3600.0, 0));
+}
