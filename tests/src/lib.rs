@@ -20,6 +20,7 @@
 pub mod abuse;
 pub mod binary;
 pub mod booted;
+pub mod bucket;
 pub mod cluster;
 pub mod database;
 pub mod dns;

@@ -65,7 +65,10 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("holdfast-sim", &["holdfast-agent", "holdfast-consensus", "holdfast-core", "holdfast-probe"]),
-    ("holdfast-tests", &["holdfast-core", "holdfast-wire", "holdfast-audit"]),
+    (
+        "holdfast-tests",
+        &["holdfast-core", "holdfast-wire", "holdfast-audit", "holdfast-backup", "holdfast-notify"],
+    ),
     (
         "holdfast-fuzz",
         &["holdfast-core", "holdfast-dns", "holdfast-seal", "holdfast-sign", "holdfast-wire"],

@@ -42,6 +42,12 @@ const ROWS: &[(&str, &[Value])] = &[
         "clients whose last certificate an agent remembers",
         &[("wire/src/tls/trust.rs", "MOST_SEEN", "")],
     ),
+    ("size of a file in a store", &[("backup/src/store/mod.rs", "MOST_BYTES", "")]),
+    ("files in one listing", &[("backup/src/store/mod.rs", "MOST_FILES", "")]),
+    ("time for an operation on a directory", &[("backup/src/store/directory.rs", "LIMIT", "")]),
+    ("backups that `backup list` shows", &[("core/src/log/backups.rs", "MOST_ENTRIES", "")]),
+    ("old backups that one turn deletes", &[("core/src/log/backups.rs", "MOST_DELETED", "")]),
+    ("backups that follow a whole one", &[("agent/src/config/backup.rs", "MOST_INCREMENTS", "")]),
     ("requests a second, in the long run", &[(SERVER, "RATE", "0")]),
     (
         "failures, failovers, incidents and changes of both periods",

@@ -110,11 +110,11 @@ fn await_whole_chain_at(cluster: &Cluster, place: usize) -> Result<()> {
 
 /// A small file system over a directory.
 #[derive(Debug)]
-struct SmallDisk(PathBuf);
+pub(crate) struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Moves a directory of an agent, which must not run, onto a file system of so much.
-    fn under(directory: PathBuf, size: &str) -> Result<Self> {
+    pub(crate) fn under(directory: PathBuf, size: &str) -> Result<Self> {
         Self::with(directory, &format!("size={size}"))
     }
 
@@ -131,7 +131,7 @@ impl SmallDisk {
     }
 
     /// Leaves no room; returns what takes it.
-    fn fill_up(&self) -> Result<PathBuf> {
+    pub(crate) fn fill_up(&self) -> Result<PathBuf> {
         let filler = self.0.join("filler");
         // It ends with an error when nothing more fits, which is the point.
         let filled = must("dd", ["if=/dev/zero", "bs=64k", &format!("of={}", filler.display())]);

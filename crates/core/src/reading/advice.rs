@@ -297,6 +297,9 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             Some((kind, name)) => format!("holdfast resume --{kind} {name}"),
             None => "holdfast resume".into(),
         },
+        (Some(F::BackupFails | F::BackupOverdue | F::RehearsalFailed), _) => {
+            "holdfast backup status".into()
+        }
         (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
         (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {

@@ -29,6 +29,8 @@ export = ["checkpoints"]
 [[audit.streams]]
 name = "siem"
 url = "https://siem.example.com/events"
+[backup]
+to = "backups"
 [hooks.commands.routes]
 argv = ["/usr/local/bin/move-routes"]
 [secrets.command]
