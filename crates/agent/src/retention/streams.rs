@@ -43,7 +43,7 @@ struct Progress {
 
 async fn follow(chain: &Chain, sender: &Sender) {
     let name = &sender.stream.name;
-    let mut known: Option<Progress> = None;
+    let (mut known, mut refused) = (None::<Progress>, FIRST_PAUSE);
     loop {
         let recorded = chain.led().map(|retention| retention.stream(name).cloned());
         let Some(Some(recorded)) = recorded else {
@@ -52,7 +52,8 @@ async fn follow(chain: &Chain, sender: &Sender) {
                 let first = StreamCursor { name: name.clone(), sent: 0, problem: String::new() };
                 if let Err(why) = chain.report(RetentionReport::Stream(first)).await {
                     tracing::warn!(stream = %name, why, "an audit stream has no cursor yet");
-                    sleep(LONGEST_PAUSE).await;
+                    sleep(refused).await;
+                    refused = (refused * 2).min(LONGEST_PAUSE);
                 }
             }
             sleep(IDLE).await;

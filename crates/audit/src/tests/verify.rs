@@ -43,7 +43,7 @@ impl Scene {
 
     fn verify(&self) -> Verification {
         let head = self.position.head;
-        verify(&self.store, &self.position, 1..=u64::MAX, Some(&head)).expect("walks")
+        verify(&self.store, &self.position, 1..=u64::MAX, Some(&head), None).expect("walks")
     }
 
     /// Expects the first bad record at `sequence`.
@@ -169,7 +169,7 @@ fn a_whole_other_history_is_a_divergence() {
 #[test]
 fn a_range_is_judged_by_what_lies_in_it() {
     let scene = Scene::new();
-    let walk = |range| verify(&scene.store, &scene.position, range, None).expect("walks");
+    let walk = |range| verify(&scene.store, &scene.position, range, None, None).expect("walks");
     let part = walk(11..=20);
     assert!(part.is_ok(), "{part:?}");
     assert_eq!((part.first, part.checked, part.head.length), (11, 10, 20));
@@ -186,7 +186,7 @@ fn a_chain_behind_the_replicated_one_is_short() {
     let scene = Scene::new();
     let longer = head_of(&chain(LENGTH + 5));
     let verification =
-        verify(&scene.store, &scene.position, 1..=u64::MAX, Some(&longer)).expect("walks");
+        verify(&scene.store, &scene.position, 1..=u64::MAX, Some(&longer), None).expect("walks");
     let finding = verification.finding.expect("found");
     assert_eq!((finding.sequence, finding.kind), (LENGTH + 1, TamperingKind::TruncatedTail));
 }
@@ -218,7 +218,7 @@ proptest! {
         let store = MemoryStore::new();
         let position = Position { head, ..Position::EMPTY };
         store.write(&stored, &position.encode()).expect("writes");
-        let verification = verify(&store, &position, 1..=u64::MAX, Some(&head)).expect("walks");
+        let verification = verify(&store, &position, 1..=u64::MAX, Some(&head), None).expect("walks");
         prop_assert_eq!(verification.is_ok(), stored == untouched);
         if let Some(finding) = verification.finding {
             let first = if what == 2 { place.min(with) } else { place };

@@ -280,7 +280,7 @@ fn described(answer: &pb::GetIncidentResponse, now: Timestamp) -> String {
     let likely = likely.map(|one| format!("change:   {}", change::line(one, incident.began_at_ms)));
     lines.extend(likely);
     lines.extend(answer.timeline.iter().map(|entry| entry_line((incident.id, entry), now)));
-    lines.extend(crate::events::retention::left_out(&answer.pruned));
+    lines.extend(events::retention::left_out(&answer.pruned));
     if answer.shortened {
         lines.push("later records are left out: holdfast audit search --since MOMENT".to_owned());
     }

@@ -8,7 +8,7 @@ use holdfast_core::retention::{
 use super::*;
 
 fn class() -> impl Strategy<Value = RetentionClass> {
-    proptest::sample::select(RetentionClass::ALL.to_vec())
+    select(RetentionClass::ALL.to_vec())
 }
 
 fn keep_rules() -> impl Strategy<Value = Vec<KeepRule>> {
