@@ -408,9 +408,9 @@ impl NodeFacts for AgentFacts {
         self.indicators().problem(slo)
     }
 
-    fn for_newcomer(&self, address: std::net::IpAddr) -> holdfast_api::Newcomer {
-        let own = crate::agent::listens(self.config())
-            .and_then(|at| at.peer.parse::<std::net::SocketAddr>().ok());
+    fn for_newcomer(&self, address: IpAddr) -> holdfast_api::Newcomer {
+        let own =
+            crate::agent::listens(self.config()).and_then(|at| at.peer.parse::<SocketAddr>().ok());
         self.config().shared.for_newcomer(own.map(|own| own.ip()), address)
     }
 
