@@ -16,6 +16,12 @@ groups:
         annotations:
           summary: "no failure can be decided, because too few agents reach each other"
           runbook: docs/runbooks/no-quorum.md
+      - alert: HoldfastOfflineOrder
+        expr: holdfast_offline_orders > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} answers {{ $value }} services by an offline order"
+          runbook: docs/runbooks/offline-order.md
       - alert: HoldfastServiceUndecided
         expr: ceil(quantile by (job) (0.5, holdfast_services_undecidable)) > 0 and on (job) max by (job) (holdfast_ready{part="quorum"}) == 1
         for: 10m

@@ -63,6 +63,7 @@ tests:
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_audit_divergent_peers{job="holdfast", instance="a1"}', values: "0x70 1 0x9" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "1x80" }
+      - { series: 'holdfast_offline_orders{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_dns_panics_total{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_dns_dropped_total{job="holdfast", instance="a1", why="queue"}', values: "0+5x80" }
       - { series: 'holdfast_notifications_total{job="holdfast", instance="a1", receiver="chat", result="sent"}', values: "7x80" }
@@ -74,6 +75,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="HoldfastServiceDown"}', value: 1 }
           - { labels: '{alertname="HoldfastNoQuorum"}', value: 1 }
+          - { labels: '{alertname="HoldfastOfflineOrder"}', value: 1 }
           - { labels: '{alertname="HoldfastAgentNotReady"}', value: 1 }
           - { labels: '{alertname="HoldfastAgentGone"}', value: 1 }
           - { labels: '{alertname="HoldfastAllAgentsGone"}', value: 1 }

@@ -30,6 +30,7 @@ mod lost_directories;
 mod lost_majority;
 mod objectives;
 mod observers;
+mod offline;
 mod one_writer;
 mod orders;
 mod packages;

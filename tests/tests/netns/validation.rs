@@ -7,6 +7,7 @@
 //! ```
 
 mod mistaken;
+mod offline;
 mod parent;
 mod rollover;
 

@@ -11,9 +11,10 @@ use holdfast_api::offline::{
 };
 use holdfast_consensus::Group;
 use holdfast_core::offline::{OFFLINE, OfflineOrder, StandingOrder};
+use holdfast_core::seam::Entropy as _;
 use holdfast_core::spec::Transfer;
-use holdfast_core::spool::Deed;
-use holdfast_core::{Actor, ActorKind, Rejection, State, View, answer};
+use holdfast_core::spool::{Deed, SpoolReplay, SpooledEvent};
+use holdfast_core::{Actor, ActorKind, Command, Rejection, State, View, answer};
 use holdfast_dns::AnswersSource;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -22,6 +23,7 @@ use super::Offline;
 use super::book::{Names, OfflineHold};
 use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::seams::SystemEntropy;
 
 /// Time within which a quorum has to confirm that it is there.
 const QUORUM_PATIENCE: Duration = Duration::from_secs(2);
@@ -72,6 +74,19 @@ impl Desk {
     async fn has_quorum(&self) -> bool {
         let hears = self.group.status().borrow().quorum_ok;
         hears && matches!(timeout(QUORUM_PATIENCE, self.group.read_index()).await, Ok(Ok(_)))
+    }
+
+    /// Has the group record an event as a spool of its own, so a full disk costs no backup.
+    async fn record_directly(&self, event: SpooledEvent) -> bool {
+        let (origin, events) = (SystemEntropy.next_u64(), vec![event]);
+        let command = Command::ReplaySpool(SpoolReplay { origin, events, standing: Vec::new() });
+        let hears = self.group.status().borrow().quorum_ok;
+        hears
+            && self
+                .group
+                .propose(None, self.me.clone(), command)
+                .await
+                .is_ok_and(|outcome| outcome.result.is_ok())
     }
 
     /// Checks that this agent can follow orders at all.
@@ -177,12 +192,15 @@ impl OfflineDesk for Desk {
             return Ok(());
         }
         let (is_refusal, now) = (matches!(deed, Deed::Refused { .. }), self.offline.clock.now());
+        let event = SpooledEvent { sequence: 1, at: now, actor: actor.clone(), deed: deed.clone() };
         let recorded = match is_refusal.then(|| self.waiting.try_acquire()).transpose() {
             Ok(_place) => self.offline.change(move |book| book.record((now, actor), deed)).await,
             Err(_) => Err(OfflineRefusal::Full),
         };
-        if is_refusal && recorded.is_err() {
+        if recorded.is_err() && is_refusal {
             self.offline.dropped.fetch_add(1, Ordering::Relaxed);
+        } else if recorded.is_err() && self.record_directly(event).await {
+            return Ok(());
         }
         recorded
     }

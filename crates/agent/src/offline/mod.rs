@@ -16,6 +16,8 @@ mod book;
 mod desk;
 mod file;
 mod replay;
+#[cfg(test)]
+mod tests;
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

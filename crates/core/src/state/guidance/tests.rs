@@ -3,6 +3,7 @@
 mod budgets;
 mod declarations;
 mod holds;
+mod offline;
 mod placements;
 mod rules;
 mod walks;

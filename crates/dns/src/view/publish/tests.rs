@@ -102,3 +102,19 @@ async fn a_group_that_has_applied_nothing_has_nothing_to_say() {
     drop(views);
     following.await.expect("it ends with its sender");
 }
+
+#[test]
+fn queries_get_what_is_laid_over_every_view_and_the_file_and_secondaries_do_not() {
+    let (publisher, source) = channel();
+    let name = DnsName::new("www.test").expect("a valid name");
+    let mut laid = NameAnswers::clone(view(1).names.get(&name).expect("it is there"));
+    laid.sets[0].records[0].0 = RecordData::A(Ipv4Addr::new(192, 0, 2, 9));
+    publisher.lay(vec![(name, laid)]);
+    for index in [1, 2] {
+        publisher.publish(view(index));
+        assert!(reply(source.clone()).ends_with(&[192, 0, 2, 9]), "view {index}");
+        assert_eq!(*source.current().expect("a view").agreed(), view(index));
+    }
+    publisher.lay(Vec::new());
+    assert!(reply(source).ends_with(&[192, 0, 2, 1]));
+}
