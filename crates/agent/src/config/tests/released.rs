@@ -117,6 +117,7 @@ fn meant(base: &Path) -> AgentConfig {
         traces: None,
         otlp_metrics: None,
         hooks: HookCommands::new(),
+        backup: None,
         offline_keys: Vec::new(),
     }
 }

@@ -4,7 +4,6 @@ use holdfast_backup::Series;
 use holdfast_core::Timestamp;
 use holdfast_core::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
-use holdfast_wire::pb::v1::backup_schedule_service_client::BackupScheduleServiceClient;
 
 use super::Conditions;
 use crate::client::{self, Client};
@@ -110,7 +109,7 @@ async fn under_way(client: &Client) -> Result<Vec<String>, Failure> {
 async fn scheduled(client: &Client) -> Result<Option<Saved>, Failure> {
     let answer = client.call("list the backups", async |channel| {
         let request = client.request(pb::GetBackupsRequest::default());
-        BackupScheduleServiceClient::new(channel).get_backups(request).await
+        client::backups(channel).get_backups(request).await
     });
     let mut ledger = answer.await?.value.ledger.unwrap_or_default();
     let rehearsal =
