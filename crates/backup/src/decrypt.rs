@@ -16,7 +16,7 @@ use crate::keys::{Openers, Trial};
 
 const AGE: &[u8] = b"age-encryption.org/v1\n";
 /// The most bytes of an age header.
-const MOST_HEADER: u64 = 32 << 10;
+const MOST_HEADER: u64 = 128 << 10;
 /// Bytes of the tag after each block of age, and of a full block with it.
 const TAG: u64 = 16;
 const BLOCK: u64 = (64 << 10) + TAG;

@@ -19,6 +19,9 @@ pub enum WriteError {
     /// There are too many recipients.
     #[error("a backup has at most {MOST_RECIPIENTS} recipients")]
     TooManyRecipients,
+    /// The recipients are of two kinds.
+    #[error("post-quantum recipients (age1pq1…) cannot be mixed with others")]
+    MixedRecipients,
     /// A part is larger than readers accept.
     #[error("its {what} is larger than {most} bytes")]
     TooLarge {

@@ -7,13 +7,15 @@
 //! -> holdfast-audit LENGTH HASH  the end of the audit chain, so that a next backup needs no key to continue it
 //! ```
 
+#![expect(deprecated, reason = "X25519 keys are the only ones that every age program opens")]
+
 use std::cell::Cell;
 use std::collections::HashSet;
 use std::str::FromStr;
 use std::{fmt, io};
 
 use age::secrecy::ExposeSecret as _;
-use age::{DecryptError, EncryptError, x25519};
+use age::{DecryptError, EncryptError, pq, x25519};
 use age_core::format::{FileKey, Stanza};
 use holdfast_core::audit::{Hash, Head};
 use holdfast_core::sealed::SealingKeyId;
@@ -23,6 +25,7 @@ use crate::header::unhex;
 
 const SEALED_TAG: &str = "holdfast-sealed";
 const AUDIT_TAG: &str = "holdfast-audit";
+const RECIPIENT_TAGS: [&str; 2] = ["X25519", "mlkem768x25519"];
 /// Context for which file keys are sealed.
 const CONTEXT: &str = "key of a backup";
 const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
@@ -35,9 +38,29 @@ pub const MOST_RECIPIENTS: usize = 64;
 #[error("{0}")]
 pub struct AgeKeyError(String);
 
-/// The public key of somebody who can open a backup: `age1…`.
+/// A key of either kind. age does not mix them in one file.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Recipient(x25519::Recipient);
+enum Either<C, Q> {
+    Classic(C),
+    PostQuantum(Box<Q>),
+}
+
+impl<C: FromStr, Q: FromStr> Either<C, Q> {
+    fn parse(text: &str) -> Option<Self> {
+        let classic = text.parse().ok().map(Self::Classic);
+        classic.or_else(|| text.parse().ok().map(Box::new).map(Self::PostQuantum))
+    }
+}
+
+/// The public key of somebody who can open a backup: `age1…`, or post-quantum `age1pq1…`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Recipient(Either<x25519::Recipient, pq::Recipient>);
+
+impl Recipient {
+    pub(crate) fn is_post_quantum(&self) -> bool {
+        matches!(self.0, Either::PostQuantum(_))
+    }
+}
 
 impl FromStr for Recipient {
     type Err = AgeKeyError;
@@ -46,34 +69,40 @@ impl FromStr for Recipient {
         let text = text.trim();
         let why = if text.starts_with(SECRET_PREFIX) {
             "this is a secret key; `age-keygen -y FILE` prints its recipient"
-        } else if text.starts_with("ssh-") || text.starts_with("age1pq1") {
-            "only X25519 recipients are supported; `age-keygen` makes one"
+        } else if text.starts_with("ssh-") {
+            "keys of SSH are not supported; `age-keygen` makes a recipient"
         } else {
             "this is no age recipient; copy the whole `age1…` that `age-keygen` printed"
         };
-        text.parse().map(Self).map_err(|_| AgeKeyError(why.to_owned()))
+        Either::parse(text).map(Self).ok_or_else(|| AgeKeyError(why.to_owned()))
     }
 }
 
 impl fmt::Display for Recipient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.0, f)
+        match &self.0 {
+            Either::Classic(key) => write!(f, "{key}"),
+            Either::PostQuantum(key) => write!(f, "{key}"),
+        }
     }
 }
 
 /// The secret key of a recipient.
 #[derive(Clone)]
-pub struct AgeIdentity(x25519::Identity);
+pub struct AgeIdentity(Either<x25519::Identity, pq::Identity>);
 
 impl AgeIdentity {
     /// Makes a new one.
     pub fn generate() -> Self {
-        Self(x25519::Identity::generate())
+        Self(Either::Classic(x25519::Identity::generate()))
     }
 
     /// Its public key.
     pub fn recipient(&self) -> Recipient {
-        Recipient(self.0.to_public())
+        Recipient(match &self.0 {
+            Either::Classic(key) => Either::Classic(key.to_public()),
+            Either::PostQuantum(key) => Either::PostQuantum(Box::new(key.to_public())),
+        })
     }
 }
 
@@ -84,9 +113,9 @@ impl FromStr for AgeIdentity {
         let why = if text.starts_with("age1") {
             "this is a public key; name the file that `age-keygen -o FILE` wrote"
         } else {
-            "this is no X25519 identity of age, which begins with AGE-SECRET-KEY-1"
+            "this is no identity of age, which begins with AGE-SECRET-KEY-"
         };
-        text.parse().map(Self).map_err(|_| AgeKeyError(why.to_owned()))
+        Either::parse(text).map(Self).ok_or_else(|| AgeKeyError(why.to_owned()))
     }
 }
 
@@ -138,10 +167,14 @@ impl Locks {
 
     /// Begins an age file, which tells this end of the audit chain in clear text.
     pub(crate) fn encryptor(&self, audit: Option<Head>) -> Result<age::Encryptor, EncryptError> {
-        let own = OwnStanzas { sealer: self.sealing(), audit };
+        let post_quantum = self.recipients.iter().any(Recipient::is_post_quantum);
+        let own = OwnStanzas { sealer: self.sealing(), audit, post_quantum };
         let mut all: Vec<&dyn age::Recipient> = vec![&own];
         for recipient in &self.recipients {
-            all.push(&recipient.0);
+            match &recipient.0 {
+                Either::Classic(key) => all.push(key),
+                Either::PostQuantum(key) => all.push(&**key),
+            }
         }
         age::Encryptor::with_recipients(all.into_iter())
     }
@@ -150,6 +183,8 @@ impl Locks {
 struct OwnStanzas<'a> {
     sealer: Option<&'a Sealer>,
     audit: Option<Head>,
+    /// Whether the recipients are post-quantum. AES-256 is as safe, so it takes their label.
+    post_quantum: bool,
 }
 
 impl age::Recipient for OwnStanzas<'_> {
@@ -165,7 +200,7 @@ impl age::Recipient for OwnStanzas<'_> {
             let args = vec![sealed.key.to_string()];
             stanzas.push(Stanza { tag: SEALED_TAG.to_owned(), args, body });
         }
-        Ok((stanzas, HashSet::new()))
+        Ok((stanzas, self.post_quantum.then(|| "postquantum".to_owned()).into_iter().collect()))
     }
 }
 
@@ -220,9 +255,13 @@ impl age::Identity for Trial<'_> {
                 None
             }
             tag => {
-                self.recipients.set(self.recipients.get() + usize::from(tag == "X25519"));
+                self.recipients
+                    .set(self.recipients.get() + usize::from(RECIPIENT_TAGS.contains(&tag)));
                 let mut identities = self.openers.identities.iter();
-                identities.find_map(|identity| identity.0.unwrap_stanza(stanza))
+                identities.find_map(|identity| match &identity.0 {
+                    Either::Classic(key) => key.unwrap_stanza(stanza),
+                    Either::PostQuantum(key) => key.unwrap_stanza(stanza),
+                })
             }
         }
     }

@@ -122,6 +122,21 @@ fn what_was_written_is_read_with_either_key_and_with_no_other() {
 }
 
 #[test]
+fn the_most_post_quantum_recipients_fit_beside_a_sealing_key_and_beside_no_others() {
+    let secret = age::pq::Identity::generate().to_string();
+    let identities = identities_in(age::secrecy::ExposeSecret::expose_secret(&secret));
+    let openers = Openers { identities: identities.expect("it is one"), ..key(2) };
+    let recipient = openers.identities[0].recipient().to_string().parse().expect("it is one");
+    let mut locks = Locks { recipients: vec![recipient; crate::MOST_RECIPIENTS], ..sealed() };
+    let records = chain(3, 0);
+    let file = written(&locks, taken(&records, 0), &records).expect("they fit");
+    assert_eq!(verify(&file[..], &openers).map(drop), Ok(()));
+    assert_eq!(verify(&file[..], &key(1)).map(drop), Ok(()));
+    locks.recipients[0] = AgeIdentity::generate().recipient();
+    assert!(matches!(locks.check(), Err(WriteError::MixedRecipients)));
+}
+
+#[test]
 fn nothing_is_written_in_clear_text_or_with_a_broken_chain() {
     let records = chain(20, 0);
     let keyless = Sealer::new(SealingKeys::new([]), Arc::new(Counter(AtomicU64::new(0))));

@@ -77,6 +77,10 @@ impl Locks {
         if self.recipients.len() > MOST_RECIPIENTS {
             return Err(WriteError::TooManyRecipients);
         }
+        let post_quantum = self.recipients.iter().filter(|one| one.is_post_quantum()).count();
+        if (1..self.recipients.len()).contains(&post_quantum) {
+            return Err(WriteError::MixedRecipients);
+        }
         if self.is_empty() { Err(WriteError::NoLock) } else { Ok(()) }
     }
 

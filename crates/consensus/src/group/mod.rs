@@ -349,7 +349,7 @@ impl Group {
 
     /// A copy of all replicated data that this agent applied. It shares the large collections.
     pub fn applied_state(&self) -> Snapshot {
-        self.0.machine.applied_state()
+        self.0.machine.data()
     }
 
     /// The id of the data directory, by which the other members recognise this agent.

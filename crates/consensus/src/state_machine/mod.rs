@@ -307,7 +307,7 @@ impl StateMachine {
     }
 
     /// All replicated data, as far as the log is applied.
-    pub(crate) fn applied_state(&self) -> Snapshot {
+    pub(crate) fn data(&self) -> Snapshot {
         self.lock().state.snapshot().clone()
     }
 
