@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_audit::{AuditLog, DueSearch, StoreError, record_to_json};
+use holdfast_audit::{AuditLog, DueSearch, Health, StoreError, record_to_json};
 use holdfast_backup::store::Store;
 use holdfast_core::audit::Record;
 use holdfast_core::retention::{Pruning, Retention, RetentionClass, RetentionReport};
@@ -128,6 +128,10 @@ impl Pruner {
             let why =
                 format!("records must be archived first, and {agent} has no audit.archive_to");
             return Err(Stopped::Problem(why));
+        }
+        if let Health::Backfilling { missing } = self.chain.audit.health() {
+            let (agent, (first, last)) = (&self.agent, missing.into_inner());
+            return Err(Stopped::Problem(format!("{agent} lacks audit records {first}..{last}")));
         }
         let (now, archives) = (self.chain.group.time(), self.archive.is_some());
         loop {

@@ -5,7 +5,7 @@ use holdfast_core::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use super::retention::{ShowArgs, fetch};
+use super::retention::{ShowArgs, fetch, glance};
 use crate::client::{Client, retention};
 use crate::command::events::moment;
 use crate::events::retention::{held, left_out};
@@ -82,8 +82,7 @@ async fn place(args: PlaceArgs, client: &Client) -> Result<Page, Failure> {
 
 /// Says why a new hold may keep less than was meant. It is in force whatever happens here.
 async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
-    let kept = fetch(client, true).await.ok().and_then(|answer| answer.retention);
-    let mut pruned = kept.unwrap_or_default().pruned;
+    let mut pruned = glance(client).await.retention.unwrap_or_default().pruned;
     pruned.retain(|one| one.through_ms >= scope.from_ms.unwrap_or(0));
     let mut doubts = Vec::from_iter(left_out(&pruned));
     if let Some(id) = scope.service {

@@ -7,6 +7,8 @@ use holdfast_core::resource::Period;
 use holdfast_core::retention::{KeepRule, Retention, RetentionClass};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
 
 use super::archived;
 use crate::client::{Client, retention};
@@ -14,10 +16,11 @@ use crate::events::retention::{class, kept_for};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
-use crate::reading::read;
+use crate::reading::{read, read_in_silence};
 use crate::session::{Outcome, Session};
 use crate::words;
 
+const READING: &str = "read the retention";
 /// Seconds of a year. It has the leap day, so that no year of the calendar is longer.
 const YEAR: u64 = 366 * 86_400;
 
@@ -94,16 +97,29 @@ fn rule(text: &str) -> Result<KeepRule, String> {
     Ok(KeepRule { class, keep })
 }
 
+async fn ask(
+    client: &Client,
+    channel: Channel,
+    consistency: i32,
+) -> Result<Response<pb::GetRetentionResponse>, Status> {
+    let message = pb::GetRetentionRequest { consistency, ..Default::default() };
+    retention(channel).get_retention(client.request(message)).await
+}
+
 /// Reads the rules, the holds and the streams.
-pub(crate) async fn fetch(
+pub(super) async fn fetch(
     client: &Client,
     stale: bool,
 ) -> Result<pb::GetRetentionResponse, Failure> {
-    let answer = read(client, "read the retention", stale, async |channel, consistency| {
-        let message = pb::GetRetentionRequest { consistency, ..Default::default() };
-        retention(channel).get_retention(client.request(message)).await
+    read(client, READING, stale, async |channel, how| ask(client, channel, how).await).await
+}
+
+/// Reads what the asked agent knows of them without a word; nothing if it does not say.
+pub(crate) async fn glance(client: &Client) -> pb::GetRetentionResponse {
+    let answer = read_in_silence(client, READING, true, async |channel, how| {
+        ask(client, channel, how).await
     });
-    answer.await
+    answer.await.unwrap_or_default().0
 }
 
 /// Runs a command about retention.

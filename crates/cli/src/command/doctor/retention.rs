@@ -4,7 +4,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
 use crate::client::Client;
-use crate::command::audit::retention::fetch;
+use crate::command::audit::retention::glance;
 use crate::words;
 
 const CHECK: &str = "audit";
@@ -13,7 +13,7 @@ const BEHIND_MS: u64 = 60_000;
 
 /// Other checks say why the cluster cannot be read.
 pub(super) async fn judge(client: &Client) -> Vec<Finding> {
-    findings(&fetch(client, true).await.unwrap_or_default())
+    findings(&glance(client).await)
 }
 
 fn findings(answer: &pb::GetRetentionResponse) -> Vec<Finding> {
