@@ -126,7 +126,7 @@ fn the_sealing_key_rotates_under_load_and_the_old_one_goes() -> Result<()> {
         let export = scene.cluster.cli(&["export"])?.ok()?;
         ensure!(export.contains(&format!("sealed:{old}")), "{export}");
         let freeze = "apiVersion: holdfast/v1\nkind: Freeze\nmetadata: { name: always }\nspec: \
-            { reason: audit, ask: op, start: \"2020-01-01T00:00:00Z[UTC]\", duration: 24h, repeat: FREQ=DAILY }\n";
+            { reason: audit, ask: op, start: \"2026-01-01T00:00 UTC\", duration: 24h, repeat: FREQ=DAILY }\n";
         scene.cluster.apply(freeze)?;
         let records = || does(scene, "holdfast audit tail --last 1000 --service vault -o json");
         let (before, serial) =
