@@ -3,13 +3,14 @@
 //! The variable `HOLDFAST_FILE` has the name. A file counts as stored only if the program took all
 //! of it and ended with status 0. A program that fails or is late is killed with all it started.
 
-use std::io;
+use std::io::{self, Read as _};
 use std::pin::pin;
 use std::process::{ExitStatus, Stdio};
 
 use holdfast_notify::Secret;
 use holdfast_notify::program::{LAST_WORDS, PATH, ProcessGroup, check_program, keep_tail};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::unix::pipe::Sender;
 use tokio::process::{ChildStdout, Command};
 use tokio::time::timeout;
 
@@ -39,15 +40,12 @@ async fn run(
     command.args(argv.iter().skip(1)).current_dir("/").env_clear().env("PATH", PATH);
     command.envs(&config.env).env("HOLDFAST_FILE", name).kill_on_drop(true);
     let output = if file.is_some() { Stdio::null() } else { Stdio::piped() };
-    command.stdin(Stdio::piped()).stdout(output).stderr(Stdio::piped());
+    command.stdout(output).stderr(Stdio::piped());
     let mut complained = Vec::new();
     let ended = timeout(config.timeout, talk(&mut command, file, &mut complained)).await;
     let why = match ended {
         Ok(Ok((status, Ok(printed)))) if status.success() => return Ok(printed),
-        Ok(Ok((status, Err(error)))) if status.success() && file.is_some() => {
-            format!("it ended before it had read the whole file ({error})")
-        }
-        Ok(Ok((_, Err(error)))) if file.is_none() => error.to_string(),
+        Ok(Ok((status, Err(error)))) if status.success() || file.is_none() => error.to_string(),
         Ok(Ok((status, _))) => format!("it ended with {status}"),
         Ok(Err(error)) => {
             let why = check_program(program).err().unwrap_or(format!("it did not run: {error}"));
@@ -69,27 +67,40 @@ async fn talk(
     file: Option<&[u8]>,
     complained: &mut Vec<u8>,
 ) -> io::Result<(ExitStatus, io::Result<Vec<u8>>)> {
-    let (_group, mut child) = ProcessGroup::start(command)?;
-    let (input, output) = (child.stdin.take(), child.stdout.take());
-    let mut listen = pin!(keep_tail(child.stderr.take(), complained));
-    let mut work = pin!(async {
-        let carried = async {
-            let mut input = input.ok_or(io::ErrorKind::BrokenPipe)?;
-            // The group kills a program before it could take a cut file for a whole one.
-            input.write_all(file.unwrap_or_default()).await?;
-            drop(input);
-            printed(output).await
+    // A small file fits into the pipe, so only this end tells whether the program has read it.
+    let (mut unread, input) = io::pipe()?;
+    let mut input = Some(Sender::from_owned_fd(input.into())?);
+    // The group is dropped before the input, so no program takes a cut file for a whole one.
+    let (group, mut child) = ProcessGroup::start(command.stdin(unread.try_clone()?))?;
+    let (output, errors) = (child.stdout.take(), child.stderr.take());
+    let (status, printed) = {
+        let feed = async {
+            if let Some(open) = &mut input
+                && open.write_all(file.unwrap_or_default()).await.is_ok()
+            {
+                input = None;
+            }
         };
-        let carried = carried.await;
-        io::Result::Ok((child.wait().await?, carried))
-    });
-    tokio::select! {
-        ended = &mut work => {
-            drop(timeout(LAST_WORDS, listen).await);
-            ended
+        let mut beside = pin!(async {
+            tokio::join!(feed, keep_tail(errors, complained));
+        });
+        let mut work = pin!(async {
+            let printed = printed(output).await;
+            child.wait().await.map(|status| (status, printed))
+        });
+        tokio::select! {
+            ended = &mut work => {
+                drop(timeout(LAST_WORDS, beside).await);
+                ended?
+            }
+            () = &mut beside => work.await?,
         }
-        () = &mut listen => work.await,
+    };
+    drop(group);
+    if file.is_some() && (input.is_some() || unread.read(&mut [0])? > 0) {
+        return Ok((status, Err(io::Error::other("it ended before it had read the whole file"))));
     }
+    Ok((status, printed))
 }
 
 async fn printed(output: Option<ChildStdout>) -> io::Result<Vec<u8>> {

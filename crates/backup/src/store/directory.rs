@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use data_encoding::HEXLOWER;
 use ring::rand::{SecureRandom as _, SystemRandom};
+use rustix::fs::{Access, access};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -31,13 +32,17 @@ pub(super) struct Directory {
     pub(super) threads: Arc<Semaphore>,
 }
 
-/// Checks that the directory exists, or that the first write can make it.
+/// Checks that this user may write to the directory, or that the first write can make it.
 pub(super) fn check(path: &Path) -> Result<(), String> {
     let shown = path.display();
+    let writable = |folder: &Path| {
+        let checked = access(folder, Access::WRITE_OK);
+        checked.map_err(|error| format!("{shown}: {}", told(&error.into())))
+    };
     match fs::metadata(path) {
-        Ok(found) if found.is_dir() => Ok(()),
+        Ok(found) if found.is_dir() => writable(path),
         Ok(_) => Err(format!("{shown} is no directory; name one")),
-        Err(error) if error.kind() == ErrorKind::NotFound && above(path).is_dir() => Ok(()),
+        Err(error) if error.kind() == ErrorKind::NotFound => writable(above(path)),
         Err(error) => Err(format!("{shown}: {}", told(&error))),
     }
 }
@@ -185,8 +190,10 @@ fn told(error: &io::Error) -> StoreError {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there, or keep fewer files",
         ErrorKind::NotFound => "make the directory, or mount its disk",
         ErrorKind::NotADirectory => "name a directory",
-        ErrorKind::PermissionDenied => "give the directory to the agent's user",
-        ErrorKind::ReadOnlyFilesystem => "under systemd, add the directory to ReadWritePaths=",
+        ErrorKind::PermissionDenied => "make the directory, and give it to the agent's user",
+        ErrorKind::ReadOnlyFilesystem => {
+            "make the directory, and name it in ReadWritePaths= of the unit"
+        }
         _ => return StoreErrorKind::Passing.because(format!("{error}; check its disk")),
     };
     StoreErrorKind::Lasting.because(format!("{error}; {next}"))

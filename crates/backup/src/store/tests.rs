@@ -85,6 +85,8 @@ async fn a_command_that_fails_reads_too_little_or_hangs_has_stored_nothing() {
         let error = stored.expect_err(script);
         assert!(error.why.contains(said), "{script}: {error}");
     }
+    let deaf = scripts(folder.path(), "true", None).put("b", "it fits the pipe".into()).await;
+    assert!(deaf.is_err_and(|error| error.why.contains("before it had read")));
 }
 
 #[test]
