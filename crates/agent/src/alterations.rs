@@ -75,7 +75,10 @@ impl Watch {
             let pause;
             (before, pause) = match step.unwrap_or(Scrubbed::Postponed) {
                 Scrubbed::Reached(head) => (head, STEP_PAUSE),
-                Scrubbed::Whole => (Head::EMPTY, SCRUB_EVERY),
+                Scrubbed::Whole => {
+                    suspected = None;
+                    (Head::EMPTY, SCRUB_EVERY)
+                }
                 Scrubbed::Postponed => (Head::EMPTY, LOOK_EVERY),
                 // A store that was opened again meanwhile shows it only once.
                 Scrubbed::Found(found) if suspected.as_ref() != Some(&found.first) => {

@@ -159,8 +159,10 @@ pub fn verify_export_with(
 }
 
 fn read_line(input: &mut dyn BufRead, number: u64) -> Result<Option<String>, ExportError> {
-    let mut line = String::new();
-    let size = io::Read::take(&mut *input, LINE_BYTES).read_line(&mut line)?;
+    let mut bytes = Vec::new();
+    let size = io::Read::take(&mut *input, LINE_BYTES).read_until(b'\n', &mut bytes)?;
+    // A byte that is no UTF-8 is a changed record like any other.
+    let mut line = String::from_utf8_lossy(&bytes).into_owned();
     if size == 0 {
         return Ok(None);
     }

@@ -119,6 +119,12 @@ fn meant(base: &Path) -> AgentConfig {
         hooks: HookCommands::new(),
         backup: None,
         offline_keys: Vec::new(),
+        audit: AuditConfig {
+            checkpoint_every: 600 * second,
+            export: Vec::new(),
+            archive_to: None,
+            streams: Vec::new(),
+        },
     }
 }
 

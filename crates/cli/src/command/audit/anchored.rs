@@ -33,6 +33,8 @@ struct Found {
     broken: Option<Tampering>,
     /// `None` if no checkpoint was named.
     anchoring: Option<Anchoring>,
+    /// `true` for a live log, which may have been pruned since its last checkpoint.
+    is_live: bool,
     warnings: Vec<String>,
 }
 
@@ -71,7 +73,7 @@ impl Signed {
     fn finish(self, (first, head): (u64, Head), broken: Option<Tampering>) -> Found {
         let (anchoring, warnings) =
             (self.anchors.map(Anchors::finish), Vec::from_iter(self.warning));
-        Found { first, head, broken, anchoring, warnings }
+        Found { first, head, broken, anchoring, is_live: false, warnings }
     }
 }
 
@@ -140,7 +142,7 @@ pub(super) async fn live(
         Ok(())
     });
     reading.await?;
-    signed.finish((first, head), broken).show(session)
+    Found { is_live: true, ..signed.finish((first, head), broken) }.show(session)
 }
 
 /// The gravest finding: its kind, its first and last record, and a sentence.
@@ -185,7 +187,13 @@ impl Found {
                 detail,
             ))
         };
-        anchoring.difference.map(fault_of).or_else(unanchored)
+        // Anybody could append such a record to a file, and so make stubs of signed records.
+        let pruning = anchoring.uncovered_pruning.filter(|_| !self.is_live).map(|sequence| {
+            let detail =
+                "it accounts for pruned records, and no checkpoint covers it; name a later one";
+            ("unanchored", sequence, sequence, detail.to_owned())
+        });
+        anchoring.difference.map(fault_of).or_else(unanchored).or(pruning)
     }
 
     /// Says what the checkpoints leave open.

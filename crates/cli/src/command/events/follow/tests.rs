@@ -31,6 +31,9 @@ struct Teller {
 answer_some! {
     AuditService for Teller;
     verify_log: VerifyLogRequest => VerifyLogResponse,
+    get_checkpoint: GetCheckpointRequest => GetCheckpointResponse,
+    get_inclusion_proof: GetInclusionProofRequest => GetInclusionProofResponse,
+    get_consistency_proof: GetConsistencyProofRequest => GetConsistencyProofResponse,
     get_opinion_history: GetOpinionHistoryRequest => GetOpinionHistoryResponse,
     {
         type TailRecordsStream = BoxStream<'static, Result<pb::TailRecordsResponse, Status>>;
