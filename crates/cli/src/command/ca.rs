@@ -196,7 +196,10 @@ fn issue(args: IssueArgs) -> Result<Page, Failure> {
         "key": key.display().to_string(),
         "expires_at_ms": issued.expires.0,
     });
-    Ok(Page::line(data, text))
+    let last = subject.groups.last().filter(|_| subject.groups.len() > 1);
+    let lost =
+        last.map(|last| format!("the certificate has room for one group, and names only {last}"));
+    Ok(Page::line(data, text).warnings(lost))
 }
 
 /// The authority of a directory that signs. Errors: its files are not usable.

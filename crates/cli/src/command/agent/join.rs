@@ -71,9 +71,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<PathBuf, Failu
     let token = read_token(&args.token_file)?;
     let (config, claim_file) = (args.dir.join(CONFIG), args.dir.join(CLAIM));
     let is_repeated = claim_file.exists();
-    if !is_repeated {
-        check_place(args)?;
-    }
+    check_place(args, is_repeated)?;
     let claim = claim(&claim_file)?;
     let _lock = Store(&args.dir).lock()?;
     let grant = redeem(&addresses, (&token, &claim), session).await.inspect_err(|failure| {
@@ -121,9 +119,10 @@ fn read_token(file: &Path) -> Result<JoinSecret, Failure> {
 }
 
 /// Errors: the machine has an agent, or files that a join would replace.
-fn check_place(args: &Args) -> Result<(), Failure> {
-    let own = [CONFIG, "ca.pem", "seal.key"].map(|name| args.dir.join(name));
-    if let Some(file) = own.iter().find(|file| file.exists()) {
+fn check_place(args: &Args, is_repeated: bool) -> Result<(), Failure> {
+    // A run that died may have written all but the configuration.
+    let own: &[&str] = if is_repeated { &[CONFIG] } else { &[CONFIG, "ca.pem", "seal.key"] };
+    if let Some(file) = own.iter().map(|name| args.dir.join(name)).find(|file| file.exists()) {
         return Err(Failure::error(format!("{} exists and is not overwritten", file.display())).next(
             "if this machine has joined, start its agent; else move the file away, or name another --dir",
         ));
@@ -208,10 +207,15 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
     if !grant.sealing_keys.is_empty() {
         files.push(("seal.key".to_owned(), grant.sealing_keys.as_str(), KEY_MODE));
     }
-    let private = args.dir.join(&files[0].0);
-    if std::fs::read(&private).is_ok_and(|found| found != key.as_bytes()) {
-        return Err(Failure::error(format!("{} exists and is not overwritten", private.display()))
+    for (name, text, _) in files.iter().filter(|(.., mode)| *mode == KEY_MODE) {
+        let file = args.dir.join(name);
+        if std::fs::read(&file).is_ok_and(|found| found != text.as_bytes()) {
+            return Err(Failure::error(format!(
+                "{} exists and is not overwritten",
+                file.display()
+            ))
             .next("move it away, and run the same command again"));
+        }
     }
     files.iter().try_for_each(|(name, text, mode)| put(&[(&args.dir.join(name), *text, *mode)]))?;
     put(&[(&file, &text, CERT_MODE)])?;

@@ -64,14 +64,11 @@ fn an_expired_certificate_is_renewed_with_all_that_it_said() {
     assert_eq!(Subject::of(&new), Some(subject()));
     assert_eq!(new.ends.since(new.begins), old.ends.since(old.begins));
     assert_ne!(new.public_key, old.public_key);
-    assert!(
-        Store(dir).all().iter().any(|one| one.facts == old),
-        "the old one can still be revoked"
-    );
 
     std::fs::remove_file(dir.join("a1.key")).expect("there");
     renew_in(dir, &["a1"], false).expect("renewed");
     assert!(filed(dir).serial != new.serial && filed(dir).public_key == new.public_key);
+    assert!(Store(dir).all().iter().any(|one| one.facts == new), "it can still be revoked");
 }
 
 #[test]
@@ -98,6 +95,16 @@ fn nothing_is_renewed_if_one_certificate_is_foreign_or_absent() {
         assert!(failure.message().contains(said), "{failure}");
         assert_eq!(filed(ours.path()), old);
     }
+}
+
+#[test]
+fn a_file_that_also_has_the_key_is_left_as_it_is() {
+    let dir = directory(100);
+    let [cert, key] = ["a1.pem", "a1.key"].map(|name| dir.path().join(name));
+    let both = [&cert, &key].map(|file| std::fs::read(file).expect("there")).concat();
+    std::fs::write(&cert, &both).expect("written");
+    renew_in(dir.path(), &["a1"], true).expect_err("the key would be lost");
+    assert_eq!(std::fs::read(&cert).expect("there"), both);
 }
 
 #[test]

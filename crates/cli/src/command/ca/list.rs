@@ -34,7 +34,7 @@ struct Row {
 
 pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
     let (store, now) = (Store(&args.dir), clock::now());
-    let mut rows = filed(store, now);
+    let mut rows = filed(store);
     let asked = match args.offline {
         true => Ok(Usage::default()),
         false => async { Usage::ask(&session.client()?).await }.await,
@@ -63,13 +63,11 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
 }
 
 /// The authorities and certificates of a directory, without the replaced ones that have ended.
-fn filed(store: Store<'_>, now: Timestamp) -> Vec<Row> {
+fn filed(store: Store<'_>) -> Vec<Row> {
     let bundle = store.0.join("ca.pem");
     let authorities =
         read(&bundle).unwrap_or_default().into_iter().map(|facts| (bundle.clone(), facts));
     let holders = store.all().into_iter().map(|one| (one.file, one.facts));
-    let holders =
-        holders.filter(|(file, facts)| facts.ends > now || file.parent() == Some(store.0));
     let rows = authorities.chain(holders).map(|(file, facts)| Row {
         info: facts.info(None),
         file: file.display().to_string(),

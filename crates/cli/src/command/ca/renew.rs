@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_core::Timestamp;
+use holdfast_core::{Timestamp, pem};
 use holdfast_wire::ca::{Authority, CaError, Subject};
 use holdfast_wire::tls::CertificateFacts;
 use serde_json::{Value, json};
@@ -85,6 +85,10 @@ impl<'a> Renewer<'a> {
         let signer = self.signer_of(&old).ok_or_else(|| refused("another authority signed it"))?;
         let subject = Subject::of(&old.facts)
             .ok_or_else(|| refused("it has no Holdfast URI, or more than one group"))?;
+        if std::fs::read_to_string(&old.file).is_ok_and(|text| pem::holds_key(&text)) {
+            return Err(refused("it also has a private key, which would be lost")
+                .instead("move the key into a file of its own, NAME.key"));
+        }
         let is_revoked = self.store.is_revoked(&old.facts);
         if is_revoked && self.new_key == Some(false) {
             return Err(
@@ -146,8 +150,8 @@ pub(crate) fn failed(error: CaError) -> Failure {
 }
 
 /// What a certificate that was just made says.
-pub(crate) fn facts_of(pem: &str) -> Result<CertificateFacts, Failure> {
-    let all = CertificateFacts::all_in(pem.as_bytes(), "the new certificate");
+pub(crate) fn facts_of(text: &str) -> Result<CertificateFacts, Failure> {
+    let all = CertificateFacts::all_in(text.as_bytes(), "the new certificate");
     Ok(all.map_err(|error| Failure::error(error.to_string()))?.remove(0))
 }
 

@@ -15,8 +15,8 @@ use holdfast_agent::replace_files;
 use holdfast_wire::tls::CertificateFacts;
 
 use super::CERT_MODE;
-use crate::durable;
 use crate::failure::Failure;
+use crate::{clock, durable};
 
 /// A holder's certificate in a file.
 #[derive(Debug, Clone)]
@@ -86,9 +86,11 @@ impl Store<'_> {
         holders_in(self.0)
     }
 
-    /// These, and those that they replaced.
+    /// These, and those that they replaced and that have not ended.
     pub(super) fn all(self) -> Vec<Filed> {
-        [self.current(), holders_in(&self.0.join("former"))].concat()
+        let mut former = holders_in(&self.0.join("former"));
+        former.retain(|one| one.facts.ends > clock::now());
+        [self.current(), former].concat()
     }
 
     /// Keeps a copy of a certificate that is being replaced, and returns its file.

@@ -73,6 +73,10 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             "give its own IP address with two ports, such as 10.0.0.4:7443 and 10.0.0.4:7444",
         ));
     }
+    if ["ca", "seal"].contains(&args.name.as_str()) {
+        return Err(Failure::usage(format!("{0}.key is not the key of an agent {0}", args.name))
+            .next("give the agent another name"));
+    }
     let store = Store(&args.dir);
     let _lock = store.lock()?;
     let member = Member {
