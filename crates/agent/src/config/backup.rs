@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_backup::store::StoreConfig;
-use holdfast_backup::{KeepingRules, MOST_RECIPIENTS, Recipient};
+use holdfast_backup::{KeepingRules, Locks, MOST_RECIPIENTS, Recipient, WriteError};
 use holdfast_core::backups::BackupLedger;
 use serde::Deserialize;
 
@@ -86,7 +86,12 @@ impl RawBackup {
             text.parse::<Recipient>()
                 .map_err(|why| problem(&format!("backup.encrypt_to[{place}]"), why))
         };
-        self.encrypt_to.iter().enumerate().map(read).collect()
+        let recipients = self.encrypt_to.iter().enumerate().map(read).collect::<Result<_, _>>()?;
+        let locks = Locks { recipients, sealer: None };
+        match locks.check() {
+            Ok(()) | Err(WriteError::NoLock) => Ok(locks.recipients),
+            Err(why) => Err(problem("backup.encrypt_to", why)),
+        }
     }
 
     fn keeping(&self, to: &StoreConfig) -> Result<KeepingRules, Problem> {
