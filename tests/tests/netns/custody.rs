@@ -27,7 +27,7 @@ fn does(scene: &Scene, block: &str) -> Result<String> {
     Reader { host: scene.cluster.client.clone(), dir: scene.dir() }.does(block)
 }
 
-/// A signed zone that is transferred under a TSIG key, and a service whose check sends a secret.
+/// A signed zone, a TSIG key, and a service whose check sends a secret.
 struct Sealed {
     tsig: Key,
     keys: Keys,
@@ -39,8 +39,7 @@ impl Sealed {
         let (vault, cluster) = (Ear::start(&mut scene.lab, VAULT)?, &scene.cluster);
         cluster.await_newest_rules()?;
         let tsig = Key::read(&cluster.cli(&["tsig", "add", "copy.hf.test", "-o", "table"])?.ok()?)?;
-        let zone = manifest::signed_zone(&cluster.addresses());
-        cluster.apply(&format!("{zone}  transfer: {{ keys: [{}] }}\n", tsig.name))?;
+        cluster.apply(&manifest::signed_zone(&cluster.addresses()))?;
         cluster.cli(&["zone", "dnssec", "enable", ZONE])?.ok()?;
         let port = vault.url().rsplit(':').next().context("a port")?.parse()?;
         for secret in ["Bearer former", SECRET] {
