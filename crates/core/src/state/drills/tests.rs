@@ -500,7 +500,7 @@ fn the_drill_of_an_agent_ends_when_the_agent_is_heard_again() {
 
 #[test]
 fn a_restore_ends_the_running_drill_and_starts_none_that_is_due() {
-    let mut world = World::with_drill(json!({ "hold": "1m" }));
+    let mut world = World::with_drill(json!({ "start": "1970-01-13T00:00 UTC", "hold": "1m" }));
     world.recover();
     world.plan("drill/lose-eu", &[600]);
     world.state = crate::state::testing::restored(&world.state, 610 * SECOND);
