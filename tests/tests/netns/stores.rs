@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use holdfast_backup::store::{CredentialSource, S3Config, Store, StoreConfig, StoreErrorKind};
+use holdfast_backup::store::{CredentialSource, S3Config, Store, StoreConfig, StoreFailureKind};
 use holdfast_notify::Courier;
 use holdfast_tests::bucket::{BUCKET_SECRET, BucketServer};
 use holdfast_tests::cluster::LIMIT;
@@ -56,7 +56,7 @@ async fn keeps_files(server: &BucketServer) -> Result<()> {
     let listed: Vec<(&str, u64)> = listed.iter().map(|it| (it.name.as_str(), it.size)).collect();
     ensure!(listed == [("b-1", 3), ("b-2", 3), ("b-3", 3), ("b-4", 9_200_000)], "{listed:?}");
     store.delete("c").await?;
-    ensure!(store.get("c").await.is_err_and(|error| error.kind == StoreErrorKind::Absent));
+    ensure!(store.get("c").await.is_err_and(|error| error.kind == StoreFailureKind::Absent));
     for fault in ["busy", "write-only"] {
         server.play(fault)?;
         store.put(fault, fault.into()).await?;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use holdfast_backup::store::{MOST_BYTES, StoreErrorKind, StoredFile};
+use holdfast_backup::store::{MOST_BYTES, StoreFailureKind, StoredFile};
 use holdfast_backup::{Locks, Shelf, Written, head_of};
 use holdfast_core::View;
 use holdfast_core::backups::{BackupClaim, BackupEntry, BackupLedger, BackupReport};
@@ -57,7 +57,7 @@ impl Keeper {
                 BackupReport::Ended { taken: Some(Box::new(entry)), deleted, problem }
             }
             // A store that is full has room again once people keep fewer backups.
-            Err(error) if error.kind == StoreErrorKind::Lasting => {
+            Err(error) if error.kind == StoreFailureKind::Lasting => {
                 let (deleted, _) = self.prune(&shelf, &ledger).await;
                 BackupReport::Ended { taken: None, deleted, problem: error.why }
             }

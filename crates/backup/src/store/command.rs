@@ -14,16 +14,20 @@ use tokio::net::unix::pipe::Sender;
 use tokio::process::{ChildStdout, Command};
 use tokio::time::timeout;
 
-use super::{CommandConfig, MOST_BYTES, StoreError, StoreErrorKind};
+use super::{CommandConfig, MOST_BYTES, StoreFailure, StoreFailureKind};
 
-pub(super) async fn put(config: &CommandConfig, name: &str, file: &[u8]) -> Result<(), StoreError> {
+pub(super) async fn put(
+    config: &CommandConfig,
+    name: &str,
+    file: &[u8],
+) -> Result<(), StoreFailure> {
     run(config, &config.argv, name, Some(file)).await.map(drop)
 }
 
-pub(super) async fn get(config: &CommandConfig, name: &str) -> Result<Vec<u8>, StoreError> {
+pub(super) async fn get(config: &CommandConfig, name: &str) -> Result<Vec<u8>, StoreFailure> {
     let Some(fetch) = &config.fetch else {
         let why = "no program is named that prints a file; add `fetch` beside `command`";
-        return Err(StoreErrorKind::Unsupported.because(why));
+        return Err(StoreFailureKind::Unsupported.because(why));
     };
     run(config, fetch, name, None).await
 }
@@ -34,7 +38,7 @@ async fn run(
     argv: &[String],
     name: &str,
     file: Option<&[u8]>,
-) -> Result<Vec<u8>, StoreError> {
+) -> Result<Vec<u8>, StoreFailure> {
     let program = argv.first().map_or("", String::as_str);
     let mut command = Command::new(program);
     command.args(argv.iter().skip(1)).current_dir("/").env_clear().env("PATH", PATH);
@@ -49,13 +53,13 @@ async fn run(
         Ok(Ok((status, _))) => format!("it ended with {status}"),
         Ok(Err(error)) => {
             let why = check_program(program).err().unwrap_or(format!("it did not run: {error}"));
-            return Err(StoreErrorKind::Lasting.because(why));
+            return Err(StoreFailureKind::Lasting.because(why));
         }
         Err(_) => format!("it did not end within {:?}, its `timeout`", config.timeout),
     };
     let secrets: Vec<Secret> = config.env.values().map(Secret::new).collect();
     let complained = String::from_utf8_lossy(&complained);
-    Err(StoreErrorKind::Passing.because(match complained.trim().lines().last() {
+    Err(StoreFailureKind::Passing.because(match complained.trim().lines().last() {
         Some(last) => format!("{why}; it said: {}", Secret::all_hidden_in(&secrets, last)),
         None => why,
     }))

@@ -16,7 +16,7 @@ use rustix::fs::{Access, access};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-use super::{MOST_BYTES, MOST_FILES, StoreError, StoreErrorKind, StoredFile, too_many_files};
+use super::{MOST_BYTES, MOST_FILES, StoreFailure, StoreFailureKind, StoredFile, too_many_files};
 
 /// The most threads that wait for one directory.
 pub(super) const MOST_THREADS: usize = 4;
@@ -52,18 +52,18 @@ fn above(path: &Path) -> &Path {
 }
 
 impl Directory {
-    pub(super) async fn put(self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+    pub(super) async fn put(self, name: &str, bytes: Vec<u8>) -> Result<(), StoreFailure> {
         let name = name.to_owned();
         self.aside(move |folder| write(folder, &name, &bytes).map_err(|error| told(&error))).await
     }
 
-    pub(super) async fn get(self, name: &str) -> Result<Vec<u8>, StoreError> {
+    pub(super) async fn get(self, name: &str) -> Result<Vec<u8>, StoreFailure> {
         let name = name.to_owned();
         self.aside(move |folder| {
             let mut file = File::open(folder.join(name)).map_err(|error| of_a_file(&error))?;
             if file.metadata().map_err(|error| told(&error))?.len() > MOST_BYTES as u64 {
                 let why = format!("it has more than {MOST_BYTES} bytes");
-                return Err(StoreErrorKind::Lasting.because(why));
+                return Err(StoreFailureKind::Lasting.because(why));
             }
             let mut bytes = Vec::new();
             file.read_to_end(&mut bytes).map_err(|error| told(&error))?;
@@ -72,12 +72,12 @@ impl Directory {
         .await
     }
 
-    pub(super) async fn list(self, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+    pub(super) async fn list(self, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {
         let prefix = prefix.to_owned();
         self.aside(move |folder| files_in(folder, &prefix)).await
     }
 
-    pub(super) async fn delete(self, name: &str) -> Result<(), StoreError> {
+    pub(super) async fn delete(self, name: &str) -> Result<(), StoreFailure> {
         let name = name.to_owned();
         self.aside(move |folder| fs::remove_file(folder.join(name)).map_err(|e| of_a_file(&e)))
             .await
@@ -86,8 +86,8 @@ impl Directory {
     /// Does some work on a thread of its own, and waits for it up to the time limit.
     async fn aside<T: Send + 'static>(
         self,
-        work: impl FnOnce(&Path) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StoreError> {
+        work: impl FnOnce(&Path) -> Result<T, StoreFailure> + Send + 'static,
+    ) -> Result<T, StoreFailure> {
         let Self { path, threads } = self;
         let done = async {
             let turn = threads.acquire_owned().await.ok()?;
@@ -106,7 +106,7 @@ impl Directory {
             Ok(None) => "this process can start no thread; raise its limit of tasks".into(),
             Err(_) => format!("it gave no answer within {LIMIT:?}; check its disk or its server"),
         };
-        Err(StoreErrorKind::Passing.because(why))
+        Err(StoreFailureKind::Passing.because(why))
     }
 }
 
@@ -153,7 +153,7 @@ fn sweep(folder: &Path) {
     }
 }
 
-fn files_in(folder: &Path, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+fn files_in(folder: &Path, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {
     let entries = match fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound && above(folder).is_dir() => {
             return Ok(Vec::new());
@@ -178,14 +178,14 @@ fn files_in(folder: &Path, prefix: &str) -> Result<Vec<StoredFile>, StoreError> 
     Ok(files)
 }
 
-fn of_a_file(error: &io::Error) -> StoreError {
+fn of_a_file(error: &io::Error) -> StoreFailure {
     match error.kind() {
-        ErrorKind::NotFound => StoreErrorKind::Absent.because("it has no such file"),
+        ErrorKind::NotFound => StoreFailureKind::Absent.because("it has no such file"),
         _ => told(error),
     }
 }
 
-fn told(error: &io::Error) -> StoreError {
+fn told(error: &io::Error) -> StoreFailure {
     let next = match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "make room there, or keep fewer files",
         ErrorKind::NotFound => "make the directory, or mount its disk",
@@ -194,7 +194,7 @@ fn told(error: &io::Error) -> StoreError {
         ErrorKind::ReadOnlyFilesystem => {
             "make the directory, and name it in ReadWritePaths= of the unit"
         }
-        _ => return StoreErrorKind::Passing.because(format!("{error}; check its disk")),
+        _ => return StoreFailureKind::Passing.because(format!("{error}; check its disk")),
     };
-    StoreErrorKind::Lasting.because(format!("{error}; {next}"))
+    StoreFailureKind::Lasting.because(format!("{error}; {next}"))
 }

@@ -15,6 +15,7 @@ mod config;
 mod credentials;
 mod directory;
 mod s3;
+mod s3_begin;
 mod s3_errors;
 #[cfg(test)]
 mod tests;
@@ -47,16 +48,16 @@ pub struct StoredFile {
 /// Why a store did not do what it was asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{why}")]
-pub struct StoreError {
+pub struct StoreFailure {
     /// What the caller can expect of another attempt.
-    pub kind: StoreErrorKind,
+    pub kind: StoreFailureKind,
     /// The cause and the next step, without a secret.
     pub why: String,
 }
 
 /// What another attempt would bring.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StoreErrorKind {
+pub enum StoreFailureKind {
     /// The store has no file of that name.
     Absent,
     /// It may succeed.
@@ -67,9 +68,9 @@ pub enum StoreErrorKind {
     Unsupported,
 }
 
-impl StoreErrorKind {
-    fn because(self, why: impl Into<String>) -> StoreError {
-        StoreError { kind: self, why: why.into() }
+impl StoreFailureKind {
+    fn because(self, why: impl Into<String>) -> StoreFailure {
+        StoreFailure { kind: self, why: why.into() }
     }
 }
 
@@ -111,12 +112,12 @@ impl Store {
     }
 
     /// Writes a file for good, in the place of one of the same name.
-    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+    pub async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreFailure> {
         let done = async {
             check_name(name)?;
             if bytes.len() > MOST_BYTES {
                 let why = format!("it has {} bytes, and {MOST_BYTES} are the most", bytes.len());
-                return Err(StoreErrorKind::Lasting.because(why));
+                return Err(StoreFailureKind::Lasting.because(why));
             }
             match self.config() {
                 StoreConfig::Directory(path) => self.directory(path).put(name, bytes).await,
@@ -128,7 +129,7 @@ impl Store {
     }
 
     /// Reads a whole file.
-    pub async fn get(&self, name: &str) -> Result<Vec<u8>, StoreError> {
+    pub async fn get(&self, name: &str) -> Result<Vec<u8>, StoreFailure> {
         let done = async {
             check_name(name)?;
             match self.config() {
@@ -141,7 +142,7 @@ impl Store {
     }
 
     /// Returns the files whose names begin with `prefix`, in the order of their names.
-    pub async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+    pub async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {
         let done = async {
             match self.config() {
                 StoreConfig::Directory(path) => self.directory(path).list(prefix).await,
@@ -156,7 +157,7 @@ impl Store {
     }
 
     /// Deletes a file, if the store has it.
-    pub async fn delete(&self, name: &str) -> Result<(), StoreError> {
+    pub async fn delete(&self, name: &str) -> Result<(), StoreFailure> {
         let done = async {
             check_name(name)?;
             match self.config() {
@@ -166,7 +167,7 @@ impl Store {
             }
         };
         match done.await {
-            Err(error) if error.kind != StoreErrorKind::Absent => {
+            Err(error) if error.kind != StoreFailureKind::Absent => {
                 Err(self.told(&format!("delete {name} from"), error))
             }
             _ => Ok(()),
@@ -177,27 +178,27 @@ impl Store {
         directory::Directory { path: path.to_owned(), threads: self.threads.clone() }
     }
 
-    async fn bucket(&self, config: &S3Config) -> Result<s3::Session, StoreError> {
+    async fn bucket(&self, config: &S3Config) -> Result<s3::Session, StoreFailure> {
         s3::Session::begin(config, &self.courier).await
     }
 
-    fn told(&self, deed: &str, error: StoreError) -> StoreError {
+    fn told(&self, deed: &str, error: StoreFailure) -> StoreFailure {
         error.kind.because(format!("cannot {deed} {self}: {error}"))
     }
 }
 
-fn not_by_a_command() -> StoreError {
-    StoreErrorKind::Unsupported
+fn not_by_a_command() -> StoreFailure {
+    StoreFailureKind::Unsupported
         .because("a command only takes files; it keeps them by its own rules")
 }
 
-fn too_many_files() -> StoreError {
+fn too_many_files() -> StoreFailure {
     let why = format!("it has more than {MOST_FILES} files; give Holdfast a place of its own");
-    StoreErrorKind::Lasting.because(why)
+    StoreFailureKind::Lasting.because(why)
 }
 
 /// Checks that a name means one file in every kind of store.
-fn check_name(name: &str) -> Result<(), StoreError> {
+fn check_name(name: &str) -> Result<(), StoreFailure> {
     let is_sign = |sign: char| sign.is_ascii_alphanumeric() || "._-".contains(sign);
     let begins_well = name.starts_with(|sign: char| sign != '.');
     if begins_well && name.len() <= LONGEST_NAME && name.chars().all(is_sign) {
@@ -206,5 +207,5 @@ fn check_name(name: &str) -> Result<(), StoreError> {
     let why = format!(
         "a name has at most {LONGEST_NAME} letters, digits, dots, _ and -, and no dot first"
     );
-    Err(StoreErrorKind::Lasting.because(why))
+    Err(StoreFailureKind::Lasting.because(why))
 }

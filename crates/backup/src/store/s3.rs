@@ -17,9 +17,10 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
+use super::s3_begin::BeginUpload;
 use super::s3_errors::{is_denied, not_s3, refusal, unanswered};
 use super::{
-    MOST_BYTES, MOST_FILES, S3Config, StoreError, StoreErrorKind, StoredFile, too_many_files,
+    MOST_BYTES, MOST_FILES, S3Config, StoreFailure, StoreFailureKind, StoredFile, too_many_files,
 };
 
 /// Bytes of a part; a larger file goes in several.
@@ -64,7 +65,7 @@ impl Session {
     pub(super) async fn begin(
         config: &S3Config,
         courier: &Arc<Courier>,
-    ) -> Result<Self, StoreError> {
+    ) -> Result<Self, StoreFailure> {
         let (config, courier) = (config.clone(), courier.clone());
         let read = spawn_blocking(move || {
             Ok(Self {
@@ -77,10 +78,10 @@ impl Session {
             })
         });
         let read = read.await.unwrap_or_else(|error| Err(error.to_string()));
-        read.map_err(|why: String| StoreErrorKind::Lasting.because(why))
+        read.map_err(|why: String| StoreFailureKind::Lasting.because(why))
     }
 
-    pub(super) async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreError> {
+    pub(super) async fn put(&self, name: &str, bytes: Vec<u8>) -> Result<(), StoreFailure> {
         let (key, bytes) = (self.key(name), Bytes::from(bytes));
         if bytes.len() > PART {
             self.put_in_parts(key, &bytes).await?;
@@ -94,18 +95,20 @@ impl Session {
             Ok(read) if read == bytes => Ok(()),
             // Credentials may be for writing only. The server has checked the MD5.
             Err(error) if is_denied(&error) => Ok(()),
-            Err(error) => Err(StoreErrorKind::Passing.because(format!("reading it back: {error}"))),
+            Err(error) => {
+                Err(StoreFailureKind::Passing.because(format!("reading it back: {error}")))
+            }
             Ok(_) => {
                 // If this fails too, the reader of the file finds the damage.
                 drop(self.delete(name).await);
                 let why = "the file that was read back differs; check the server and its proxies";
-                Err(StoreErrorKind::Passing.because(why))
+                Err(StoreFailureKind::Passing.because(why))
             }
         }
     }
 
-    async fn put_in_parts(&self, key: String, bytes: &Bytes) -> Result<(), StoreError> {
-        let action = self.bucket.create_multipart_upload(Some(&self.credentials), &key);
+    async fn put_in_parts(&self, key: String, bytes: &Bytes) -> Result<(), StoreFailure> {
+        let action = BeginUpload::new(&self.bucket, &self.credentials, &key);
         let begun = self.send(action, Bytes::new(), MOST_OF_XML).await?;
         let begun = CreateMultipartUpload::parse_response(&String::from_utf8_lossy(&begun.body));
         let id = begun.map_err(|_| not_s3())?.upload_id().to_owned();
@@ -118,7 +121,7 @@ impl Session {
         sent
     }
 
-    async fn send_parts(&self, key: &str, id: &str, bytes: &Bytes) -> Result<(), StoreError> {
+    async fn send_parts(&self, key: &str, id: &str, bytes: &Bytes) -> Result<(), StoreFailure> {
         let (credentials, mut etags) = (Some(&self.credentials), Vec::new());
         for (number, begin) in (1..).zip((0..bytes.len()).step_by(PART)) {
             let part = bytes.slice(begin..bytes.len().min(begin + PART));
@@ -137,13 +140,13 @@ impl Session {
         drop(self.send(action, Bytes::new(), MOST_OF_XML).await);
     }
 
-    pub(super) async fn get(&self, name: &str) -> Result<Vec<u8>, StoreError> {
+    pub(super) async fn get(&self, name: &str) -> Result<Vec<u8>, StoreFailure> {
         let key = self.key(name);
         let action = self.bucket.get_object(Some(&self.credentials), &key);
         Ok(self.send(action, Bytes::new(), MOST_BYTES).await?.body)
     }
 
-    pub(super) async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreError> {
+    pub(super) async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {
         let (mut files, mut token) = (Vec::new(), None::<String>);
         for _ in 0..MOST_PAGES {
             let mut action = self.bucket.list_objects_v2(Some(&self.credentials));
@@ -169,7 +172,7 @@ impl Session {
         Err(too_many_files())
     }
 
-    pub(super) async fn delete(&self, name: &str) -> Result<(), StoreError> {
+    pub(super) async fn delete(&self, name: &str) -> Result<(), StoreFailure> {
         let key = self.key(name);
         let action = self.bucket.delete_object(Some(&self.credentials), &key);
         self.send(action, Bytes::new(), MOST_OF_XML).await.map(drop)
@@ -184,10 +187,10 @@ impl Session {
         &self,
         mut action: impl S3Action<'a>,
         body: Bytes,
-    ) -> Result<FileAnswer, StoreError> {
+    ) -> Result<FileAnswer, StoreFailure> {
         let hashed = body.clone();
         let sum = spawn_blocking(move || BASE64.encode(&Md5::digest(&hashed))).await;
-        let sum = sum.map_err(|error| StoreErrorKind::Passing.because(error.to_string()))?;
+        let sum = sum.map_err(|error| StoreFailureKind::Passing.because(error.to_string()))?;
         action.headers_mut().insert("content-md5", sum);
         self.send(action, body, MOST_OF_XML).await
     }
@@ -198,7 +201,7 @@ impl Session {
         mut action: A,
         body: Bytes,
         most: usize,
-    ) -> Result<FileAnswer, StoreError> {
+    ) -> Result<FileAnswer, StoreFailure> {
         let sum = action.headers_mut().get("content-md5").map(str::to_owned);
         let mut pauses = PAUSES.into_iter();
         loop {
@@ -224,7 +227,7 @@ impl Session {
                 Err(failed) => unanswered(failed, self.bucket.base_url(), &hidden),
             };
             match pauses.next() {
-                Some(pause) if error.kind == StoreErrorKind::Passing => sleep(pause).await,
+                Some(pause) if error.kind == StoreFailureKind::Passing => sleep(pause).await,
                 _ => return Err(error),
             }
         }

@@ -3,8 +3,8 @@
 use holdfast_notify::{Delivery, FileAnswer, Secret};
 use url::{Position, Url};
 
-use super::StoreErrorKind::{Absent, Lasting, Passing};
-use super::{StoreError, StoreErrorKind};
+use super::StoreFailureKind::{Absent, Lasting, Passing};
+use super::{StoreFailure, StoreFailureKind};
 
 const RIGHTS: &str = "let the credentials put, get, list and delete under this prefix";
 const CREDENTIALS: &str = "check the credentials";
@@ -15,7 +15,11 @@ const ROOM: &str = "make room there, or keep fewer files";
 ///
 /// A server that completes an upload says 200 first, and may name an error later. So the body
 /// counts too if `is_xml`.
-pub(super) fn refusal(answer: &FileAnswer, is_xml: bool, hidden: &[Secret]) -> Option<StoreError> {
+pub(super) fn refusal(
+    answer: &FileAnswer,
+    is_xml: bool,
+    hidden: &[Secret],
+) -> Option<StoreFailure> {
     let is_success = matches!(answer.status, 200..=299);
     if is_success && !is_xml {
         return None;
@@ -35,7 +39,7 @@ pub(super) fn refusal(answer: &FileAnswer, is_xml: bool, hidden: &[Secret]) -> O
     Some(kind.because(format!("it answered {}; {next}", said.trim_end())))
 }
 
-fn judged(status: u16, code: &str) -> (StoreErrorKind, &'static str) {
+fn judged(status: u16, code: &str) -> (StoreFailureKind, &'static str) {
     match (status, code) {
         (_, "NoSuchKey") => (Absent, "it has no such file"),
         (_, "NoSuchBucket") => (Lasting, "make the bucket, or correct its name"),
@@ -61,12 +65,12 @@ fn element<'a>(xml: &'a str, name: &str) -> &'a str {
 }
 
 /// Tells whether the server knows the credentials, and denies them this request.
-pub(super) fn is_denied(error: &StoreError) -> bool {
+pub(super) fn is_denied(error: &StoreFailure) -> bool {
     error.why.ends_with(RIGHTS)
 }
 
 /// Returns the error for a request without an answer.
-pub(super) fn unanswered(failed: Delivery, server: &Url, hidden: &[Secret]) -> StoreError {
+pub(super) fn unanswered(failed: Delivery, server: &Url, hidden: &[Secret]) -> StoreFailure {
     let (kind, why) = match failed {
         Delivery::Later { reason, .. } | Delivery::Incomplete { reason, .. } => (Passing, reason),
         Delivery::Refused(why) | Delivery::Broken(why) | Delivery::Partly(why) => (Lasting, why),
@@ -78,6 +82,6 @@ pub(super) fn unanswered(failed: Delivery, server: &Url, hidden: &[Secret]) -> S
 }
 
 /// Returns the error for a success that no S3 server gives.
-pub(super) fn not_s3() -> StoreError {
+pub(super) fn not_s3() -> StoreFailure {
     Lasting.because("its answer is not one of S3; check `endpoint`")
 }

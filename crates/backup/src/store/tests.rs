@@ -37,7 +37,7 @@ async fn a_directory_keeps_whole_private_files() {
     let mode = path.join("c").metadata().expect("it was written").permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     assert_eq!((store.delete("c").await, store.delete("c").await), (Ok(()), Ok(())));
-    assert_eq!(store.get("c").await.map_err(|error| error.kind), Err(StoreErrorKind::Absent));
+    assert_eq!(store.get("c").await.map_err(|error| error.kind), Err(StoreFailureKind::Absent));
     // A write that fails at its last step leaves nothing.
     std::fs::create_dir(path.join("taken")).expect("the directory is ours");
     store.put("taken", "text".into()).await.expect_err("a directory has the name");
