@@ -133,7 +133,7 @@ fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
         format!("{} in {}, by {} {age} ago{rehearsal}", entry.name, entry.store, entry.agent)
     });
     facts.push(("newest", newest.unwrap_or("none".into())));
-    facts.push(("rehearsal", last_rehearsal(ledger, now)));
+    facts.push(("restore", last_rehearsal(ledger, now)));
     match (ledger.claim.as_ref().filter(|claim| claim.until > now), ledger.due(BackupWork::Take)) {
         (Some(claim), _) if claim.work == BackupWork::Take => {
             facts.push(("next", format!("{} takes it now", claim.agent)));
