@@ -136,6 +136,11 @@ impl SmallDisk {
         // It ends with an error when nothing more fits, which is the point.
         let filled = must("dd", ["if=/dev/zero", "bs=64k", &format!("of={}", filler.display())]);
         ensure!(filled.is_err(), "the disk did not fill up");
+        // A journal gives blocks back when it has committed.
+        must("sync", ["-f".as_ref(), filler.as_os_str()])?;
+        let of = format!("of={}", filler.display());
+        let rest = must("dd", ["if=/dev/zero", "bs=1k", "oflag=append", "conv=notrunc", &of]);
+        ensure!(rest.is_err(), "the disk did not fill up");
         Ok(filler)
     }
 
