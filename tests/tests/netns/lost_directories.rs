@@ -165,7 +165,7 @@ fn restores(validators: &Validators<'_>, places: &mut [AgentMachine]) -> Result<
     reader.does(longer)?;
     for _ in 0..2 {
         let said = reader.does(&compare)?;
-        ensure!(said.contains("dns.ttl: 40s → 20s"), "{said}");
+        ensure!(said.contains(r#"dns.ttl: "40s" → "20s""#), "{said}");
     }
     reader.does(&declare)?;
     reader.does("holdfast diff -f shop.yaml --exit-code").map(drop)
