@@ -74,7 +74,8 @@ pub(super) struct Finding {
 
 impl Finding {
     pub(super) fn told(&self) -> String {
-        format!("{}: {}; {}", self.check.name(), self.text, self.next)
+        let next = if self.level == Level::Waived { "this is waived" } else { self.next };
+        format!("{}: {}; {next}", self.check.name(), self.text)
     }
 
     pub(super) fn data(&self) -> Value {
