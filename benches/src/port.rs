@@ -1,7 +1,9 @@
 //! Free ports on loopback, below the range that the kernel picks for outgoing connections, so that no probe takes one
 //! between the look and the use.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, bail};
 use rand::Rng as _;
@@ -10,6 +12,8 @@ use rand::Rng as _;
 const RANGE: std::ops::Range<u16> = 12_000..30_000;
 /// How many are tried.
 const ATTEMPTS: usize = 500;
+/// Ports that were given out, and may not be bound yet.
+static GIVEN: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
 
 /// A port that is free over TCP and UDP on each of these addresses.
 pub(crate) fn common(hosts: &[Ipv4Addr]) -> Result<u16> {
@@ -18,7 +22,9 @@ pub(crate) fn common(hosts: &[Ipv4Addr]) -> Result<u16> {
         let free = |host: &Ipv4Addr| {
             TcpListener::bind((*host, port)).is_ok() && UdpSocket::bind((*host, port)).is_ok()
         };
-        if hosts.iter().all(free) {
+        if hosts.iter().all(free)
+            && GIVEN.lock().unwrap_or_else(PoisonError::into_inner).insert(port)
+        {
             return Ok(port);
         }
     }
