@@ -15,7 +15,6 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use rustls::ServerConfig;
-use rustls::client::danger::ServerCertVerifier;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -63,14 +62,14 @@ pub struct ClientTls(watch::Receiver<Arc<Dialler>>);
 pub(crate) struct Dialler {
     config: ClientTlsConfig,
     /// Judges servers in place of the authorities in `config`.
-    verifier: Option<Arc<dyn ServerCertVerifier>>,
+    verifier: Option<Arc<Unrevoked>>,
 }
 
 impl Dialler {
     fn of(Trust { material, revoked }: &Trust) -> Arc<Self> {
         Arc::new(match material.client_parts() {
             Some((config, usual)) => {
-                let verifier = Unrevoked { usual, revoked: revoked.clone() };
+                let verifier = Unrevoked::new(usual, revoked.clone());
                 Self { config, verifier: Some(Arc::new(verifier)) }
             }
             // Without an authority it takes no server.
@@ -97,20 +96,25 @@ impl LiveTls {
 
     /// From here on, new connections are made with this.
     pub fn renew(&self, material: TlsMaterial) {
-        self.change(|trust| trust.material = material);
+        self.trust.send_modify(|trust| {
+            trust.material = material;
+            self.client.send_replace(Dialler::of(trust));
+        });
     }
 
     /// From here on, the certificates with these serials are refused, and no others.
+    ///
+    /// Connections to other agents stay, unless one of them showed such a certificate.
     pub fn revoke(&self, serials: BTreeSet<String>) {
-        if *self.revoked() != serials {
-            self.change(|trust| trust.revoked = Arc::new(serials));
+        if *self.revoked() == serials {
+            return;
         }
-    }
-
-    fn change(&self, change: impl FnOnce(&mut Trust)) {
         self.trust.send_modify(|trust| {
-            change(trust);
-            self.client.send_replace(Dialler::of(trust));
+            trust.revoked = Arc::new(serials);
+            let verifier = self.client.borrow().verifier.clone();
+            if verifier.is_some_and(|verifier| verifier.revoke(trust.revoked.clone())) {
+                self.client.send_replace(Dialler::of(trust));
+            }
         });
     }
 

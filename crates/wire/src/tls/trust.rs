@@ -28,7 +28,7 @@ use crate::pb::v1 as pb;
 
 /// Time in which a connection that is no longer trusted can still hear why.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// Most clients whose last connection is remembered; the oldest goes first.
+/// Most clients whose last connection is remembered, and most servers; the oldest client goes first.
 const MOST_SEEN: usize = 1024;
 
 /// Serials of revoked certificates.
@@ -187,8 +187,22 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<IO> {
 /// Verifies servers as usual, and refuses those with a revoked certificate.
 #[derive(Debug)]
 pub(super) struct Unrevoked {
-    pub(super) usual: Arc<WebPkiServerVerifier>,
-    pub(super) revoked: Serials,
+    usual: Arc<WebPkiServerVerifier>,
+    /// The revoked serials, and those of the servers that were taken.
+    serials: Mutex<(Serials, BTreeSet<String>)>,
+}
+
+impl Unrevoked {
+    pub(super) fn new(usual: Arc<WebPkiServerVerifier>, revoked: Serials) -> Self {
+        Self { usual, serials: Mutex::new((revoked, BTreeSet::new())) }
+    }
+
+    /// Refuses these from now on. Returns whether it may have taken one of them before.
+    pub(super) fn revoke(&self, revoked: Serials) -> bool {
+        let mut serials = self.serials.lock().unwrap_or_else(PoisonError::into_inner);
+        serials.0 = revoked;
+        serials.1.len() >= MOST_SEEN || !serials.0.is_disjoint(&serials.1)
+    }
 }
 
 impl ServerCertVerifier for Unrevoked {
@@ -200,10 +214,16 @@ impl ServerCertVerifier for Unrevoked {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        if CertificateFacts::of(leaf).is_none_or(|facts| self.revoked.contains(&facts.serial)) {
+        let verified = self.usual.verify_server_cert(leaf, intermediates, name, ocsp, now)?;
+        let serial = CertificateFacts::of(leaf).ok_or(CertificateError::BadEncoding)?.serial;
+        let mut serials = self.serials.lock().unwrap_or_else(PoisonError::into_inner);
+        if serials.0.contains(&serial) {
             return Err(CertificateError::Revoked.into());
         }
-        self.usual.verify_server_cert(leaf, intermediates, name, ocsp, now)
+        if serials.1.len() < MOST_SEEN {
+            serials.1.insert(serial);
+        }
+        Ok(verified)
     }
 
     fn verify_tls12_signature(

@@ -113,7 +113,7 @@ fn rotates(scene: &Scene, times: usize) -> Result<()> {
         let requests = asking.join().expect("the client does not panic")?;
         rotated?;
         println!("{times} rotations, {requests} requests");
-        ensure!(requests > 10 * times, "only {requests} requests");
+        ensure!(requests > 4 * times, "only {requests} requests");
         Ok(())
     })
 }

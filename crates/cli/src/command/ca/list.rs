@@ -62,12 +62,16 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     Ok(page(&rows, &usage, now).warnings(warning))
 }
 
-/// The authorities and certificates of a directory, without the replaced ones that have ended.
+/// The authorities and certificates of a directory, without the replaced ones that count no more.
 fn filed(store: Store<'_>) -> Vec<Row> {
     let bundle = store.0.join("ca.pem");
-    let authorities =
-        read(&bundle).unwrap_or_default().into_iter().map(|facts| (bundle.clone(), facts));
-    let holders = store.all().into_iter().map(|one| (one.file, one.facts));
+    let trusted = read(&bundle).unwrap_or_default();
+    let mut holders = store.all();
+    holders.retain(|one| {
+        one.file.parent() == Some(store.0) || trusted.iter().any(|by| one.facts.is_signed_by(by))
+    });
+    let holders = holders.into_iter().map(|one| (one.file, one.facts));
+    let authorities = trusted.into_iter().map(|facts| (bundle.clone(), facts));
     let rows = authorities.chain(holders).map(|(file, facts)| Row {
         info: facts.info(None),
         file: file.display().to_string(),

@@ -63,7 +63,11 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     let mut warnings = check_quorum(&usage, &chosen)?;
     let unknown = chosen.values().filter(|one| one.holder.is_empty());
     warnings.extend(unknown.map(|one| {
-        format!("neither {} nor an agent knows serial {}; check it", args.dir.display(), one.serial)
+        format!(
+            "neither the directory {} nor an agent knows serial {}; check it",
+            args.dir.display(),
+            one.serial
+        )
     }));
     let named: Vec<String> = chosen.values().map(named).collect();
     session.confirm(&format!("revoke {} for good", named.join(", ")))?;
@@ -134,7 +138,7 @@ fn choose(args: &Args, usage: &Usage, own: &TlsMaterial) -> Result<Chosen, Failu
         };
         if !known.iter().any(|one| is_it(&one)) {
             let message = format!(
-                "neither {} nor an agent knows a certificate of {name}",
+                "neither the directory {} nor an agent knows a certificate of {name}",
                 args.dir.display()
             );
             return Err(Failure::error(message).next("name the authority's directory with --dir"));

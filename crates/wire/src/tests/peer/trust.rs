@@ -39,6 +39,9 @@ async fn a_revoked_agent_is_neither_heard_nor_told_on_open_connections() {
     for kind in BOTH_WAYS {
         ask(kind).await.expect("it is trusted");
     }
+    let dialler = one.client().current();
+    one.revoke(["ada".to_owned()].into());
+    assert!(Arc::ptr_eq(&dialler, &one.client().current()), "no agent has to connect again");
     two.revoke(serial_of(&one));
     for kind in BOTH_WAYS {
         let refused = ask(kind).await.expect_err("the sender is revoked");
