@@ -242,6 +242,13 @@ impl Replicas {
 
     /// Asks each peer for the low end of what is missing; returns whether one brought something.
     async fn fill_once(&self, from: u64, to: u64) -> bool {
+        // Nobody has the records that a restored backup lacked.
+        if let Some(base) = self.group.applied_state().audit_base.filter(|base| base.length >= from)
+            && self.audit.rebase(base).await.is_ok()
+            && self.audit.first_sequence() > from
+        {
+            return true;
+        }
         let to = to.min(from + AuditLog::MAX_TRANSFER as u64 - 1);
         let others = likeliest_first(self.peers.others(), &self.standings());
         for peer in others {

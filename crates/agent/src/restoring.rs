@@ -100,7 +100,7 @@ impl Restoring {
             reason,
         };
         let (at, index, logic_version) = (place.at, place.index, self.group.logic_version());
-        let order = RestoreOrder { actor, at, index, logic_version, pause, backup };
+        let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup };
         let ends = (audit_after, state.audit);
         let (state, added) = at_length(|| State::from_backup(state, &members, &order));
         if let Some(records) = records {
@@ -140,6 +140,7 @@ impl Restoring {
         let (log, _) = log?;
         if after != Head::EMPTY {
             log.set_head(after, 0).await.map_err(|halted| not_stored(halted.reason))?;
+            log.rebase(after).await.map_err(|halted| not_stored(halted.reason))?;
         }
         let mut reached = after;
         while let Some(part) = records.next().await {

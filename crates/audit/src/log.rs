@@ -203,6 +203,14 @@ impl AuditLog {
         self.reach(head, None).await
     }
 
+    /// Gives up the records up to `base`, which no agent has, so that the chain begins after them.
+    ///
+    /// It changes nothing unless all of them are missing here. Returns when this is durable.
+    pub async fn rebase(&self, base: Head) -> Result<(), Halted> {
+        self.submit(Work::Rebase(base)).await.map_err(into_halted)?;
+        self.settle().await.map(drop)
+    }
+
     async fn reach(&self, head: Head, through: Option<u64>) -> Result<(), Halted> {
         self.submit(Work::Reach { head, through }).await.map_err(into_halted)?;
         self.settle().await.map(drop)
@@ -401,6 +409,7 @@ impl AuditLog {
             }
             Work::Reach { head, .. } if head.length > accepted.length => *accepted = *head,
             Work::Reach { .. }
+            | Work::Rebase(_)
             | Work::Backfill { .. }
             | Work::Settle { .. }
             | Work::Mend { .. } => {}

@@ -69,6 +69,16 @@ impl Position {
         self.hole.as_ref().map(Hole::missing)
     }
 
+    /// Lets the chain begin after `base`, if no record up to it is stored.
+    pub(crate) fn rebase(&mut self, base: Head) {
+        let covers =
+            |hole: &mut Hole| hole.low == self.base && hole.missing().contains(&base.length);
+        let Some(hole) = self.hole.take_if(covers) else { return };
+        self.base = base;
+        self.hole =
+            (base.length < hole.to.length).then_some(Hole { start: base, low: base, ..hole });
+    }
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         stored::encode(&(MARK_VERSION, self), 1).bytes
     }

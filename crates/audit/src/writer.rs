@@ -48,6 +48,8 @@ pub(crate) enum Work {
     /// `through` is the log index of an installed snapshot. Without one, the log can still derive
     /// the missing records.
     Reach { head: Head, through: Option<u64> },
+    /// Let the chain begin after this head, if the records up to it are in the hole.
+    Rebase(Head),
     /// Store the records of another agent.
     Backfill { records: Vec<Record>, reply: oneshot::Sender<Result<Filled, BackfillError>> },
     /// Reply when all earlier work is durable.
@@ -185,6 +187,10 @@ impl Writer {
             Work::Reach { head, through } => {
                 self.stage_reach(head, through, stage)?;
                 stage.position.index = stage.position.index.max(through.unwrap_or(0));
+                Ok(())
+            }
+            Work::Rebase(base) => {
+                stage.position.rebase(base);
                 Ok(())
             }
             Work::Backfill { records, reply } => {
@@ -353,7 +359,7 @@ impl Writer {
     fn refuse(&self, work: Work, halted: &Halted) {
         match work {
             Work::Append { records, .. } => self.shared.dequeued(records.len()),
-            Work::Reach { .. } => {}
+            Work::Reach { .. } | Work::Rebase(_) => {}
             Work::Backfill { reply, .. } => drop(reply.send(Err(halted.clone().into()))),
             Work::Settle { reply } => drop(reply.send(Err(halted.clone()))),
             Work::Mend { .. } => unreachable!("it is done between two groups"),

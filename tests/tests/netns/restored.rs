@@ -127,6 +127,28 @@ fn bad_backups_touch_nothing_and_a_good_series_is_restored_once() -> Result<()> 
 }
 
 #[test]
+fn a_cluster_restored_without_its_audit_log_takes_backups_and_new_agents_long() -> Result<()> {
+    // The epilogue wants a chain from its first record.
+    let mut scene = Scene::bare(&["lab"])?;
+    scene.declare_shop()?;
+    let dir = scene.dir().to_owned();
+    let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
+    reader.does("cp pki/seal.key lost.key; holdfast backup create bare --without-audit")?;
+    begin_anew(&mut scene.cluster)?;
+    reader.does(&format!("{RESTORE} bare --without-older-audit"))?;
+    scene.cluster.join(&mut scene.lab, "lab")?;
+    for agent in scene.cluster.nodes() {
+        let (name, at) = (&agent.name, agent.api());
+        let check = format!(
+            "holdfast audit verify --endpoint {at}; holdfast backup create {name}.backup --endpoint {at}
+             holdfast audit search --kind group.restored --endpoint {at}"
+        );
+        reader.does_until(&check, |said| said.contains("from the backup of"))?;
+    }
+    scene.await_everywhere(&scene.answer_eu())
+}
+
+#[test]
 fn two_thousand_services_answer_within_ten_seconds_of_their_restore() -> Result<()> {
     bare_scenario(|scene| {
         let dir = scene.dir().to_owned();
@@ -136,7 +158,11 @@ fn two_thousand_services_answer_within_ten_seconds_of_their_restore() -> Result<
         let service = |number| {
             Service { name: &format!("s{number}"), endpoints, check, failover: "" }.to_yaml()
         };
-        scene.cluster.apply(&(1..=2000).map(service).collect::<Vec<_>>().join("---\n"))?;
+        std::fs::write(
+            dir.join("all.yaml"),
+            (1..=2000).map(service).collect::<Vec<_>>().join("---\n"),
+        )?;
+        reader.does("holdfast apply -f all.yaml --yes --timeout 60s")?;
         reader.does("cp pki/seal.key lost.key; holdfast backup create all")?;
         begin_anew(&mut scene.cluster)?;
         let begun = Instant::now();

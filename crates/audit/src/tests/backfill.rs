@@ -175,3 +175,18 @@ async fn a_peer_is_served_within_bounds() {
     holed.append(part(31, 33), 66).await.expect("appends");
     assert_eq!(holed.read(8..=33, usize::MAX).expect("reads"), part(8, 10), "up to the hole");
 }
+
+#[tokio::test]
+async fn a_chain_whose_first_records_are_lost_begins_after_them_and_is_filled_from_there() {
+    let (base, head) = (head_of(&chain(12)), head_of(&chain(TO)));
+    let (_, log) = filled(0).await;
+    log.set_head(head, 60).await.expect("announces");
+    log.rebase(base).await.expect("writes");
+    assert_eq!((log.first_sequence(), log.missing(head)), (13, Some(13..=TO)));
+    log.backfill(part(13, TO)).await.expect("fills");
+    assert!(log.verify(1..=u64::MAX, Some(head)).expect("walks").is_ok());
+
+    let (_, log) = holed().await;
+    log.rebase(base).await.expect("writes");
+    assert_eq!(log.first_sequence(), 1, "stored records are never given up");
+}

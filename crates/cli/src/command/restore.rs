@@ -59,7 +59,7 @@ pub(crate) struct Args {
     /// Pause automatic moves for this time from the restore on.
     #[arg(long, value_name = "DURATION", value_parser = words::parse_duration, conflicts_with = "only")]
     pause: Option<Duration>,
-    /// Restore although the files lack the first records of the audit log, which stay missing.
+    /// Restore although the files lack the first records of the audit log, which then begins later.
     #[arg(long, conflicts_with = "only")]
     without_older_audit: bool,
 }

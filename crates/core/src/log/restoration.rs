@@ -9,6 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::audit::Head;
 use crate::command::Actor;
 use crate::time::Timestamp;
 
@@ -51,6 +52,8 @@ pub struct RestoreOrder {
     pub logic_version: u32,
     /// Time for which automatic moves are paused from the restore on.
     pub pause: Option<Duration>,
+    /// Head of the audit chain before the backup's first record.
+    pub audit_after: Head,
     /// What the audit chain records.
     pub backup: RestoredBackup,
 }

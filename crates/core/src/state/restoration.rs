@@ -77,6 +77,7 @@ impl State {
         (backup.generation, backup.index, backup.at) = (order.backup.generation, index, at);
         (backup.term, backup.warm_up_until) = (None, at + backup.settings.warm_up);
         Arc::make_mut(&mut backup.outbox).hold_back(RESTORED);
+        backup.audit_base = Some(order.audit_after).filter(|after| after.length > 0);
         // A token may have been used since.
         Arc::make_mut(&mut backup.credentials).tokens.clear();
         let mut state = Self::restore(backup);

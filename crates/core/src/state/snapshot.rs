@@ -166,6 +166,8 @@ pub struct Snapshot {
     pub credentials: Arc<Credentials>,
     /// Record of scheduled backups.
     pub backups: Arc<crate::backups::BackupLedger>,
+    /// Head up to which the audit chain is lost, because a restored backup lacked these records.
+    pub audit_base: Option<Head>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -378,6 +380,7 @@ impl Snapshot {
             warm_up_until: Timestamp(0),
             pause: None,
             audit: Head::EMPTY,
+            audit_base: None,
             membership: Membership::default(),
             agents: BTreeMap::new(),
             zones: BTreeMap::new(),

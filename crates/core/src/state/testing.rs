@@ -42,7 +42,8 @@ pub(super) fn restore_order(lost: &State, age: core::time::Duration) -> RestoreO
         reason: "a fire".into(),
     };
     let (actor, index) = (Actor::new(ActorKind::Person, "ann"), index_after(lost.index(), age));
-    RestoreOrder { actor, at, index, logic_version: State::LOGIC_VERSION, pause: None, backup }
+    let (logic_version, audit_after) = (State::LOGIC_VERSION, crate::audit::Head::EMPTY);
+    RestoreOrder { actor, at, index, logic_version, pause: None, audit_after, backup }
 }
 
 /// Restores a backup of this state, which is `age` old, with the members that it had.

@@ -81,7 +81,9 @@ fn warnings(offer: &Offer, state: &Snapshot, answer: &pb::StageRestoreResponse) 
     }
     if offer.missing_records() > 0 {
         let last = offer.missing_records();
-        all.push(format!("audit records 1 to {last} stay missing, which `audit verify` reports"));
+        all.push(format!(
+            "the audit log begins after record {last} for good, and gives no checkpoints or proofs"
+        ));
     }
     let signed = state.zones.iter().filter(|(_, zone)| !zone.signing.keys.is_empty());
     let signed: Vec<String> = signed.map(|(apex, _)| apex.to_string()).collect();

@@ -40,7 +40,8 @@ async fn stage(cluster: &Cluster, backup: &Snapshot) -> u64 {
         reason: String::new(),
     };
     let (actor, logic_version) = (person(), State::LOGIC_VERSION);
-    let order = RestoreOrder { actor, at, index, logic_version, pause: None, backup: told };
+    let (pause, audit_after) = (None, holdfast_core::audit::Head::EMPTY);
+    let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup: told };
     for id in cluster.storages.keys() {
         let members = cluster.group(*id).members_to_restore().expect("it is empty");
         let (state, _) = State::from_backup(backup.clone(), &members, &order);

@@ -528,7 +528,8 @@ const SHAPES: &[Shape] = shapes! {
         retention @14
         sealing @14 elevations @14
         credentials @14
-        backups @14 }
+        backups @14
+        audit_base @14 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

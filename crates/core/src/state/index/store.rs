@@ -82,7 +82,7 @@ macro_rules! split_snapshot {
 
 // A new field of the snapshot must be in one of the lists.
 split_snapshot! {
-    indexed: group zones overrides resources revisions alerts groups plans turned_at objectives calls;
+    indexed: group audit_base zones overrides resources revisions alerts groups plans turned_at objectives calls;
     unindexed:
     generation: u64,
     index: u64,
