@@ -2,7 +2,7 @@
 //!
 //! A pruning reaches from its oldest stub to its time `through`. It spoils a report whose two periods
 //! it reaches into, unless a legal hold kept these. Older prunings leave the records that say how
-//! things stand, so later reports need nothing that they took.
+//! things stand. So later reports lack only what began back then, such as the failure before their first.
 
 use std::collections::BTreeMap;
 
@@ -21,6 +21,8 @@ pub(crate) struct Pruned {
     /// Time of the oldest stub in the scope, by the number of its pruning.
     oldest: BTreeMap<u64, Timestamp>,
     holds: BTreeMap<u64, HoldScope>,
+    /// `true` once a record of the scope from before the end of the report was a stub.
+    pub(crate) has_older: bool,
 }
 
 impl Pruned {
@@ -39,6 +41,7 @@ impl Pruned {
                     && content.service.as_ref().is_none_or(|service| scope.covers(service)) =>
             {
                 self.oldest.entry(*pruning).or_insert(content.at);
+                self.has_older |= content.at < periods.present.until;
             }
             Event::RetentionChanged { news: RetentionNews::HoldPlaced(hold), .. } => {
                 self.holds.insert(hold.id, hold.scope.clone());

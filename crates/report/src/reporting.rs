@@ -113,6 +113,15 @@ impl Reporting {
         self.pruned.finish()
     }
 
+    /// Returns a warning if records from before both periods were pruned.
+    ///
+    /// It is no part of the report, which is to stay the same while the chain is pruned.
+    pub fn doubt(&self) -> Option<&'static str> {
+        self.pruned.has_older.then_some(
+            "older records were pruned: the time since a failure among them, and incidents that began then, may be missing",
+        )
+    }
+
     /// Returns the end of the chain that the report rests on so far.
     pub fn rests_on(&self) -> Head {
         self.rests_on

@@ -19,6 +19,8 @@ use serde_json::Value;
 
 const KEEP: Guide = Guide(include_str!("../../../docs/guides/keep-audit-records.md"));
 const SEND: Guide = Guide(include_str!("../../../docs/guides/send-audit-to-a-siem.md"));
+/// The least that `raft.snapshot_every` may be.
+const SNAPSHOT_EVERY: u64 = 100;
 const SIEM: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 40);
 
 /// Restarts all agents at once, with more configuration.
@@ -86,10 +88,27 @@ fn prune_beside_a_hold(scene: &mut Scene, reader: &Reader<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Takes the audit store from an agent whose log no longer begins with its first record.
+fn fill_from_peers(cluster: &mut Cluster) -> Result<()> {
+    let role = |number| {
+        format!(
+            "---\napiVersion: holdfast/v1\nkind: Role\nmetadata: {{ name: r{number} }}\nspec: {{ allow: [read] }}\n"
+        )
+    };
+    cluster.apply(&(0..SNAPSHOT_EVERY).map(role).collect::<String>())?;
+    let place = (cluster.leader()? + 1) % 3;
+    cluster.terminate(place)?;
+    fs::remove_dir_all(cluster.nodes()[place].data().join("audit"))?;
+    cluster.revive()?;
+    await_pruned(cluster, place, "web")?;
+    let said = fs::read_to_string(cluster.nodes()[place].log())?;
+    ensure!(said.contains("audit records filled in"), "it has derived them all");
+    Ok(())
+}
+
 #[test]
 fn old_records_are_pruned_at_every_agent_but_for_a_hold_and_the_rest_verifies() -> Result<()> {
-    // A new agent then gets a snapshot, and its records from a peer.
-    let build = Build { snapshot_every: 20, ..Build::under_test()? };
+    let build = Build { snapshot_every: SNAPSHOT_EVERY, ..Build::under_test()? };
     scenario_as(&build, |scene| {
         let dir = scene.dir().to_owned();
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
@@ -119,7 +138,7 @@ fn old_records_are_pruned_at_every_agent_but_for_a_hold_and_the_rest_verifies() 
         reader.does("holdfast report verify before.md --audit before.jsonl")?;
         let said = reader.does("holdfast audit search --service web 2>&1")?;
         ensure!(said.contains("were pruned, and are missing here"), "{said}");
-        Ok(())
+        fill_from_peers(&mut scene.cluster)
     })
 }
 
@@ -174,7 +193,7 @@ impl Consumers {
 
     /// Waits until each consumer has exactly the records of the leader, and the group knows that.
     fn await_all(&self, cluster: &Cluster, dir: &Path) -> Result<()> {
-        poll::until("all records at every consumer", LIMIT, || {
+        let awaited = poll::until("all records at every consumer", LIMIT, || {
             let records = epilogue::records(cluster, cluster.leader()?)?;
             let all: BTreeSet<_> =
                 records.iter().map(|one| (one.sequence, one.hash.to_string())).collect();
@@ -188,7 +207,8 @@ impl Consumers {
             let listed = cluster.cli(&["audit", "stream", "list", "-o", "json"])?.json()?;
             ensure!([0, 1].iter().all(|one| listed["lags"][*one]["records"] == 0), "{listed}");
             Ok(())
-        })
+        });
+        awaited.with_context(|| self.running.iter().map(Process::said).collect::<String>())
     }
 }
 
@@ -199,13 +219,13 @@ fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed() -
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
         let mut consumers =
             Consumers { ear: Ear::start(&mut scene.lab, SIEM)?, running: Vec::new() };
-        consumers.start(&reader)?;
         let streams = SEND.block("2.", "toml")?.replace("logs.example.com", &SIEM.to_string());
         for node in scene.cluster.nodes() {
             fs::write(node.dir.join("siem.token"), "\u{feff}Bearer hunter2\r\n")?;
         }
         let streams = streams.replace("https://siem.example.com", &consumers.ear.url());
         restart_with(&mut scene.cluster, &streams)?;
+        consumers.start(&reader)?;
         let forged = "x\n99 <110>1 - - - - - [holdfast@32473 sequence=\"999\" id=\"0\"]";
         scene
             .cluster

@@ -107,6 +107,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         reporting
     };
     reporting.end().map_err(refused)?;
+    if let Some(doubt) = reporting.doubt() {
+        note(&format!("warning: {doubt}"));
+    }
     let text = reporting.report().map_err(refused)?.written(form);
     let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
     if !undeclared.is_empty() {

@@ -8,6 +8,7 @@ use holdfast_core::retention::{
     HoldScope, KeepRule, Pruning, RetentionChange, RetentionClass, RetentionReport,
 };
 use holdfast_core::{Actor, Command};
+use serde_json::Value;
 
 use super::group::{Group, time};
 use crate::{ReportError, ReportForm, ReportRequest, ReportScope, Reporting};
@@ -52,24 +53,29 @@ fn prune(group: &mut Group, wanted: impl Fn(&Record) -> bool) {
     group.apply_as(Actor::system(), Command::ReportRetention(report));
 }
 
-fn report(group: &Group, period: &str) -> Result<String, ReportError> {
+fn report(group: &Group, period: &str) -> Result<(Value, Option<&'static str>), ReportError> {
     let (period, zone) = (period.to_owned(), "UTC".to_owned());
     let request = ReportRequest { period, zone, until: None, scope: ReportScope::all() };
     let mut reporting = Reporting::new(request)?;
     group.records.iter().try_for_each(|record| reporting.record(record))?;
     reporting.end()?;
-    Ok(reporting.report()?.written(ReportForm::Json))
+    let data = serde_json::from_str(&reporting.report()?.written(ReportForm::Json));
+    Ok((data.expect("it is JSON"), reporting.doubt()))
 }
 
 #[test]
-fn a_report_that_a_pruning_reaches_is_refused_and_a_later_one_stays_the_same() {
+fn a_report_that_a_pruning_reaches_is_refused_and_a_later_one_keeps_its_failures() {
     let mut group = outages();
-    let may = report(&group, "2027-05").expect("nothing is pruned");
+    let (may, doubt) = report(&group, "2027-05").expect("nothing is pruned");
+    assert_eq!(doubt, None);
     prune(&mut group, |record| record.content.at < time("03-01 00:00:00"));
     for period in ["2027-02", "2027-03"] {
         assert!(matches!(report(&group, period), Err(ReportError::Pruned { class: CLASS, .. })));
     }
-    assert_eq!(report(&group, "2027-05"), Ok(may));
+    let (later, doubt) = report(&group, "2027-05").expect("no pruning reaches it");
+    assert_eq!(later["services"], may["services"]);
+    assert_eq!(later["method"], may["method"]);
+    assert!(doubt.is_some(), "the time between both failures is gone");
 }
 
 #[test]
@@ -79,7 +85,8 @@ fn a_hold_on_both_periods_keeps_their_report() {
     let scope = HoldScope { from: Some(from), until: Some(until), service: None };
     change(&mut group, RetentionChange::PlaceHold(scope.clone()));
     prune(&mut group, |record| !scope.covers(&record.content));
-    assert!(report(&group, "2027-03").is_ok_and(|march| march.contains("600000")));
+    let (march, _) = report(&group, "2027-03").expect("the hold has kept it");
+    assert_eq!(march["services"][0]["previous_down_ms"], 600_000);
     assert!(matches!(report(&group, "2027-04"), Err(ReportError::Pruned { .. })));
 }
 

@@ -88,7 +88,9 @@ fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failu
     let difference = first_difference(written, &computed);
     let later = Some(reporting.rests_on().length).filter(|later| *later > through);
     let warnings = later.map(|later| format!("records up to {later} change it; write it again"));
-    let warnings: Vec<String> = warnings.into_iter().chain(ends_early(last, &reporting)).collect();
+    let doubt = reporting.doubt().filter(|_| difference.is_some()).map(str::to_owned);
+    let warnings: Vec<String> =
+        warnings.into_iter().chain(doubt).chain(ends_early(last, &reporting)).collect();
     let data = json!({
         "verified": difference.is_none() && is_complete,
         "complete": is_complete,
