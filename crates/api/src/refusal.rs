@@ -289,6 +289,8 @@ fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
             "nothing is to be ended; `holdfast explain SERVICE` shows what leads its answer"
         }
         "waiting change" => "see the changes that wait with `holdfast confirm`",
+        "legal hold" => "check the id with `holdfast audit hold list`",
+        "audit stream" => "check the name with `holdfast audit stream list`",
         _ => "look at the members with `holdfast cluster members`",
     };
     step.into()
