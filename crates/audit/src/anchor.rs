@@ -8,14 +8,10 @@
 
 use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
+use holdfast_core::event::Event;
 
 use crate::merkle::{self, Frontier};
 use crate::tree::TreeHead;
-
-/// Kind of the record with which a restored cluster continues the chain.
-const RESTORED: &str = "group.restored";
-/// Kind of the record that makes stubs of earlier ones.
-const PRUNED: &str = "audit.pruned";
 
 /// What the comparison with checkpoints found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -105,9 +101,13 @@ impl Anchors {
         if let Some(frontier) = &mut self.frontier {
             frontier.push(merkle::leaf(&record.hash.0));
         }
-        match record.content.event.kind() {
-            RESTORED => self.restores.push(Restore { sequence, between: (self.end.1, at) }),
-            PRUNED => self.pruning = Some(sequence),
+        match &record.content.event {
+            Event::GroupRestored(restored) => {
+                // Checkpoints and the generation are timed by clocks, which the group's time may lag behind.
+                let ended = at.max(Timestamp(restored.generation));
+                self.restores.push(Restore { sequence, between: (self.end.1, ended) });
+            }
+            Event::AuditPruned(_) => self.pruning = Some(sequence),
             _ => {}
         }
         self.end = (sequence, at);
