@@ -299,6 +299,13 @@ impl Inside<'_> {
         self.dns.is_some() && self.answers.current().is_some()
     }
 
+    /// Begins to tell what only this agent knows: of its audit store, and of its own troubles.
+    fn begin_attesting(&self, facts: &AgentFacts) {
+        crate::alterations::begin(facts, self.clock.clone());
+        crate::checkpoints::begin(facts, self.clock.clone());
+        troubles::begin(facts.tasks(), facts, &self.keys, self.clock.clone());
+    }
+
     /// Runs once. Where the group ends by itself, the API says so for a `pause` before everything stops.
     async fn run(
         &self,
@@ -339,9 +346,7 @@ impl Inside<'_> {
             indicators,
             offline: Desk::open(&self.offline, &agent, config),
         });
-        crate::alterations::begin(&facts, self.clock.clone());
-        crate::checkpoints::begin(&facts, self.clock.clone());
-        troubles::begin(&agent.tasks, &facts, &self.keys, self.clock.clone());
+        self.begin_attesting(&facts);
         crate::backups::begin(&agent, config, &sealer);
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());

@@ -219,7 +219,8 @@ impl AuditLog {
 
     /// Checks the next few stored records after `before`, which begins as `Head::EMPTY`. Blocks on the disk.
     pub fn scrub(&self, before: Head) -> Scrubbed {
-        let end = self.head();
+        let Position { base, head: end, .. } = self.position();
+        let before = if before.length < base.length { base } else { before };
         if before.length >= end.length {
             return if before == end { Scrubbed::Whole } else { Scrubbed::Postponed };
         }

@@ -43,6 +43,9 @@ pub enum TreeError {
         /// Size of the tree.
         size: u64,
     },
+    /// The chain begins after records that a restored backup lacked.
+    #[error("its audit log begins after record {0}, and the tree needs every record")]
+    Headless(u64),
     /// Records wait for a back-fill.
     #[error("it still awaits the records from {0} on from another agent")]
     Awaited(u64),
@@ -186,6 +189,9 @@ impl AuditLog {
         let position = self.position();
         if size > position.head.length {
             return Err(TreeError::Short { stored: position.head.length, size });
+        }
+        if position.base.length > 0 {
+            return Err(TreeError::Headless(position.base.length));
         }
         // Back-filled records are trusted only once the hole is closed.
         if let Some(hole) = position.hole.filter(|hole| hole.start.length < size) {

@@ -77,6 +77,12 @@ fn texts(path: &[Hash]) -> Vec<String> {
 fn refused(error: TreeError) -> Refusal {
     match error {
         TreeError::Outside { .. } => Refusal::field("size", error.to_string()),
+        TreeError::Headless(_) => Refusal::new(
+            Code::FailedPrecondition,
+            "RECORDS_MISSING",
+            format!("this cluster has no Merkle tree: {error}"),
+            "keep the head that `holdfast audit verify` prints outside the cluster instead",
+        ),
         TreeError::Short { .. } | TreeError::Awaited(_) => Refusal::new(
             Code::Unavailable,
             "RECORDS_MISSING",

@@ -125,3 +125,13 @@ async fn records_that_are_awaited_are_no_alteration() {
     log.set_head(head_of(&chain(50)), 100).await.expect("announces");
     assert_eq!(scrubbed(&log), Scrubbed::Postponed);
 }
+
+#[tokio::test]
+async fn records_that_a_restored_backup_lacked_are_no_alteration_and_leave_no_tree() {
+    let ((_, log), records) = (filled(0).await, chain(50));
+    log.set_head(records[19].head(), 40).await.expect("announces");
+    log.rebase(records[19].head()).await.expect("writes");
+    log.append(records[20..].to_vec(), 100).await.expect("appends");
+    assert_eq!(scrubbed(&log), Scrubbed::Whole);
+    assert!(matches!(log.tree_head(50), Err(crate::TreeError::Headless(20))));
+}

@@ -94,18 +94,7 @@ fn meant(base: &Path) -> AgentConfig {
             key: "/etc/keys/eu-1.key".into(),
             ca: base.join("ca.pem"),
         },
-        probe: Probe {
-            max_concurrency: 100,
-            per_host: 4,
-            policy: AddressPolicy {
-                allow: all(&["10.0.0.0/8", "2001:db8::/32"]),
-                deny: all(&["10.9.0.0/16"]),
-                allow_loopback: true,
-            },
-            report_every: second * 2,
-            silent_after: second * 8,
-            anchors: Vec::new(),
-        },
+        probe: meant_probe(second),
         dns: meant_dns(base),
         calls: Calls::default(),
         secrets: Secrets {
@@ -125,6 +114,21 @@ fn meant(base: &Path) -> AgentConfig {
             archive_to: None,
             streams: Vec::new(),
         },
+    }
+}
+
+fn meant_probe(second: Duration) -> Probe {
+    Probe {
+        max_concurrency: 100,
+        per_host: 4,
+        policy: AddressPolicy {
+            allow: all(&["10.0.0.0/8", "2001:db8::/32"]),
+            deny: all(&["10.9.0.0/16"]),
+            allow_loopback: true,
+        },
+        report_every: second * 2,
+        silent_after: second * 8,
+        anchors: Vec::new(),
     }
 }
 

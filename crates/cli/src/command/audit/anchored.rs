@@ -110,7 +110,7 @@ fn cut_off((begins, ends): (u64, u64), args: &VerifyArgs) -> Option<Tampering> {
     let first = args.first.unwrap_or(1).max(1);
     if begins > first {
         let detail =
-            format!("the file begins with record {begins}; if it is a part, add --first {begins}");
+            format!("the records begin with {begins}; if they are meant to, add --first {begins}");
         return Some(Tampering { sequence: first, kind: TamperingKind::Delete, detail });
     }
     let last = args.last.filter(|last| *last > ends)?;
@@ -134,6 +134,8 @@ pub(super) async fn live(
         if broken.is_none() && links && record.sequence == head.length + 1 && record.is_intact() {
             head = record.head();
             signed.see(record);
+        } else if broken.is_none() && head.length < first && record.sequence > first {
+            broken = cut_off((record.sequence, u64::MAX), args);
         } else if broken.is_none() {
             let detail = "the agent has sent something else in its place".to_owned();
             broken =

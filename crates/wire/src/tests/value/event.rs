@@ -198,11 +198,8 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         drill_event().boxed(),
         backups::backup_event().boxed(),
         retention_event().boxed(),
-        prop_oneof![
-            attestation::attested().boxed(),
-            objective_event().boxed(),
-            call::call_event().boxed()
-        ],
+        attestation::attested().boxed(),
+        prop_oneof![objective_event().boxed(), call::call_event().boxed()],
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdrawn)| {
             Event::AlertAcknowledged { key, comment, withdrawn }
         }),
