@@ -117,7 +117,7 @@ fn try_void_orders(scene: &Scene) -> Result<()> {
     reader.does(&format!("holdfast override deliver long; {CLEAR}"))?;
     refused(scene, "holdfast override deliver long", "was ended or replaced")?;
 
-    reader.does(&format!("{PIN} --for 3s"))?;
+    reader.does(&format!("{PIN} --for 4s"))?;
     ensure!(scene.cluster.ask(0, NAME)? == scene.answer_us(), "it answers as before");
     scene.cluster.await_answer(&[0], NAME, &scene.answer_eu()).context("the order expires")?;
     refused(scene, "holdfast override deliver short", "expired")?;

@@ -224,7 +224,8 @@ impl Offline {
             (OfflineBook::clone(&kept.book), self.dropped.load(Ordering::Relaxed));
         book.count(&self.bearings(&kept), dropped);
         let result = change(&mut book)?;
-        if book != *kept.book {
+        // Only a write shows that a problem is over.
+        if book != *kept.book || kept.problem.is_some() && book.sequence > 0 {
             file::write(&self.data_dir, &book).map_err(OfflineRefusal::Unwritable)?;
         }
         self.dropped.fetch_sub(dropped, Ordering::Relaxed);

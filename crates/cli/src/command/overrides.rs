@@ -105,7 +105,7 @@ pub(crate) struct ListArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ClearArgs {
     /// Number of the order, which `holdfast override list` shows.
-    #[arg(value_parser = number::order, required_unless_present = "service", conflicts_with = "offline_key")]
+    #[arg(value_parser = number::order, required_unless_present_any = ["service", "offline_key"], conflicts_with = "offline_key")]
     id: Option<u64>,
     /// Service whose offline order is ended.
     #[arg(long, value_name = "NAME", requires = "offline_key", conflicts_with = "id")]
@@ -228,7 +228,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         .call(format!("order {told} for service {}", args.service), async |channel| {
             overrides(channel).set_override(client.request(message.clone())).await
         });
-    let answer = answer.await?.value;
+    let answer = answer.await.map_err(offline::suggest)?.value;
     let text = format!(
         "override {} on {}: {told}, until {}\nundo: holdfast override clear {}",
         answer.id,

@@ -60,6 +60,14 @@ impl SigningArgs {
     }
 }
 
+/// Names the offline key to whoever could not order for want of a quorum.
+pub(super) fn suggest(failure: Failure) -> Failure {
+    match failure.exit() == Exit::Unavailable && !failure.is_open() {
+        true => failure.also("agents without a quorum take the order with --offline-key FILE"),
+        false => failure,
+    }
+}
+
 pub(super) fn new_key(args: &NewKeyArgs, session: &Session) -> Outcome {
     let pem = OfflineKey::generate().map_err(Failure::error)?;
     let public = OfflineKey::read(pem.as_bytes()).map_err(Failure::error)?.public();
