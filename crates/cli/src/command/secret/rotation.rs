@@ -33,14 +33,16 @@ const STEPS: &str = "to rotate the sealing key:
 #[derive(Debug, clap::Args)]
 pub(crate) struct RotateArgs {
     /// Id of the key that is to seal [default: show the steps, and change nothing].
-    key: Option<SealingKeyId>,
+    #[arg(value_name = "KEY")]
+    id: Option<SealingKeyId>,
 }
 
 /// Arguments of `secret retire`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RetireArgs {
     /// Id of the key that is no longer in use.
-    key: SealingKeyId,
+    #[arg(value_name = "KEY")]
+    id: SealingKeyId,
     /// Key file that has it.
     #[arg(long, value_name = "FILE")]
     from: PathBuf,
@@ -113,7 +115,7 @@ fn advice(key: &pb::SealingKeyUse) -> Option<String> {
 pub(super) async fn rotate(args: RotateArgs, session: &Session) -> Outcome {
     let mut client = session.client()?;
     let mut answer = ask(&client).await?;
-    let Some(key) = args.key.map(|key| key.to_string()) else {
+    let Some(key) = args.id.map(|key| key.to_string()) else {
         session.out.page(&described(Page::new(data::of(&answer)), &answer.keys).text(STEPS))?;
         return Ok(Exit::Success);
     };
@@ -163,7 +165,10 @@ async fn reseal(client: &mut Client) -> Result<(usize, Vec<String>), Failure> {
 }
 
 /// Takes a key that is no longer in use out of a key file.
-pub(super) async fn retire(RetireArgs { key, from, to }: RetireArgs, session: &Session) -> Outcome {
+pub(super) async fn retire(
+    RetireArgs { id: key, from, to }: RetireArgs,
+    session: &Session,
+) -> Outcome {
     let (keys, id) = (ask(&session.client()?).await?.keys, key.to_string());
     let seals = keys.iter().find(|one| one.seals).map_or("KEY", |one| one.key.as_str());
     if let Some(used) = keys.iter().find(|one| one.key == id && (one.seals || one.objects > 0)) {
