@@ -25,7 +25,7 @@ pub(crate) fn reader(scene: &Scene) -> Reader<'_> {
 
 /// Makes the key as the guide says, and has every agent trust it.
 pub(crate) fn prepare(scene: &mut Scene) -> Result<()> {
-    let [make, check] = GUIDE.under("Prepare")?;
+    let [make, _] = GUIDE.under("Prepare")?;
     let said = reader(scene).does(&make)?;
     let keys = said.find("[offline]").map(|at| &said[at..]).context("lines to add")?;
     for place in 0..3 {
@@ -34,9 +34,7 @@ pub(crate) fn prepare(scene: &mut Scene) -> Result<()> {
         ensure!(scene.cluster.replace_node(place)?, "agent {place} is not replaced");
         scene.cluster.await_ready_of(place)?;
     }
-    scene.cluster.await_newest_rules()?;
-    let is_alike = |said: &str| said.contains("the agents trust the same 1 offline key");
-    reader(scene).does_until(&check, is_alike).map(drop)
+    scene.cluster.await_newest_rules()
 }
 
 fn await_no_quorum(scene: &Scene, place: usize) -> Result<()> {
@@ -77,6 +75,8 @@ fn mend_with_a_quorum(scene: &Scene) -> Result<()> {
 fn an_operator_mends_a_wrong_answer_by_the_runbook_with_three_agents_and_with_one() -> Result<()> {
     scenario(|scene| {
         prepare(scene)?;
+        let [_, check] = GUIDE.under("Prepare")?;
+        reader(scene).does_until(&check, |said| said.contains("trust the same 1 offline key"))?;
         mend_with_a_quorum(scene)?;
         let [order, look, clear] = RUNBOOK.steps(4)?;
         refused(scene, order.trim(), "without --offline-key")?;
@@ -142,10 +142,25 @@ fn try_void_orders(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// The records of the first agent's spool that have these words.
-fn recorded(scene: &Scene, words: &str) -> Result<usize> {
-    let said = scene.cluster.cli_at(1, &["audit", "search", "--kind", "offline.*"])?.ok()?;
-    Ok(said.lines().filter(|line| line.contains(" agent a1 ") && line.contains(words)).count())
+/// Waits until the audit log has each event of the first agent's spool, once.
+fn await_records(scene: &Scene) -> Result<()> {
+    let expected = [
+        ("took it over as override", 1),
+        ("took \"pin to pool us", 3),
+        ("took \"clear", 1),
+        (": cleared", 1),
+        ("\": expired", 1),
+        ("VOID_ORDER", 3),
+        ("UNTRUSTED_KEY", 1),
+        ("was altered", 1),
+        ("PERMISSION_DENIED", 1),
+        ("", 13),
+    ];
+    poll::until_equal("the records", LIMIT, &expected, || {
+        let said = scene.cluster.cli_at(1, &["audit", "search", "--kind", "offline.*"])?.ok()?;
+        let own = || said.lines().filter(|line| line.contains(" agent a1 "));
+        Ok(expected.map(|(words, _)| (words, own().filter(|line| line.contains(words)).count())))
+    })
 }
 
 /// Heals the network while the first agent is asked all the time. Errors: it gave another answer.
@@ -198,20 +213,6 @@ fn what_an_agent_does_while_it_is_cut_off_survives_restarts_and_is_recorded_once
 
         heal_without_a_flicker(scene)?;
         scene.await_everywhere(&scene.answer_us())?;
-        for (words, times) in [
-            ("took it over as override", 1),
-            ("took \"pin to pool us", 3),
-            ("took \"clear", 1),
-            (": cleared", 1),
-            ("\": expired", 1),
-            ("VOID_ORDER", 3),
-            ("UNTRUSTED_KEY", 1),
-            ("was altered", 1),
-            ("PERMISSION_DENIED", 1),
-            ("", 13),
-        ] {
-            poll::until_equal(words, LIMIT, &times, || recorded(scene, words))?;
-        }
-        Ok(())
+        await_records(scene)
     })
 }

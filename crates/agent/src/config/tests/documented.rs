@@ -24,6 +24,7 @@ file = "queries.jsonl"
 [metrics]
 [traces]
 [otlp_metrics]
+[offline]
 [audit]
 export = ["checkpoints"]
 [[audit.streams]]
