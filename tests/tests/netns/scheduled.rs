@@ -22,17 +22,23 @@ const RUNBOOKS: [&str; 2] = [
 const DIRECTORY: &str = "/var/backups/holdfast";
 const PERIOD_MS: u64 = 2000;
 
-/// Gives each agent its table, and starts one after the other again.
+/// Stops the agents, gives each its table, and starts all.
 fn plan(scene: &mut Scene, table: impl Fn(usize) -> String) -> Result<()> {
     for place in scene.cluster.running() {
-        let node = &scene.cluster.nodes()[place];
-        fs::write(node.config(), format!("{}\n{}", scene.cluster.config_text(node), table(place)))?;
-        scene.cluster.cli(&["check-config", &node.config().to_string_lossy()])?.ok()?;
         ensure!(scene.cluster.terminate(place)?.success());
-        scene.cluster.start_node(place)?;
-        scene.cluster.await_ready_of(place)?;
     }
-    Ok(())
+    for (place, node) in scene.cluster.nodes().iter().enumerate() {
+        fs::write(node.config(), format!("{}\n{}", scene.cluster.config_text(node), table(place)))?;
+    }
+    let first = scene.cluster.nodes()[0].config();
+    scene.cluster.cli(&["check-config", &first.to_string_lossy()])?.ok()?;
+    scene.cluster.revive()
+}
+
+/// Ends the schedule, so that the cluster comes to rest.
+fn withdraw(scene: &mut Scene) -> Result<()> {
+    plan(scene, |_| String::new())?;
+    until(scene, "no schedule", |it| list(it, "schedules").is_empty()).map(drop)
 }
 
 /// Waits until `backup status` says something, and returns that.
@@ -106,14 +112,14 @@ fn backups_are_taken_kept_and_rehearsed_as_the_guide_says_while_agents_come_and_
         let (dir, kept) = (scene.dir().to_owned(), scene.dir().join("kept"));
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
         let here = |text: &str| text.replace(DIRECTORY, &kept.to_string_lossy());
-        reader.does("holdfast tsig add key.hf.test")?;
+        reader.does("holdfast tsig add key.hf.test && holdfast zone dnssec enable hf.test")?;
         says(scene, &["doctor", "--quick"], "no backup is scheduled")?;
         fs::create_dir(&kept)?;
         fs::write(kept.join("test-notes.txt"), "not ours")?;
         let table = here(&GUIDE.block("1.", "toml")?).replace("\"15m\"", "\"2s\"");
         let table = table.replace("keep = 96", "keep = 2").replace("\"daily\"", "\"1s\"");
         plan(scene, |_| table.clone())?;
-        let status = until(scene, "a rehearsal", |it| it["ledger"]["proven"]["secrets"] == 1)?;
+        let status = until(scene, "a rehearsal", |it| it["ledger"]["proven"]["secrets"] == 2)?;
         ensure!(status["ledger"]["proven"]["records"].as_u64() > Some(5), "{status}");
         let ([look], [verify]) = (GUIDE.steps(2)?, GUIDE.steps(3)?);
         reader
@@ -135,7 +141,7 @@ fn backups_are_taken_kept_and_rehearsed_as_the_guide_says_while_agents_come_and_
         ensure!(backups_in(&kept)?.len() <= 4 && kept.join("test-notes.txt").exists());
         let proven = "holdfast_backup_rehearsal_last_timestamp_seconds";
         ensure!(scene.cluster.counter(leader, proven, &[])? > 0.0);
-        Ok(())
+        withdraw(scene)
     })
 }
 
@@ -171,8 +177,7 @@ fn a_full_directory_and_an_altered_series_raise_alerts_until_they_are_mended_lon
         until(scene, "a sound series", |it| {
             it["healthy"] == true && newest(it)["passed"] == true && newest(it)["follows"] != ""
         })?;
-        plan(scene, |_| String::new())?;
-        until(scene, "no schedule", |it| list(it, "schedules").is_empty()).map(drop)
+        withdraw(scene)
     })
 }
 
@@ -220,7 +225,7 @@ fn a_bucket_that_hangs_or_is_unreachable_holds_nothing_up_long() -> Result<()> {
             let log = fs::read_to_string(node.log())?;
             ensure!(!log.contains(BUCKET_SECRET) && !log.contains("X-Amz-"), "{log}");
         }
-        Ok(())
+        withdraw(scene)
     })
 }
 
@@ -247,6 +252,6 @@ fn a_series_that_a_command_took_is_rehearsed_and_restores_a_lost_cluster_long() 
         };
         let first = list(&status, "entries").iter().find(is_new).context("a new backup")?;
         ensure!(first["follows"] == "", "a restored cluster begins a series of its own: {first}");
-        Ok(())
+        withdraw(scene)
     })
 }
