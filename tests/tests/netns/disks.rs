@@ -176,6 +176,16 @@ fn change_until_full(cluster: &Cluster, places: &[usize]) -> Result<()> {
     })
 }
 
+/// A zone for which no file has room left: small changes fit into blocks that the files have.
+fn large_zone() -> String {
+    let text = "x".repeat(200);
+    let record = |number| format!("    - {{ name: r{number}, type: TXT, data: {text} }}\n");
+    let zone = holdfast_tests::manifest::zone(&[Ipv4Addr::new(192, 0, 2, 1)]);
+    zone.replace("hf.test", "large.test")
+        + "  records:\n"
+        + &(0..1000).map(record).collect::<String>()
+}
+
 /// Makes room on the disk of the hurt agent, which `filler` fills.
 fn follow_the_runbook(scene: &Scene, filler: &Path) -> Result<()> {
     let (node, filler) = (&scene.cluster.nodes()[HURT], filler.to_string_lossy());
@@ -204,6 +214,7 @@ fn a_full_disk_stops_one_agent_which_goes_on_by_itself() -> Result<()> {
         scene.cluster.start_node(HURT)?;
         scene.cluster.await_ready()?;
         let filler = disk.use_up()?;
+        scene.cluster.apply(&large_zone())?;
         change_until_full(&scene.cluster, &[HURT])?;
         // The others take every change, and decide.
         scene.eu.kill()?;
