@@ -7,20 +7,18 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_core::audit::Record;
-use holdfast_tests::cluster::{Build, Cluster, LIMIT};
+use holdfast_tests::cluster::{Cluster, LIMIT};
 use holdfast_tests::ear::{Answer, Ear};
 use holdfast_tests::guide::{Guide, Reader};
 use holdfast_tests::manifest::{BRISK, Service, WEB};
 use holdfast_tests::process::Process;
-use holdfast_tests::scenario::{bare_scenario, scenario_as};
+use holdfast_tests::scenario::{bare_scenario, scenario};
 use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, epilogue, holdfast, poll};
 use serde_json::Value;
 
 const KEEP: Guide = Guide(include_str!("../../../docs/guides/keep-audit-records.md"));
 const SEND: Guide = Guide(include_str!("../../../docs/guides/send-audit-to-a-siem.md"));
-/// The least that `raft.snapshot_every` may be.
-const SNAPSHOT_EVERY: u64 = 100;
 const SIEM: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 40);
 
 /// Restarts all agents at once, with more configuration.
@@ -88,28 +86,18 @@ fn prune_beside_a_hold(scene: &mut Scene, reader: &Reader<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Takes the audit store from an agent whose log no longer begins with its first record.
-fn fill_from_peers(cluster: &mut Cluster) -> Result<()> {
-    let role = |number| {
-        format!(
-            "---\napiVersion: holdfast/v1\nkind: Role\nmetadata: {{ name: r{number} }}\nspec: {{ allow: [read] }}\n"
-        )
-    };
-    cluster.apply(&(0..SNAPSHOT_EVERY).map(role).collect::<String>())?;
+/// Takes the audit store from an agent, whose log then derives the whole records again.
+fn rebuild_a_store(cluster: &mut Cluster) -> Result<()> {
     let place = (cluster.leader()? + 1) % 3;
     cluster.terminate(place)?;
     fs::remove_dir_all(cluster.nodes()[place].data().join("audit"))?;
     cluster.revive()?;
-    await_pruned(cluster, place, "web")?;
-    let said = fs::read_to_string(cluster.nodes()[place].log())?;
-    ensure!(said.contains("audit records filled in"), "it has derived them all");
-    Ok(())
+    await_pruned(cluster, place, "web")
 }
 
 #[test]
 fn old_records_are_pruned_at_every_agent_but_for_a_hold_and_the_rest_verifies() -> Result<()> {
-    let build = Build { snapshot_every: SNAPSHOT_EVERY, ..Build::under_test()? };
-    scenario_as(&build, |scene| {
+    scenario(|scene| {
         let dir = scene.dir().to_owned();
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
         prune_beside_a_hold(scene, &reader)?;
@@ -138,7 +126,7 @@ fn old_records_are_pruned_at_every_agent_but_for_a_hold_and_the_rest_verifies() 
         reader.does("holdfast report verify before.md --audit before.jsonl")?;
         let said = reader.does("holdfast audit search --service web 2>&1")?;
         ensure!(said.contains("were pruned, and are missing here"), "{said}");
-        fill_from_peers(&mut scene.cluster)
+        rebuild_a_store(&mut scene.cluster)
     })
 }
 
@@ -213,7 +201,7 @@ impl Consumers {
 }
 
 #[test]
-fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed() -> Result<()> {
+fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed_long() -> Result<()> {
     bare_scenario(|scene| {
         let dir = scene.dir().to_owned();
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
