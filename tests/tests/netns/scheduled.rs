@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use holdfast_tests::bucket::{BUCKET_SECRET, BucketServer};
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::guide::{Guide, Reader, shell_blocks};
-use holdfast_tests::{Scene, poll, scenario};
+use holdfast_tests::{Scene, manifest, poll, scenario};
 use serde_json::Value;
 
 use crate::disks::SmallDisk;
@@ -112,6 +112,7 @@ fn backups_are_taken_kept_and_rehearsed_as_the_guide_says_while_agents_come_and_
         let (dir, kept) = (scene.dir().to_owned(), scene.dir().join("kept"));
         let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
         let here = |text: &str| text.replace(DIRECTORY, &kept.to_string_lossy());
+        scene.cluster.apply(&manifest::signed_zone(&scene.cluster.addresses()))?;
         reader.does("holdfast tsig add key.hf.test && holdfast zone dnssec enable hf.test")?;
         says(scene, &["doctor", "--quick"], "no backup is scheduled")?;
         fs::create_dir(&kept)?;
