@@ -127,7 +127,10 @@ fn the_sealing_key_rotates_under_load_and_the_old_one_goes() -> Result<()> {
         let freeze = "apiVersion: holdfast/v1\nkind: Freeze\nmetadata: { name: always }\nspec: \
             { reason: audit, ask: op, start: \"2026-01-01T00:00 UTC\", duration: 24h, repeat: FREQ=DAILY }\n";
         scene.cluster.apply(freeze)?;
-        let records = || does(scene, "holdfast audit tail --last 1000 --service vault -o json");
+        let records = || {
+            let words = ["audit", "tail", "--last", "1000", "--service", "vault", "-o", "json"];
+            scene.cluster.cli(&words)?.json().map(|mut page| page["records"].take())
+        };
         let (before, serial) =
             (records()?, dns::serial(&scene.cluster.client, scene.cluster.addresses()[0], ZONE)?);
 
