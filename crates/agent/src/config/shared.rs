@@ -8,7 +8,7 @@ use holdfast_api::Newcomer;
 use toml::{Table, Value};
 
 /// Sections and keys that are taken over.
-const SHARED: [&str; 13] = [
+const SHARED: [&str; 14] = [
     "raft",
     "probe",
     "metrics",
@@ -21,6 +21,7 @@ const SHARED: [&str; 13] = [
     "dns.rate_limit_per_prefix",
     "dns.rate_limit_exempt",
     "dns.max_reply_without_cookie",
+    "offline.keys",
     "listen",
 ];
 /// Keys that a join writes itself, or that the new agent does not need.
@@ -111,6 +112,13 @@ impl SharedConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_newcomer_trusts_the_same_offline_keys() {
+        let shared = SharedConfig::of("[offline]\nkeys = ['ed25519:abc']\n");
+        let given = shared.for_newcomer(None, [10, 0, 0, 4].into());
+        assert!(given.settings.contains("ed25519:abc") && given.notes.is_empty(), "{given:?}");
+    }
 
     #[test]
     fn a_newcomer_gets_what_names_no_file_and_is_told_of_the_rest() {
