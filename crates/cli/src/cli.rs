@@ -44,10 +44,10 @@ pub(crate) enum Command {
     Agent(agent::Args),
     /// Check an agent's configuration file.
     CheckConfig(check_config::Args),
-    /// Make a certificate authority, and issue certificates.
+    /// Make and rotate a certificate authority; issue, renew and revoke certificates.
     #[command(subcommand)]
     Ca(ca::Args),
-    /// Make a sealing key, and seal secrets for the checks of services.
+    /// Make and rotate sealing keys, and seal secrets for the checks of services.
     #[command(subcommand)]
     Secret(secret::Args),
     /// Show the status of the cluster and of its services.

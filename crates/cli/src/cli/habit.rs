@@ -41,7 +41,7 @@ pub(crate) fn meant(
                 is_it.then(|| command_for(thing, deed(verb)?, name_at(next))).flatten()
             });
             let above = words.iter().copied().take_while(|word| *word != wrong);
-            known.or_else(|| subcommands(all, above))
+            known.or_else(|| of_backups(&words)).or_else(|| subcommands(all, above))
         }
         ErrorKind::ValueValidation if said(ContextKind::InvalidArg)?.contains("KIND") => {
             let wrong = said(ContextKind::InvalidValue)?;
@@ -52,6 +52,17 @@ pub(crate) fn meant(
         }
         _ => None,
     }
+}
+
+/// The commands for backups, as users of Consul and etcd look for them.
+fn of_backups(words: &[&str]) -> Option<String> {
+    let command = words.windows(2).find_map(|pair| match pair {
+        ["snapshot" | "backup", "save"] => Some("holdfast backup create FILE"),
+        ["snapshot" | "backup", "inspect"] => Some("holdfast backup verify FILE"),
+        ["snapshot" | "backup", "restore"] => Some("holdfast restore FILE --dry-run"),
+        _ => None,
+    });
+    command.map(str::to_owned)
 }
 
 fn deed(verb: &str) -> Option<Deed> {
@@ -158,6 +169,8 @@ mod tests {
             ),
             ("delete change 812", Some("changes are ended, not deleted: holdfast change end 812")),
             ("silence stop tonight", Some("holdfast silence add|list|end")),
+            ("snapshot save monday", Some("holdfast backup create FILE")),
+            ("backup restore monday", Some("holdfast restore FILE --dry-run")),
             ("delete role", None),
             ("delete ghost casper", None),
             ("alert list --label shop", None),
