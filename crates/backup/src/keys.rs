@@ -139,7 +139,8 @@ fn keys_in<K: FromStr<Err = AgeKeyError>>(text: &str) -> Result<Vec<K>, AgeKeyEr
     let lines = text.trim_start_matches('\u{feff}').lines();
     let lines = lines.map(|line| line.split('#').next().unwrap_or_default().trim()).zip(1..);
     let read = |(line, number): (&str, usize)| {
-        line.parse::<K>().map_err(|why| AgeKeyError(format!("line {number}: {why}")))
+        let key = line.trim_matches(['"', '\'']);
+        key.parse::<K>().map_err(|why| AgeKeyError(format!("line {number}: {why}")))
     };
     let keys: Vec<K> =
         lines.filter(|(line, _)| !line.is_empty()).map(read).collect::<Result<_, _>>()?;

@@ -269,6 +269,7 @@ fn files_of_keys_are_read_as_people_save_them_and_no_error_repeats_a_key() {
     let recipient = AgeIdentity::generate().recipient();
     let text = format!("\u{feff}# ann\r\n\r\n  {recipient} # her laptop\r\n");
     assert_eq!(recipients_in(&text), Ok(vec![recipient.clone()]));
+    assert_eq!(recipients_in(&format!("\"{recipient}\" \r\n")), Ok(vec![recipient.clone()]));
     let told = identities_in(&text).expect_err("it is public").to_string();
     assert!(told.starts_with("line 3: this is a public key"), "{told}");
     let told = recipients_in("AGE-SECRET-KEY-1QQQ").expect_err("it is secret").to_string();

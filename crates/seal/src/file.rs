@@ -55,7 +55,8 @@ pub enum KeyFileError {
     },
     /// It holds no key.
     #[error(
-        "{} does not hold 32 bytes as 64 hexadecimal digits or as base64; make a key with \
+        "{} does not hold 32 bytes as 64 hexadecimal digits or as base64; save it as UTF-8 with one key on \
+         each line, and no quotes or comments. Only if the cluster has no key yet, make one with \
          `holdfast secret new-key FILE`",
         path.display()
     )]
@@ -159,6 +160,7 @@ mod tests {
         for text in ["", "hunter2", &"ab".repeat(31), &"ab".repeat(33), &"x".repeat(4000)] {
             let (_dir, path) = file(text, 0o600);
             let error = SealingKeys::read(&[path]).expect_err(text).to_string();
+            assert!(error.contains("no quotes or comments. Only if"), "{error}");
             assert!(error.contains("new-key"), "{error}");
             assert!(text.is_empty() || !error.contains(text), "{error}");
         }

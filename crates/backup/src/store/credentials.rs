@@ -1,6 +1,7 @@
 //! Credentials for S3: from a file or from variables that the configuration names, and no others.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use rusty_s3::Credentials;
@@ -24,7 +25,12 @@ impl CredentialSource {
             Self::File(path) => {
                 let shown = path.display();
                 let text = std::fs::read_to_string(path).map_err(|error| {
-                    format!("cannot read {shown}: {error}; save it as UTF-8, for the agent's user")
+                    let next = match error.kind() {
+                        ErrorKind::InvalidData => "save it as UTF-8",
+                        ErrorKind::NotFound => "write the credentials there, or correct the name",
+                        _ => "let the agent's user read it",
+                    };
+                    format!("cannot read {shown}: {error}; {next}")
                 })?;
                 in_text(&text).map_err(|why| format!("{shown} {why}"))
             }
@@ -43,13 +49,12 @@ pub(super) fn in_text(text: &str) -> Result<Credentials, String> {
     let mut profiles: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
     let mut profile = "default";
     for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
-        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+        if let Some((name, _)) = line.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
             profile = name.trim();
-        } else if let Some((key, value)) = line.trim_start_matches("export ").split_once('=')
+        } else if let Some((key, value)) = line.split_once('=')
             && !line.starts_with(['#', ';'])
         {
-            let value = value.trim().trim_matches(['"', '\'']);
-            profiles.entry(profile).or_default().insert(key.trim().to_uppercase(), value);
+            profiles.entry(profile).or_default().insert(name_in(key), value_in(value));
         }
     }
     let values = match profiles.remove("default") {
@@ -64,6 +69,24 @@ pub(super) fn in_text(text: &str) -> Result<Credentials, String> {
         let key = format!("aws_{}", part.to_lowercase());
         format!("has no {key}; add the line `{key} = …`")
     })
+}
+
+/// The name before `=` in upper case, without the word with which a shell sets a variable.
+fn name_in(key: &str) -> String {
+    let key = key.to_uppercase();
+    let name = ["EXPORT ", "SET ", "$ENV:"].into_iter().find_map(|word| key.strip_prefix(word));
+    name.unwrap_or(key.as_str()).trim().to_owned()
+}
+
+/// The value after `=`, without its quotes, and without a comment that follows a blank.
+fn value_in(text: &str) -> &str {
+    let text = text.trim();
+    let quoted = |quote: char| text.strip_prefix(quote).and_then(|rest| rest.split_once(quote));
+    if let Some((value, _)) = quoted('"').or_else(|| quoted('\'')) {
+        return value;
+    }
+    let comment = [" #", "\t#", " ;", "\t;"].into_iter().filter_map(|mark| text.find(mark)).min();
+    text[..comment.unwrap_or(text.len())].trim_end()
 }
 
 /// Errors: the part that is missing.

@@ -95,6 +95,9 @@ fn credentials_are_read_as_people_save_them_and_never_quoted() {
     for text in [
         format!("\u{feff}[default]\r\n{pair}[other]\r\naws_access_key_id = wrong\r\n"),
         format!("# aws_session_token = old\n[backups]\n{pair}"),
+        format!("[default] ; ours\n{pair}[prod] # admin\naws_access_key_id = wrong\n"),
+        "aws_access_key_id = id # ann\naws_secret_access_key = 'se=cret' ; of May".to_owned(),
+        "SET AWS_ACCESS_KEY_ID=id\r\n$Env:AWS_SECRET_ACCESS_KEY=\"se=cret\"\r\n".to_owned(),
         "export AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY='se=cret'".to_owned(),
     ] {
         let read = credentials::in_text(&text).expect(&text);

@@ -115,7 +115,8 @@ fn read_token(file: &Path) -> Result<JoinSecret, Failure> {
     let refused = |why: String| Failure::error(format!("{name} has no token: {why}")).next(next);
     read.map_err(|error| refused(error.to_string()))?;
     let text = saved::text(bytes).map_err(refused)?;
-    JoinSecret::parse(&text).map_err(|why| refused(why.to_owned()))
+    let token = text.trim().trim_matches(['"', '\'']);
+    JoinSecret::parse(token).map_err(|why| refused(why.to_owned()))
 }
 
 /// Errors: the machine has an agent, or files that a join would replace.

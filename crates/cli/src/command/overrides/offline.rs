@@ -16,7 +16,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
 use crate::session::{Outcome, Session};
-use crate::{clock, durable};
+use crate::{clock, durable, saved};
 
 /// Longest file of a key or an order, in bytes.
 const LONGEST_FILE: u64 = 16 * 1024;
@@ -178,7 +178,8 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
         Failure::error(format!("cannot read {}: {error}", path.display()))
             .next("check the name of the file")
     })?;
-    Ok(bytes)
+    // What is no text stays as it is, and its reader says what it is instead.
+    Ok(saved::text(bytes.clone()).map_or(bytes, String::into_bytes))
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
@@ -186,4 +187,21 @@ fn write(path: &Path, text: &str) -> Result<(), Failure> {
         Failure::error(format!("cannot write {}: {error}", path.display()))
             .next("name a new file in a directory that you can write to")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_powershell_saved_is_the_same_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("offline.key");
+        let pem = OfflineKey::generate().expect("random");
+        let windows = format!("\u{feff}{}", pem.replace('\n', "\r\n"));
+        let bytes: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        std::fs::write(&file, bytes).expect("written");
+        let public = |pem: &[u8]| OfflineKey::read(pem).expect("a key").public();
+        assert_eq!(public(&read(&file).expect("read")), public(pem.as_bytes()));
+    }
 }
