@@ -3,7 +3,7 @@
 //! | kind | counted while |
 //! |---|---|
 //! | heartbeats | the stream is open; nothing else takes their places |
-//! | streams: watches, tails, exports | the stream is open, read or not |
+//! | streams: watches, tails, exports, backups | the stream is open, read or not |
 //! | all other requests | they are not answered |
 //!
 //! A client is whoever its certificate names, else its address ([`Client`]).
@@ -27,12 +27,13 @@ pub(crate) const REQUESTS: (usize, usize) = (8192, 2048);
 /// Where heartbeats arrive.
 const BEATING: &str = "/holdfast.v1.RegistryService/Heartbeat";
 /// What answers with a stream.
-const STREAMING: [&str; 9] = [
+const STREAMING: [&str; 10] = [
     "/holdfast.v1.ResourceService/ListRevisions",
     "/holdfast.v1.ResourceService/WatchResources",
     "/holdfast.v1.RegistryService/WatchServices",
     "/holdfast.v1.AuditService/TailRecords",
     "/holdfast.v1.AuditService/ExportLog",
+    "/holdfast.v1.BackupService/CreateBackup",
     "/holdfast.v1.AuthorizationService/WatchAuthorization",
     "/grpc.health.v1.Health/Watch",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
@@ -132,6 +133,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(streaming, 7);
+        assert_eq!(streaming, 8);
     }
 }
