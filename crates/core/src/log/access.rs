@@ -49,6 +49,8 @@ const SIGNED: &str = "tsig:";
 const A_DAY: Duration = Duration::from_secs(86_400);
 /// Kind that people on call declare with `order`, and programs that send alerts with `declare`.
 const SILENCE: &str = "silence";
+/// The only object that the verb `audit` changes.
+const HOLDS: &str = "cluster/holds";
 /// Kinds that need `order` beside `declare`.
 const ARMED: [ResourceKind; 4] =
     [ResourceKind::Plan, ResourceKind::Hook, ResourceKind::SafetyRule, ResourceKind::Drill];
@@ -115,6 +117,11 @@ impl Ask {
             Verb::Declare => Self::to_declare(kind, name),
             _ => Self::new(verb, kind, name),
         })
+    }
+
+    /// Creates the right to place and release legal holds.
+    pub(crate) fn to_hold() -> Self {
+        Self { verb: Verb::Audit, on: HOLDS.into() }
     }
 
     fn of_service(verb: Verb, id: &ServiceId) -> Self {
@@ -201,7 +208,7 @@ impl Ask {
             C::ChangeRetention {
                 change: RetentionChange::PlaceHold(_) | RetentionChange::ReleaseHold(_),
                 ..
-            } => Self::new(Verb::Audit, "cluster", "holds"),
+            } => Self::to_hold(),
             C::ChangeRetention { .. } => Self::new(Administer, "cluster", "retention"),
             C::ChangeDrill(change) => Self::of_drill(change),
             C::ChangeAccess(AccessChange::Lock { .. }) => Self::new(Order, "cluster", "lockdown"),
@@ -419,7 +426,7 @@ impl Rights {
     ///
     /// One to the role breakglass only counts if no other does.
     fn binding_for(&self, actor: &Actor, ask: &Ask) -> Option<&ResourceName> {
-        let anywhere = ask.on.is_empty() || !is_placed(ask.verb);
+        let anywhere = ask.on.is_empty() || !is_placed(ask);
         let first = |is_breakglass: bool| {
             self.grants_of(actor).find(|grant| {
                 grant.is_breakglass == is_breakglass
@@ -479,9 +486,13 @@ fn allows(verbs: &[Verb], ask: &Ask) -> bool {
     verbs.contains(&ask.verb) || other.is_some_and(|other| verbs.contains(&other))
 }
 
-/// Returns `true` if places limit this verb.
-fn is_placed(verb: Verb) -> bool {
-    !matches!(verb, Verb::Read | Verb::Audit)
+/// Returns `true` if places limit this right: they limit changes, and no reading.
+fn is_placed(ask: &Ask) -> bool {
+    match ask.verb {
+        Verb::Read => false,
+        Verb::Audit => ask.on == HOLDS,
+        _ => true,
+    }
 }
 
 /// Returns the verbs that a role of this name allows, which the cluster may have declared.
@@ -544,6 +555,30 @@ mod tests {
             let may = |kind| rights.check(&actor, &Ask::to_declare(kind, "x")).is_ok();
             let allowed = ["silence", "maintenance", "receiver"].map(may);
             assert_eq!(allowed, [silence, maintenance, receiver], "{role}");
+        }
+    }
+
+    #[test]
+    fn places_limit_legal_holds_and_no_reading_of_the_audit_log() {
+        for (place, holds) in
+            [("service/shop", false), ("cluster/holds", true), ("cluster/*", true)]
+        {
+            let spec = ResourceSpec::Binding(RoleBinding {
+                role: "admin".parse().expect("a name"),
+                subjects: Vec::from([String::from("user:ann")]),
+                on: Vec::from([String::from(place)]),
+                until: None,
+            });
+            let mut resources = Resources::new();
+            let key = "binding/team".parse().expect("a key");
+            resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
+            let (rights, ann) = (Rights::of(&resources), Actor::new(ActorKind::Person, "ann"));
+            let change = RetentionChange::ReleaseHold(7);
+            let release = Command::ChangeRetention { change, reason: "case 7".into() };
+            let ask = Ask::of(&release, |_| None).expect("it needs a right");
+            assert_eq!(rights.check(&ann, &ask).is_ok(), holds, "{place}");
+            let read = Ask::new(Verb::Audit, "service", "other");
+            assert!(rights.check(&ann, &read).is_ok(), "{place}");
         }
     }
 

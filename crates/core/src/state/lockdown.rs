@@ -1,7 +1,8 @@
 //! The lockdown of an incident: for a limited time, only its commander changes things.
 //!
 //! It gives the commander no right. It stops nothing that the group decides itself, and no report
-//! of agents or workloads. An admin can always end it, and the role breakglass passes it.
+//! of agents or workloads. Pruning goes on, so legal holds can still be placed. An admin can always
+//! end it, and the role breakglass passes it.
 
 use alloc::format;
 use alloc::string::String;
@@ -19,6 +20,7 @@ use crate::event::Event;
 use crate::id::{IncidentId, ResourceName};
 use crate::incident::{Incident, IncidentChange};
 use crate::resource::Verb;
+use crate::retention::RetentionChange;
 use crate::run::RunChange;
 
 impl State {
@@ -135,7 +137,15 @@ impl State {
             | C::ChangeCredentials(
                 CredentialChange::Revoke { .. } | CredentialChange::Cancel { .. },
             )
+            | C::ChangeRetention { change: RetentionChange::PlaceHold(_), .. }
             | C::ChangeAccess(_) => true,
+            // Only the commander makes tokens meanwhile. A second claim changes nothing.
+            C::ChangeCredentials(CredentialChange::Claim { digest, .. }) => {
+                self.data.credentials.token(digest).is_none_or(|token| {
+                    let made_at = token.expires_at.before(token.invitation.lasting);
+                    token.claim.is_some() || made_at > lockdown.set_at
+                })
+            }
             // The commander needs somebody else for these two.
             C::ChangeRun { id, change: RunChange::Approve, .. } => {
                 self.data.runs.get(id).is_some_and(|run| is_person(&run.by, &lockdown.commander))

@@ -165,6 +165,9 @@ impl State {
             return Err(denied("only an admin gives the role breakglass".into()));
         }
         let verbs = Rights::verbs_of(&self.data.resources, role);
+        // Places limit `audit` only there, so the loop below does not see it.
+        let hold = Ask::to_hold();
+        let gives_holds = verbs.contains(&Verb::Audit) && role_binding(request, until).covers(&hold.on);
         for verb in [Verb::Approve].into_iter().chain(verbs) {
             if let Some(place) = lacks(&own, actor, verb, &request.wish.on) {
                 return Err(denied(format!(
@@ -172,6 +175,13 @@ impl State {
                     actor.name
                 )));
             }
+        }
+        if gives_holds && own.check(actor, &hold).is_err() {
+            let name = &actor.name;
+            return Err(denied(format!(
+                "{name} cannot give the role {role}: no binding of their own allows `audit` on {} until {until}",
+                hold.on
+            )));
         }
         Ok(())
     }
@@ -225,13 +235,17 @@ fn to_bind(request: &AccessRequest) -> Ask {
     Ask::to_declare("binding", request.binding().name)
 }
 
-fn binding_of(request: &AccessRequest, until: Timestamp) -> Resource {
-    let binding = RoleBinding {
+fn role_binding(request: &AccessRequest, until: Timestamp) -> RoleBinding {
+    RoleBinding {
         role: request.wish.role.clone(),
         subjects: Vec::from([format!("user:{}", request.by)]),
         on: request.wish.on.clone(),
         until: Some(Moment(until)),
-    };
+    }
+}
+
+fn binding_of(request: &AccessRequest, until: Timestamp) -> Resource {
+    let binding = role_binding(request, until);
     Resource { name: request.binding().name, spec: ResourceSpec::Binding(binding) }
 }
 

@@ -1,12 +1,16 @@
 //! Revocations and tokens in virtual time.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 
 use super::*;
+use crate::alert::Severity;
 use crate::command::{Actor, ActorKind, Command, Entry};
-use crate::id::GroupId;
+use crate::elevation::AccessChange;
+use crate::id::{GroupId, IncidentId};
+use crate::incident::{IncidentChange, NewIncident};
 use crate::membership::Member;
+use crate::retention::{HoldScope, RetentionChange};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -89,6 +93,22 @@ impl World {
     fn wait(&mut self, time: Duration) {
         self.at = self.at + time;
         self.apply(Actor::system(), Command::AdvanceTime).expect("possible");
+    }
+
+    /// Leaves changes to `ada`.
+    fn lock_down(&mut self) {
+        let id = IncidentId(self.state.index() + 1);
+        let (title, services) = ("orders fail".into(), BTreeSet::new());
+        let new = NewIncident { title, severity: Severity::Error, services, began_at: None };
+        let change = IncidentChange::Assign { role: "commander".into(), person: "ada".into() };
+        let lock = AccessChange::Lock { incident: id, lasting: HOUR, reason: "why".into() };
+        for command in [
+            Command::OpenIncident(new),
+            Command::ChangeIncident { id, change },
+            Command::ChangeAccess(lock),
+        ] {
+            self.apply(Actor::new(ActorKind::Person, "ada"), command).expect("possible");
+        }
     }
 
     fn known(&self) -> &Credentials {
@@ -182,4 +202,29 @@ fn revocations_are_bounded() {
         .collect();
     assert!(matches!(results.last(), Some(Err(Rejection::LimitReached { .. }))));
     assert_eq!(world.known().revoked.len(), 4000);
+}
+
+#[test]
+fn a_lockdown_lets_in_only_the_machines_that_its_commander_invites() {
+    let mut world = World::new();
+    world.invite(2, 7).expect("possible");
+    world.lock_down();
+    world.wait(Duration::from_secs(1));
+    world.invite(3, 8).expect("ada commands");
+    assert!(matches!(world.claim(7, 1), Err(Rejection::Denied { .. })));
+    assert_eq!(world.claim(8, 1), Ok(Reply::Done));
+    assert!(matches!(world.claim(8, 2), Err(Rejection::Membership { .. })));
+}
+
+#[test]
+fn in_a_lockdown_others_place_legal_holds_and_release_none() {
+    let mut world = World::new();
+    world.lock_down();
+    let id = world.state.index() + 1;
+    let mut by_ben = |change| {
+        let command = Command::ChangeRetention { change, reason: "case 7".into() };
+        world.apply(Actor::new(ActorKind::Person, "ben"), command)
+    };
+    by_ben(RetentionChange::PlaceHold(HoldScope::default())).expect("pruning goes on");
+    assert!(matches!(by_ben(RetentionChange::ReleaseHold(id)), Err(Rejection::Denied { .. })));
 }
