@@ -9,7 +9,7 @@ use holdfast_wire::pb::v1 as pb;
 use crate::client::grants;
 use crate::events::custody;
 use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, json as data};
+use crate::output::{Cell, Column, Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -100,7 +100,7 @@ pub(super) async fn review(
             let wish = custody::wish(&request.wish.clone().unwrap_or_default());
             let until = request.until_ms.filter(|_| state == "granted").map(words::moment);
             let until = until.map(|until| format!(", until {until}")).unwrap_or_default();
-            format!("request {id} of {} is {state}: {wish}{until}", request.by)
+            format!("request {id} of {} is {state}: {}{until}", request.by, shown(&wish))
         }
         _ => format!("request {id} is decided"),
     };
@@ -138,7 +138,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
 
 /// The line that tells of a lockdown.
 pub(crate) fn warning(lockdown: &pb::Lockdown) -> String {
-    format!("LOCKDOWN: {} (holdfast access lockdown --end)", custody::lockdown(lockdown))
+    format!("LOCKDOWN: {} (holdfast access lockdown --end)", shown(&custody::lockdown(lockdown)))
 }
 
 /// Begins, renews or ends the lockdown.
@@ -167,4 +167,15 @@ pub(super) async fn lockdown(args: LockdownArgs, session: &Session) -> Outcome {
     };
     session.out.page(&page)?;
     Ok(Exit::Success)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_reason_of_a_lockdown_stays_in_its_line() {
+        let lockdown = pb::Lockdown { reason: "a\n! forged".into(), ..Default::default() };
+        assert!(warning(&lockdown).contains("a\\n! forged"));
+    }
 }

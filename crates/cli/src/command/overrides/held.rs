@@ -10,7 +10,7 @@ use super::deliver::Agents;
 use crate::client::{Client, offline};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json};
+use crate::output::{Column, Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -35,7 +35,7 @@ pub(crate) fn warnings(agent: &str, orders: &[pb::StandingOrder]) -> Vec<String>
             words::order(order.order.as_ref()),
             words::duration(one.left_ms),
             one.by,
-            with_ticket(&order.reason, &order.ticket)
+            shown(&with_ticket(&order.reason, &order.ticket))
         )
     };
     let more = orders.len().checked_sub(MOST_NAMED).filter(|more| *more > 0);
