@@ -73,6 +73,8 @@ async fn names_each_fault(server: &BucketServer) -> Result<()> {
         ("website", small(), "not one of S3"),
         ("garbled", small(), "read back differs"),
         ("cut", large(), "broke off"),
+        ("clock", small(), "set the clock"),
+        ("blanks", large(), "did not confirm"),
         ("late-error", large(), "200 InternalError"),
     ] {
         server.play(fault)?;

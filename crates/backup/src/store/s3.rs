@@ -131,7 +131,13 @@ impl Session {
         let tags: Vec<&str> = etags.iter().map(String::as_str).collect();
         let action = self.bucket.complete_multipart_upload(credentials, key, id, tags.into_iter());
         let body = Bytes::from(action.clone().body());
-        self.send(action, body, MOST_OF_XML).await.map(drop)
+        let answer = self.send(action, body, MOST_OF_XML).await?;
+        // The server says 200 at once, and sends blanks until it knows the result.
+        if String::from_utf8_lossy(&answer.body).contains("<ETag") {
+            return Ok(());
+        }
+        let why = "it did not confirm the end of the upload; check the server and its proxies";
+        Err(StoreFailureKind::Passing.because(why))
     }
 
     /// If it fails, only a lifecycle rule of the bucket removes the parts.

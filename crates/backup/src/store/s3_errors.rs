@@ -9,6 +9,9 @@ use super::{StoreFailure, StoreFailureKind};
 const RIGHTS: &str = "let the credentials put, get, list and delete under this prefix";
 const CREDENTIALS: &str = "check the credentials";
 const REGION: &str = "check `region` and `endpoint`";
+const CLOCK: &str = "set the clock of this machine";
+/// How servers deny a signed URL for its time: they have no code for that.
+const UNTIMELY: [&str; 3] = ["Request has expired", "not yet valid", "not valid yet"];
 const ROOM: &str = "make room there, or keep fewer files";
 
 /// Returns the error that an answer is, if it is one.
@@ -30,7 +33,10 @@ pub(super) fn refusal(
     }
     // The other elements quote the signed request.
     let (code, message) = (element(&text, "Code"), element(&text, "Message"));
-    let (kind, next) = judged(answer.status, code);
+    let (kind, next) = match code {
+        "AccessDenied" if UNTIMELY.iter().any(|words| message.contains(words)) => (Lasting, CLOCK),
+        _ => judged(answer.status, code),
+    };
     let said = match code {
         "" => String::new(),
         code => Secret::all_hidden_in(hidden, &format!("{code}: {message}")),
@@ -46,7 +52,11 @@ fn judged(status: u16, code: &str) -> (StoreFailureKind, &'static str) {
         (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken") => {
             (Lasting, CREDENTIALS)
         }
-        (_, "RequestTimeTooSkewed") => (Lasting, "set the clock of this machine"),
+        (_, "RequestTimeTooSkewed") => (Lasting, CLOCK),
+        (_, "InvalidObjectState") => (Lasting, "restore the file from its archive class first"),
+        (_, "NoSuchUpload" | "OperationAborted" | "ConditionalRequestConflict") => {
+            (Passing, "check what else writes or cleans up under this prefix if this lasts")
+        }
         (_, "QuotaExceeded" | "XMinioStorageFull" | "XMinioAdminBucketQuotaExceeded")
         | (507, _) => (Lasting, ROOM),
         (_, "AuthorizationQueryParametersError") | (300..=399, _) => (Lasting, REGION),

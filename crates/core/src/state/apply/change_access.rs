@@ -167,7 +167,8 @@ impl State {
         let verbs = Rights::verbs_of(&self.data.resources, role);
         // Places limit `audit` only there, so the loop below does not see it.
         let hold = Ask::to_hold();
-        let gives_holds = verbs.contains(&Verb::Audit) && role_binding(request, until).covers(&hold.on);
+        let gives_holds =
+            verbs.contains(&Verb::Audit) && role_binding(request, until).covers(&hold.on);
         for verb in [Verb::Approve].into_iter().chain(verbs) {
             if let Some(place) = lacks(&own, actor, verb, &request.wish.on) {
                 return Err(denied(format!(
