@@ -67,6 +67,10 @@ fn refuses_bad_backups(scene: &Scene, reader: &Reader<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Revokes a person's certificate, which the empty cluster takes again.
+const REVOKE: &str = "holdfast ca issue user ada --dir pki
+    holdfast ca revoke pki/ada.pem --dir pki --reason lost --yes";
+
 /// Two agents of the lost cluster come back, which were its majority.
 fn keeps_the_lost_out(scene: &mut Scene, reader: &Reader<'_>) -> Result<()> {
     let before = scene.cluster.cluster_as_seen_by(0)?.generation;
@@ -100,6 +104,7 @@ fn bad_backups_touch_nothing_and_a_good_series_is_restored_once() -> Result<()> 
             &(holdfast_tests::manifest::signed_zone(&scene.cluster.addresses()) + "---\n" + DB),
         )?;
         scene.cluster.await_answer(&[0], "db.hf.test", &scene.answer_eu())?;
+        reader.does(REVOKE)?;
         reader.does(
             "holdfast zone dnssec enable hf.test; cp pki/seal.key lost.key; holdfast backup create first
              holdfast override set shop --pin us --for 1h --reason test --yes
@@ -111,6 +116,8 @@ fn bad_backups_touch_nothing_and_a_good_series_is_restored_once() -> Result<()> 
         refuses_bad_backups(scene, &reader)?;
         reader.does("cp lost.key pki/seal.key")?;
         restart(&mut scene.cluster)?;
+        let as_ada = "first --cert pki/ada.pem --key pki/ada.key";
+        is_refused(&reader, as_ada, "has revoked the certificate of user ada")?;
 
         let said = reader.does(&format!("{RESTORE} second first"))?;
         ensure!(said.contains("holdfast endpoint release db eu"), "{said}");

@@ -183,6 +183,32 @@ fn a_full_directory_and_an_altered_series_raise_alerts_until_they_are_mended_lon
 }
 
 #[test]
+fn a_rotation_of_the_sealing_key_begins_a_new_series_long() -> Result<()> {
+    scenario(|scene| {
+        let (dir, kept) = (scene.dir().to_owned(), scene.dir().join("kept"));
+        let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
+        fs::create_dir(&kept)?;
+        let rest = "every = '2s'\nincrements = 50\nrehearse = 'never'";
+        plan(scene, |_| format!("[backup]\nto = '{}'\n{rest}", kept.display()))?;
+        until(scene, "a series", |it| newest(it)["follows"].as_str() > Some(""))?;
+        let said = reader
+            .does("cp -p pki/seal.key old.key; holdfast secret new-key --add pki/seal.key")?;
+        let new = said.split_whitespace().last().context("the next step names the key")?;
+        reader.does_until(&format!("holdfast secret rotate {new}"), |_| true)?;
+        next_backup(scene)?;
+        let status = next_backup(scene)?;
+        ensure!(newest(&status)["follows"] != "", "no series goes on: {status}");
+        let first = list(&status, "entries").iter().rfind(|entry| entry["follows"] == "");
+        let first = first.and_then(|entry| entry["name"].as_str()).context("a whole backup")?;
+        let said = reader.does(&format!(
+            "holdfast backup verify kept/{first} --sealing-key old.key 2>&1 || :"
+        ))?;
+        ensure!(said.contains(&format!("encrypted under sealing key {new}")), "{said}");
+        withdraw(scene)
+    })
+}
+
+#[test]
 fn a_bucket_that_hangs_or_is_unreachable_holds_nothing_up_long() -> Result<()> {
     scenario(|scene| {
         let dir = scene.dir().to_owned();

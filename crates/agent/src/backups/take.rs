@@ -3,9 +3,10 @@
 use std::io::{self, Write};
 
 use holdfast_backup::store::{MOST_BYTES, StoreFailureKind, StoredFile};
-use holdfast_backup::{Locks, Shelf, Written, head_of};
+use holdfast_backup::{Locks, Shelf, Written, head_of, peek};
 use holdfast_core::View;
 use holdfast_core::backups::{BackupClaim, BackupEntry, BackupLedger, BackupReport};
+use holdfast_core::sealed::SealingKeyId;
 use tokio_util::sync::CancellationToken;
 
 use super::Keeper;
@@ -43,8 +44,12 @@ impl Keeper {
     ) -> BackupReport {
         let failed = |problem| BackupReport::Ended { taken: None, deleted: Vec::new(), problem };
         let (shelf, mut ledger) = (self.shelf(view), BackupLedger::clone(&view.backups));
-        let before = self.predecessor(&shelf, &view.backups).await;
-        let (written, bytes, follows) = match self.write(before, stop).await {
+        let key = self.sealing_key();
+        let before = match self.predecessor(&shelf, &view.backups).await {
+            Some(before) if self.has_other_key(before, key).await => None,
+            before => before,
+        };
+        let (written, bytes, follows) = match self.write(before, key, stop).await {
             Ok(taken) => taken,
             Err(error) => return failed(format!("cannot take a backup: {error}")),
         };
@@ -84,14 +89,29 @@ impl Keeper {
         })
     }
 
+    /// Returns the key under which a backup is sealed now, if it is.
+    fn sealing_key(&self) -> Option<SealingKeyId> {
+        let keys = self.sealer.keys();
+        keys.chosen().or_else(|| keys.ids().next()).filter(|_| self.config.seal)
+    }
+
+    /// Tells whether a backup is known to be sealed otherwise. One key has to open a whole series.
+    async fn has_other_key(&self, entry: &BackupEntry, key: Option<SealingKeyId>) -> bool {
+        // A store may take files and give none back.
+        let Ok(bytes) = self.store.get(&entry.name).await else { return false };
+        peek(bytes.as_slice()).is_ok_and(|outside| outside.sealing_key != key)
+    }
+
     /// Returns a backup, its bytes, and the name of the one that it follows.
     async fn write<'a>(
         &self,
         before: Option<&'a BackupEntry>,
+        key: Option<SealingKeyId>,
         stop: &CancellationToken,
     ) -> Result<(Written, Vec<u8>, Option<&'a str>), TakeError> {
         let take = |since| {
-            let sealer = self.config.seal.then(|| self.sealer.clone());
+            let sealer = key.map_or_else(|| self.sealer.clone(), |key| self.sealer.with_key(key));
+            let sealer = self.config.seal.then_some(sealer);
             let locks = Locks { recipients: self.config.encrypt_to.clone(), sealer };
             self.taker.take(locks, since, Buffer { bytes: Vec::new(), stop: stop.clone() })
         };

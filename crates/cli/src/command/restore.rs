@@ -94,6 +94,7 @@ async fn whole(args: &Args, (series, state): (Series, &State), session: &Session
         return Ok(Exit::Success);
     }
     try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
+    check_certificates(&client, state).await?;
     if args.dry_run {
         session.out.page(&page(Ending::Checked, &checked))?;
         return Ok(Exit::Success);
@@ -112,6 +113,29 @@ async fn whole(args: &Args, (series, state): (Series, &State), session: &Session
     })?;
     session.out.page(&page(Ending::Restored, &staged))?;
     Ok(Exit::Success)
+}
+
+/// Errors: the backup has revoked a certificate that a member or this command shows.
+///
+/// The empty cluster knows no revocation, so it would shut them out only after the restore.
+async fn check_certificates(client: &Client, state: &State) -> Result<(), Failure> {
+    let survey = survey(client, false).await?;
+    let nodes = survey.members.into_iter().filter_map(|member| member.answer.ok()?.node);
+    let own = client.connection().security.material().map(|own| own.certificate().info(None));
+    let shown = nodes.filter_map(|node| node.certificate).chain(own);
+    let revoked = &state.snapshot().credentials.revoked;
+    let holders: Vec<String> =
+        shown.filter(|one| revoked.contains_key(&one.serial)).map(|one| one.holder).collect();
+    if holders.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the backup has revoked the certificate of {}, which the restored cluster would refuse",
+        holders.join(", ")
+    );
+    let next =
+        "make new ones with `holdfast ca renew NAME --new-key`, hand them out, and repeat it";
+    Err(Failure::error(message).next(next))
 }
 
 /// Stages the backup on the first member, and at its place on all others. Errors: one differs.
