@@ -68,7 +68,7 @@ impl Group {
         check_distinct(members)?;
         let mut nodes = BTreeMap::new();
         for member in members {
-            let directory = self.directory_of(member, self.0.config.patience).await?;
+            let directory = self.directory_to_form_with(member).await?;
             nodes.insert(member.id.0, NodeRecord::from(member.joining(directory)));
         }
         match raft.initialize(nodes).await {
@@ -77,6 +77,29 @@ impl Group {
             Err(RaftError::APIError(error)) => Err(ChangeError::Refused(error.to_string())),
             Err(RaftError::Fatal(fatal)) => Err(stopped(&fatal)),
         }
+    }
+
+    /// The data directory of a first member. Errors: it belongs to a group that lacks this agent's directory.
+    ///
+    /// Wiped members would otherwise form a second group with a survivor, and outvote its state.
+    async fn directory_to_form_with(&self, member: &Member) -> Result<u128, ChangeError> {
+        let (me, own) = (self.0.config.me.id, self.0.link.directory);
+        if member.id == me {
+            return Ok(own);
+        }
+        let reply = self.identity_of(member, self.0.config.patience).await?;
+        let is_of_another_group = match reply.yours() {
+            Some(known) => known != 0 && known != own,
+            None => reply.applied.is_some_and(|applied| applied > 0),
+        };
+        if is_of_another_group {
+            return Err(ChangeError::Refused(format!(
+                "agent {} has the data of a cluster that does not know the data directory of agent {me}; \
+                 see `holdfast cluster recover`, and let this agent join under a new id",
+                member.id
+            )));
+        }
+        Ok(reply.directory())
     }
 
     /// The member's data directory, which it is asked for until `patience` ends: a request to add it names it.
@@ -89,6 +112,15 @@ impl Group {
         if member.id == self.0.config.me.id {
             return Ok(self.0.link.directory);
         }
+        self.identity_of(member, patience).await.map(|reply| reply.directory())
+    }
+
+    /// What another member says of itself, which it is asked for until `patience` ends.
+    async fn identity_of(
+        &self,
+        member: &Member,
+        patience: Duration,
+    ) -> Result<IdentifyReply, ChangeError> {
         let until = Instant::now() + patience;
         let peer = member.peer();
         loop {
@@ -104,7 +136,7 @@ impl Group {
                     }
                     // It does not keep the directory that it names.
                     Ok(reply) if reply.stopped() => "its group has stopped; see its log".to_owned(),
-                    Ok(reply) => return Ok(reply.directory()),
+                    Ok(reply) => return Ok(reply),
                     Err(error) => error.to_string(),
                 },
                 Err(error) => error.to_string(),

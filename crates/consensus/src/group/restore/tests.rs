@@ -6,8 +6,9 @@ use holdfast_core::State;
 use holdfast_core::restoration::{RestoreOrder, RestoredBackup};
 
 use super::*;
+use crate::log_store::MemoryDisk;
 use crate::testing::person;
-use crate::testing_net::Cluster;
+use crate::testing_net::{Cluster, member};
 
 /// A group with three zones, and its backup.
 async fn lost() -> (Cluster, Snapshot) {
@@ -90,6 +91,27 @@ async fn one_order_restores_every_member_once_whenever_the_power_fails() {
             assert_eq!(cluster.group(id).restored(), Some((generation, "abc".into())));
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wiped_members_of_a_restored_group_form_no_second_one_with_the_survivor() {
+    let (_, backup) = lost().await;
+    let mut cluster = empty(3).await;
+    let generation = stage(&cluster, &backup).await;
+    cluster.group(1).commit_restore(generation).expect("it is staged");
+    for id in 1..=3 {
+        renew(&mut cluster, id).await;
+    }
+    cluster.leader().await;
+    cluster.agree().await;
+    for id in [2, 1] {
+        cluster.kill(id);
+        cluster.storages.insert(id, Storage::Memory(MemoryDisk::default()));
+        cluster.start(id).await;
+    }
+    let members = [3, 2, 1].map(member);
+    let refused = cluster.group(1).initialize(&members).await.expect_err("there is a group");
+    assert!(refused.to_string().contains("agent 3 has the data of a cluster"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
