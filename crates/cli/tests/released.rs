@@ -3,10 +3,13 @@
 //!
 //! Of what is a message of the API only the first keys are listed here; the others are those of the message, which a
 //! test of `src/output/json.rs` holds.
+//!
+//! The binary also verifies the files that users keep for years, as each release wrote them.
 
 use std::collections::BTreeMap;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::fs::PermissionsExt as _;
 
 use serde_json::Value;
 
@@ -201,4 +204,34 @@ fn what_programs_read_is_printed_as_it_was() {
     drop(agent);
     list.insert("status: without an agent ends with".to_owned(), end("status --timeout 1s"));
     list::must_hold("output.txt", &list);
+}
+
+/// What verifies the files in `RELEASE/kept`, each with a number of its answer that must not be 0. A signer's
+/// certificate is judged at the time of the checkpoint, so the samples outlive it.
+const KEPT: &[(&str, &str)] = &[
+    ("backup verify whole.backup --sealing-key seal.key", "/contents/dnssec_keys"),
+    ("backup verify whole.backup --identity identity.key", "/contents/tsig_keys"),
+    ("audit verify --file export.jsonl --checkpoint checkpoint.json --ca ca.pem", "/checkpoints"),
+    ("audit verify --proof proof.json --ca ca.pem", "/record/sequence"),
+];
+
+#[test]
+fn backups_checkpoints_and_proofs_of_each_release_verify() {
+    for (release, _) in list::of_each_release("kept/checkpoint.json") {
+        let sandbox = Sandbox::new();
+        let kept = list::root().join(&release).join("kept");
+        for file in std::fs::read_dir(kept).expect("it is a folder") {
+            let file = file.expect("an entry can be read");
+            let copy = sandbox.dir.path().join(file.file_name());
+            std::fs::copy(file.path(), &copy).expect("it can be copied");
+            // Git does not keep the mode that a key needs.
+            let private = std::fs::Permissions::from_mode(0o600);
+            std::fs::set_permissions(copy, private).expect("it is ours");
+        }
+        for (line, number) in KEPT {
+            let told: Value = serde_json::from_str(&sandbox.printed(line, "json")).expect("JSON");
+            let number = told.pointer(number).and_then(Value::as_u64).unwrap_or_default();
+            assert!(told["intact"] == true && number > 0, "{release}: {line}: {told}");
+        }
+    }
 }
