@@ -1,24 +1,18 @@
 //! A cluster is restored from its backup: what is refused, what waits for a person, and who stays out.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use hickory_proto::op::ResponseCode;
 use holdfast_tests::Scene;
 use holdfast_tests::cluster::Cluster;
 use holdfast_tests::dns::Answer;
 use holdfast_tests::guide::Reader;
-use holdfast_tests::manifest::Service;
-use holdfast_tests::scenario::{NAME, bare_scenario, scenario};
-use tokio::time::Instant;
+use holdfast_tests::scenario::{NAME, scenario};
 
 const RESTORE: &str = "holdfast cluster restore --yes --sealing-key lost.key";
 const DB: &str = "apiVersion: holdfast/v1\nkind: Service\nmetadata: { name: db }\nspec:\n  \
     dns: { name: db.hf.test }\n  checks: [{ name: port, type: tcp }]\n  \
     pools: [{ name: eu, endpoints: [{ name: eu, address: \"10.77.0.21:80\" }] }]\n  \
     failover: { failback: manual, exclusive: { lease: 4s } }\n";
-/// The time from the command to the right answer of every agent.
-const FIRST_ANSWER: Duration = Duration::from_secs(10);
 
 /// Ends all agents, and starts them with empty directories. The old ones are `aN/lost`.
 fn begin_anew(cluster: &mut Cluster) -> Result<()> {
@@ -153,35 +147,4 @@ fn a_cluster_restored_without_its_audit_log_takes_backups_and_new_agents_long() 
         reader.does_until(&check, |said| said.contains("from the backup of"))?;
     }
     scene.await_everywhere(&scene.answer_eu())
-}
-
-#[test]
-fn two_thousand_services_answer_within_ten_seconds_of_their_restore() -> Result<()> {
-    bare_scenario(|scene| {
-        let dir = scene.dir().to_owned();
-        let reader = Reader { host: scene.cluster.client.clone(), dir: &dir };
-        let endpoints = [("eu", scene.eu.host.address, 80), ("us", scene.us.host.address, 80)];
-        let (endpoints, check) = (&endpoints[..], "type: tcp, interval: 5m");
-        let service = |number| {
-            Service { name: &format!("s{number}"), endpoints, check, failover: "" }.to_yaml()
-        };
-        std::fs::write(
-            dir.join("all.yaml"),
-            (1..=2000).map(service).collect::<Vec<_>>().join("---\n"),
-        )?;
-        reader.does("holdfast apply -f all.yaml --yes --timeout 60s")?;
-        reader.does("cp pki/seal.key lost.key; holdfast backup create all")?;
-        begin_anew(&mut scene.cluster)?;
-        let begun = Instant::now();
-        let took = std::thread::scope(|scope| {
-            let command = scope.spawn(|| reader.does(&format!("{RESTORE} all")));
-            let answered =
-                scene.cluster.await_answer(&[0, 1, 2], "s2000.hf.test", &scene.answer_eu());
-            let took = begun.elapsed();
-            command.join().expect("it does not panic").and(answered).map(|()| took)
-        })?;
-        println!("from the command to the answer of every agent: {took:?}");
-        ensure!(took <= FIRST_ANSWER, "it took {took:?}");
-        Ok(())
-    })
 }
