@@ -61,6 +61,9 @@ const NONE: &[&str] = &[
     "no limit",
 ];
 
+/// What the keys of a store begin with. The page has one table for all of them.
+const STORES: &[&str] = &["audit.archive_to.", "audit.export[].", "backup.to."];
+
 /// The key of each row, its value and its default.
 fn rows() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
     PAGE.lines().filter_map(|line| {
@@ -133,6 +136,11 @@ fn every_key_is_documented_and_nothing_else() {
     known.extend(crate::released_keys::known(&sample(), &|changed| read(changed).err()));
     // Users choose the names of variables.
     known.retain(|key| !key.contains(".env."));
+    let (_, stores) = PAGE.split_once("\n## Stores\n").expect("the page has the section");
+    known.retain(|key| {
+        let name = STORES.iter().find_map(|store| key.strip_prefix(*store));
+        name.is_none_or(|name| !stores.contains(&format!(" | `{name}` | ")))
+    });
     let is_table = |key: &&String| {
         let below = [format!("{key}."), format!("{key}[].")];
         known.iter().any(|other| below.iter().any(|below| other.starts_with(below)))
