@@ -33,6 +33,9 @@ pub const HTTP: u16 = 7480;
 /// Everything that a cluster has to come to by itself comes within this, on a busy machine as well.
 pub const LIMIT: Duration = Duration::from_secs(30);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timers of Raft in most stories.
+pub const BRISK_TIMERS: &str =
+    "heartbeat = \"100ms\"\nelection_timeout_min = \"600ms\"\nelection_timeout_max = \"1200ms\"\n";
 const CLIENT: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 4);
 
 /// One agent.
@@ -63,6 +66,9 @@ pub struct Cluster {
     nodes: Vec<Node>,
     cli: Cli,
     snapshot_every: u64,
+    /// The places of the first members that do not vote.
+    learners: Vec<usize>,
+    timers: &'static str,
 }
 
 /// What agents begin with.
@@ -112,17 +118,27 @@ impl Cluster {
         regions: &[&'static str],
         build: &Build,
     ) -> Result<Self> {
-        let mut cluster = Self::prepare(lab, dir, regions)?;
-        cluster.snapshot_every = build.snapshot_every;
-        cluster.configure()?;
-        for place in 0..cluster.nodes.len() {
-            cluster.set_binary(place, &build.binary);
-            cluster.start_node(place)?;
+        Self::prepare(lab, dir, regions)?.launch(build)
+    }
+
+    /// Lets these first members of a prepared cluster be learners, and gives all agents these lines of `[raft]`.
+    pub fn arrange(&mut self, learners: Vec<usize>, timers: &'static str) -> Result<()> {
+        (self.learners, self.timers) = (learners, timers);
+        self.configure()
+    }
+
+    /// Starts a prepared cluster, and waits as [`Self::start`] does.
+    pub fn launch(mut self, build: &Build) -> Result<Self> {
+        self.snapshot_every = build.snapshot_every;
+        self.configure()?;
+        for place in 0..self.nodes.len() {
+            self.set_binary(place, &build.binary);
+            self.start_node(place)?;
         }
-        cluster.await_ready()?;
-        cluster.await_newest_rules()?;
-        cluster.cli(&["settings", "set", "--ttl-floor", "1s"])?.ok()?;
-        Ok(cluster)
+        self.await_ready()?;
+        self.await_newest_rules()?;
+        self.cli(&["settings", "set", "--ttl-floor", "1s"])?.ok()?;
+        Ok(self)
     }
 
     /// The same, and starts nothing.
@@ -139,7 +155,8 @@ impl Cluster {
             nodes.push(Node { host, name, dir, binary, region, process, paused, lost });
         }
         let cli = Cli { client: client.clone(), context: dir.join("context.toml"), binary };
-        let cluster = Self { client, pki: dir.join("pki"), nodes, cli, snapshot_every };
+        let (pki, learners, timers) = (dir.join("pki"), Vec::new(), BRISK_TIMERS);
+        let cluster = Self { client, pki, nodes, cli, snapshot_every, learners, timers };
         cluster.certify()?;
         cluster.configure()?;
         std::fs::write(&cluster.cli.context, cluster.context_text())?;
@@ -242,21 +259,21 @@ impl Cluster {
 
     /// The configuration of an agent.
     pub fn config_text(&self, node: &Node) -> String {
-        let member = |node: &Node| {
+        let member = |(place, node): (usize, &Node)| {
             let (name, region, ip) = (&node.name, node.region, node.address());
+            let votes = if self.learners.contains(&place) { ", votes = false" } else { "" };
             format!(
-                "  {{ name = \"{name}\", region = \"{region}\", peer = \"{ip}:{PEER}\", api = \"{ip}:{API}\" }},\n"
+                "  {{ name = \"{name}\", region = \"{region}\", peer = \"{ip}:{PEER}\", api = \"{ip}:{API}\"{votes} }},\n"
             )
         };
-        let members: String = self.nodes.iter().map(member).collect();
+        let members: String = self.nodes.iter().enumerate().map(member).collect();
         let (name, ip, pki) = (&node.name, node.address(), self.pki.display());
-        let snapshot_every = self.snapshot_every;
+        let (snapshot_every, timers) = (self.snapshot_every, self.timers);
         format!(
             "[node]\nname = \"{name}\"\ndata_dir = \"data\"\n\n\
              [listen]\npeer = \"{ip}:{PEER}\"\napi = \"{ip}:{API}\"\ndns = [\"{ip}:53\"]\nhttp = \"{ip}:{HTTP}\"\n\n\
              [cluster]\nid = \"{CLUSTER}\"\nmembers = [\n{members}]\n\n\
-             [raft]\nheartbeat = \"100ms\"\nelection_timeout_min = \"600ms\"\nelection_timeout_max = \"1200ms\"\n\
-             snapshot_every = {snapshot_every}\n\n\
+             [raft]\n{timers}snapshot_every = {snapshot_every}\n\n\
              [dns]\nrate_limit_exempt = [\"127.0.0.0/8\", \"{CLIENT}/32\"]\n\n[tls]\ncert = \"{pki}/{name}.pem\"\nkey = \"{pki}/{name}.key\"\nca = \"{pki}/ca.pem\"\n\n\
              [secrets]\nkeys = [\"file:{pki}/seal.key\"]\n"
         )
@@ -566,6 +583,11 @@ impl Node {
     /// Its address.
     pub fn address(&self) -> Ipv4Addr {
         self.host.address
+    }
+
+    /// Its region.
+    pub fn region(&self) -> &'static str {
+        self.region
     }
 
     /// Where it serves its API.

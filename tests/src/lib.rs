@@ -37,6 +37,7 @@ pub mod primary;
 pub mod process;
 pub mod python;
 pub mod recursor;
+pub mod regions;
 pub mod resolver;
 pub mod scenario;
 pub mod secondary;

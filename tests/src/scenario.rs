@@ -69,10 +69,15 @@ impl Scene {
 
     /// The same, with agents of this build.
     pub fn bare_as(regions: &[&'static str], build: &Build) -> Result<Self> {
+        Self::around(|lab, dir| Cluster::start_as(lab, dir, regions, build))
+    }
+
+    /// The same, around the cluster that `start` starts in this network and directory.
+    pub fn around(start: impl FnOnce(&mut Lab, &Path) -> Result<Cluster>) -> Result<Self> {
         let ground = Ground(tempfile::Builder::new().prefix("holdfast-e2e-").tempdir()?);
         let dir = ground.0.path();
         let mut lab = Lab::new()?;
-        let cluster = match Cluster::start_as(&mut lab, dir, regions, build) {
+        let cluster = match start(&mut lab, dir) {
             Ok(cluster) => cluster,
             Err(error) => return Err(anyhow!("{error:#}{}", logs(dir))),
         };
@@ -179,7 +184,8 @@ pub fn scenario_in(
     })
 }
 
-fn staged<T>(mut scene: Scene, story: impl FnOnce(&mut Scene) -> Result<T>) -> Result<()> {
+/// Tells a story on this scene, and then the epilogue. Errors: what failed, with the logs.
+pub fn staged<T>(mut scene: Scene, story: impl FnOnce(&mut Scene) -> Result<T>) -> Result<()> {
     let told = story(&mut scene).and_then(|_kept| scene.finish());
     told.map_err(|error| anyhow!("{error:#}{}", logs(scene.dir())))
 }
