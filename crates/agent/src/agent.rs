@@ -16,7 +16,7 @@ use holdfast_core::AgentId;
 use holdfast_core::seam::{Clock, Entropy};
 use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Transfers};
 use holdfast_probe::{AddressPolicy, Prober, SchedulerConfig};
-use holdfast_wire::peer::{PeerHandler, Wire};
+use holdfast_wire::peer::Wire;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit_bridge::AuditBridge;
@@ -40,6 +40,7 @@ use crate::run::AgentError;
 use crate::succession::Succession;
 use crate::switchboard::{Parts, Switchboard};
 use crate::tasks::Tasks;
+use crate::tiers::{GlobalTier, Tiers};
 use crate::verify::Verifier;
 
 /// The pause before a cluster that could not be formed is tried again.
@@ -109,7 +110,10 @@ pub struct RunningAgent {
     pub(crate) bridge: AuditBridge,
     /// Which rules the members know.
     pub(crate) gate: Arc<Gate>,
-    switchboard: Arc<Switchboard>,
+    /// What takes the messages of its group.
+    pub(crate) switchboard: Arc<Switchboard>,
+    /// What it knows of its other tier.
+    pub(crate) tiers: Tiers,
     peers: Peers,
     /// Zones that primaries told other agents of.
     pub(crate) notices: Arc<Notices>,
@@ -139,10 +143,32 @@ async fn start_group(
     }
 }
 
+/// Opens the audit log and starts the group. Errors: no store stays open.
+async fn open_stores(
+    config: &AgentConfig,
+    seams: &AgentSeams,
+    tasks: &Tasks,
+    failed: Option<&holdfast_consensus::StartError>,
+) -> Result<(AuditLog, AuditBridge, Group), AgentError> {
+    let audit = open_audit(config, &seams.audit)?;
+    let bridge = AuditBridge::new(audit.clone());
+    let (carrier, carrying) = (bridge.clone(), tasks.cancel_token());
+    tasks.supervise("audit-bridge", move || carrier.clone().run(carrying.clone()));
+    match start_group(config, seams, &bridge, failed).await {
+        Ok(group) => Ok((audit, bridge, group)),
+        Err(error) => {
+            // Whoever tries again needs the store.
+            tasks.cancel_token().cancel();
+            tasks.ended().await;
+            Err(AgentError::Group(error))
+        }
+    }
+}
+
 impl RunningAgent {
     /// Starts everything. Errors: the group or the audit store cannot be opened; nothing runs then.
     pub async fn start(config: &AgentConfig, seams: AgentSeams) -> Result<Self, AgentError> {
-        Self::begin(config, seams, None).await
+        Self::begin(config, seams, None, None).await
     }
 
     /// As [`RunningAgent::start`], where that failed with this error: the agent takes part in nothing, its API says
@@ -152,31 +178,18 @@ impl RunningAgent {
         seams: AgentSeams,
         failed: &holdfast_consensus::StartError,
     ) -> Result<Self, AgentError> {
-        Self::begin(config, seams, Some(failed)).await
+        Self::begin(config, seams, Some(failed), None).await
     }
 
-    async fn begin(
+    /// Starts a tier: the region's under `global`, else the global one.
+    pub(crate) async fn begin(
         config: &AgentConfig,
         seams: AgentSeams,
         failed: Option<&holdfast_consensus::StartError>,
+        global: Option<GlobalTier>,
     ) -> Result<Self, AgentError> {
         let (tasks, (seams, cut)) = (Tasks::new(CancellationToken::new()), cuttable(seams));
-        let audit = open_audit(config, &seams.audit)?;
-        let bridge = AuditBridge::new(audit.clone());
-        let (carrier, carrying) = (bridge.clone(), tasks.cancel_token());
-        tasks.supervise("audit-bridge", move || carrier.clone().run(carrying.clone()));
-
-        let group = start_group(config, &seams, &bridge, failed);
-        let group = match group.await {
-            Ok(group) => group,
-            Err(error) => {
-                // Whoever tries again needs the store.
-                tasks.cancel_token().cancel();
-                tasks.ended().await;
-                return Err(AgentError::Group(error));
-            }
-        };
-
+        let (audit, bridge, group) = open_stores(config, &seams, &tasks, failed).await?;
         let id = config.node.id;
         let peers = Peers::new(config.cluster.id.clone(), id, group.clone(), seams.wire.clone());
         let anchors = config.probe.anchors.clone();
@@ -219,6 +232,7 @@ impl RunningAgent {
             bridge,
             gate,
             switchboard,
+            tiers: Tiers::new(global, seams.publisher.clone()),
             peers: peers.clone(),
             notices,
             outlook,
@@ -230,12 +244,8 @@ impl RunningAgent {
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
         agent.begin_forming(config);
+        agent.enter(&config.node.region);
         Ok(agent)
-    }
-
-    /// What takes messages of other agents.
-    pub fn handler(&self) -> Arc<dyn PeerHandler> {
-        self.switchboard.clone()
     }
 
     /// Ends everything in good order: tasks end, leadership is handed over, the audit log settles.
@@ -243,6 +253,7 @@ impl RunningAgent {
         self.tasks.cancel_token().cancel();
         self.tasks.ended().await;
         self.group.shutdown().await;
+        self.leave();
         let settled = match self.bridge.drain().await {
             Ok(()) => self.audit.settle().await.map(drop),
             Err(halted) => Err(halted),

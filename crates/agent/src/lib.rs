@@ -71,6 +71,7 @@ mod tasks;
 pub mod telemetry;
 #[cfg(test)]
 mod testing;
+mod tiers;
 mod troubles;
 mod unsealing;
 mod updates;
@@ -100,3 +101,4 @@ pub use retention::check_retention;
 pub use run::{AgentError, run};
 pub use seams::{SystemClock, SystemEntropy};
 pub use tasks::{TaskStatus, Tasks};
+pub use tiers::{GlobalTier, RegionTier};

@@ -93,6 +93,10 @@ impl Switchboard {
                 "the agent is starting; try again in a moment",
             )
         })?;
+        if message.group != parts.group.id() {
+            let why = format!("this agent is not in group {}", message.group);
+            return Err(PeerRefusal::new(RefusalReason::UnknownGroup, why));
+        }
         parts.group.check_sender(sender, message)?;
         parts.group.check_generation(message)?;
         Ok(parts)

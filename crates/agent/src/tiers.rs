@@ -1,0 +1,147 @@
+//! The two tiers of an agent, as each sees the other.
+//!
+//! An agent is a member of the global group, and of its region's group if the register names one.
+//! Each tier is a whole [`RunningAgent`]. The region tier runs inside one run of the global tier,
+//! behind the same ports.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use holdfast_audit::AuditLog;
+use holdfast_consensus::Group;
+use holdfast_core::RegionName;
+use holdfast_dns::{AnswersSource, Publisher};
+use holdfast_wire::peer::{Message, PeerHandler, PeerRefusal, Sender, WireError};
+use tokio::sync::watch;
+
+use crate::agent::RunningAgent;
+use crate::switchboard::Switchboard;
+use crate::tasks::Tasks;
+
+/// The region tier, for tasks of the global one. It keeps the region's stores open.
+#[derive(Debug, Clone)]
+pub struct RegionTier {
+    /// The region, whose name the group has.
+    pub region: RegionName,
+    /// The region's group.
+    pub group: Group,
+    /// What its lane of DNS answers from.
+    pub answers: AnswersSource,
+    /// Where its views go.
+    pub publisher: Publisher,
+    /// Its audit log.
+    pub audit: AuditLog,
+    /// Its background tasks.
+    pub tasks: Tasks,
+    switchboard: Arc<Switchboard>,
+}
+
+/// The global tier, for tasks of the region's.
+#[derive(Debug, Clone)]
+pub struct GlobalTier {
+    /// The global group.
+    pub group: Group,
+    /// What DNS answers from.
+    pub answers: AnswersSource,
+    /// Where its views go.
+    pub publisher: Publisher,
+    /// The region tier, while it runs.
+    region: watch::Sender<Option<RegionTier>>,
+}
+
+/// What one tier knows of the other.
+#[derive(Debug)]
+pub(crate) struct Tiers {
+    /// The tier above, if this is the region's.
+    above: Option<GlobalTier>,
+    /// The tier below, while it runs.
+    below: watch::Sender<Option<RegionTier>>,
+    /// Where this tier's views go.
+    publisher: Publisher,
+}
+
+impl Tiers {
+    pub(crate) fn new(above: Option<GlobalTier>, publisher: Publisher) -> Self {
+        Self { above, below: watch::Sender::new(None), publisher }
+    }
+}
+
+impl RunningAgent {
+    /// The region tier of this global one, while it runs.
+    pub fn region(&self) -> watch::Receiver<Option<RegionTier>> {
+        self.tiers.below.subscribe()
+    }
+
+    /// The global tier, if this is the region's.
+    pub fn global(&self) -> Option<&GlobalTier> {
+        self.tiers.above.as_ref()
+    }
+
+    /// This tier, for a region tier to start under.
+    pub fn as_global(&self) -> GlobalTier {
+        GlobalTier {
+            group: self.group.clone(),
+            answers: self.answers.clone(),
+            publisher: self.tiers.publisher.clone(),
+            region: self.tiers.below.clone(),
+        }
+    }
+
+    /// What takes messages of other agents, for both tiers.
+    pub fn handler(&self) -> Arc<dyn PeerHandler> {
+        Arc::new(ByGroup { own: self.switchboard.clone(), region: self.region() })
+    }
+
+    /// Lets messages and tasks of the global tier reach this one, if it is the region's.
+    pub(crate) fn enter(&self, region: &RegionName) {
+        let Some(global) = self.global() else { return };
+        global.region.send_replace(Some(RegionTier {
+            region: region.clone(),
+            group: self.group.clone(),
+            answers: self.answers.clone(),
+            publisher: self.tiers.publisher.clone(),
+            audit: self.audit.clone(),
+            tasks: self.tasks.clone(),
+            switchboard: self.switchboard.clone(),
+        }));
+    }
+
+    /// Undoes [`RunningAgent::enter`].
+    pub(crate) fn leave(&self) {
+        if let Some(global) = self.global() {
+            global.region.send_replace(None);
+        }
+    }
+}
+
+/// Passes each message to the tier of its group. The global tier refuses those of unknown groups.
+struct ByGroup {
+    own: Arc<Switchboard>,
+    region: watch::Receiver<Option<RegionTier>>,
+}
+
+impl ByGroup {
+    fn of(&self, message: &Message) -> Arc<Switchboard> {
+        let region = self.region.borrow();
+        let region = region.as_ref().filter(|tier| tier.group.id() == message.group);
+        region.map_or(&self.own, |tier| &tier.switchboard).clone()
+    }
+}
+
+#[async_trait]
+impl PeerHandler for ByGroup {
+    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
+        self.of(&message).handle(sender, message).await
+    }
+
+    async fn handle_snapshot(
+        &self,
+        sender: &Sender,
+        head: Message,
+        chunks: BoxStream<'static, Result<Bytes, WireError>>,
+    ) -> Result<Bytes, PeerRefusal> {
+        self.of(&head).handle_snapshot(sender, head, chunks).await
+    }
+}
