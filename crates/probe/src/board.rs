@@ -11,12 +11,16 @@ use std::time::Duration;
 use holdfast_core::observation::Target;
 use holdfast_core::resource::{ResourceSpec, ResourceState, Resources};
 use holdfast_core::spec::{Check, CheckKind};
+use holdfast_core::stagger::Stagger;
 use holdfast_core::view::ServiceStatus;
-use holdfast_core::{AgentName, ServiceId, SharedMap};
+use holdfast_core::{AgentName, ServiceId, SharedMap, Timestamp};
 use tokio::time::Instant;
 
-use crate::rhythm::{Rhythm, seed};
+use crate::rhythm::{Rhythm, Turn, seed};
 use crate::slot::{Slot, TargetSpec};
+
+/// A smaller step of the wall clock does not move the turns.
+const CLOCK_STEP_MS: u64 = 100;
 
 /// The number of a target on the schedule. It is never reused, so a late sample of a removed target
 /// is ignored.
@@ -45,6 +49,7 @@ fn timed(resource: &Arc<ResourceState>) -> Option<(&ServiceId, Duration)> {
 pub(crate) struct Board {
     agent: AgentName,
     origin: Instant,
+    turn: Option<Turn>,
     max_targets: usize,
     slots: BTreeMap<SlotId, Slot>,
     ids: BTreeMap<Target, SlotId>,
@@ -64,6 +69,7 @@ impl Board {
         Self {
             agent,
             origin: Instant::now(),
+            turn: None,
             max_targets,
             slots: BTreeMap::new(),
             ids: BTreeMap::new(),
@@ -99,6 +105,19 @@ impl Board {
         }
         self.retry_refused(&mut changes);
         changes
+    }
+
+    /// Moves all grids to this agent's turn, if the observers have changed or the wall clock has stepped.
+    pub(crate) fn take_turn(&mut self, stagger: Option<Stagger>, wall: Timestamp) {
+        let origin = wall.before(self.origin.elapsed());
+        let has_stepped = |known: Turn| known.origin.0.abs_diff(origin.0) > CLOCK_STEP_MS;
+        if self.turn.map(|known| known.stagger) == stagger && !self.turn.is_some_and(has_stepped) {
+            return;
+        }
+        self.turn = stagger.map(|stagger| Turn { stagger, origin });
+        for slot in self.slots.values_mut() {
+            slot.take_turn(self.turn);
+        }
     }
 
     /// Has the latency of those services followed that have an objective about it.
@@ -179,7 +198,7 @@ impl Board {
         let id = SlotId(self.next_id);
         self.next_id += 1;
         let rhythm = Rhythm::new(self.origin, seed(&target, &self.agent), asked.check.interval);
-        let slot = Slot::new(target.clone(), asked, rhythm);
+        let slot = Slot::new(target.clone(), asked, rhythm.in_turn(self.turn, &target));
         self.queue.insert((slot.due, id));
         self.ids.insert(target, id);
         self.slots.insert(id, slot);

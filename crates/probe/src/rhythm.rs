@@ -1,12 +1,14 @@
 //! When a target is probed: at a fixed rate, at a phase and with a jitter that follow from the target and the agent.
 //!
-//! The phase spreads the targets of one agent over the interval, and the agents of one target against each other.
+//! The phase spreads the targets of one agent over the interval. The observers of one target take turns by the wall
+//! clock (`core::stagger`); an agent that is not admitted yet has a phase of its own.
 //! Nothing here is random, so that a simulation of one seed is always the same.
 
 use std::time::Duration;
 
-use holdfast_core::AgentName;
 use holdfast_core::observation::Target;
+use holdfast_core::stagger::Stagger;
+use holdfast_core::{AgentName, Timestamp};
 use tokio::time::Instant;
 
 /// The first probe of a new target comes within this, or within its interval if that is shorter.
@@ -14,21 +16,44 @@ const FIRST_WITHIN: Duration = Duration::from_secs(1);
 /// The jitter is below this fraction of the interval.
 const JITTER: u64 = 20;
 
+/// This agent's turn among the observers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Turn {
+    pub(crate) stagger: Stagger,
+    /// The wall clock at the origin of the grids.
+    pub(crate) origin: Timestamp,
+}
+
 /// The grid of one target's probes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rhythm {
     origin: Instant,
     seed: u64,
     interval: Duration,
+    /// The turn, with the spread of the target.
+    turn: Option<(Turn, u64)>,
 }
 
 impl Rhythm {
     pub(crate) fn new(origin: Instant, seed: u64, interval: Duration) -> Self {
-        Self { origin, seed, interval: interval.max(Duration::from_millis(1)) }
+        Self { origin, seed, interval: interval.max(Duration::from_millis(1)), turn: None }
     }
 
     pub(crate) fn retuned(self, interval: Duration) -> Self {
-        Self::new(self.origin, self.seed, interval)
+        Self { turn: self.turn, ..Self::new(self.origin, self.seed, interval) }
+    }
+
+    /// The same rate, at this agent's turn for the target.
+    pub(crate) fn in_turn(self, turn: Option<Turn>, target: &Target) -> Self {
+        Self { turn: turn.map(|turn| (turn, Stagger::spread(target))), ..self }
+    }
+
+    /// The time from the origin to the first point of the grid.
+    fn phase(&self) -> Duration {
+        let Some((turn, spread)) = self.turn else { return part(self.seed, self.interval) };
+        let past = part(nanos(Duration::from_millis(turn.origin.0)), self.interval);
+        let phase = turn.stagger.phase(spread, self.interval) + self.interval - past;
+        part(nanos(phase), self.interval)
     }
 
     /// When the first probe of a target is due that is known since `now`.
@@ -38,7 +63,7 @@ impl Rhythm {
 
     /// The first point of the grid after `now`.
     pub(crate) fn after(&self, now: Instant) -> Instant {
-        let phase = part(self.seed, self.interval);
+        let phase = self.phase();
         let elapsed = now.saturating_duration_since(self.origin);
         let interval = nanos(self.interval);
         let turn = elapsed.checked_sub(phase).map_or(0, |past| nanos(past) / interval + 1);
@@ -114,6 +139,29 @@ mod tests {
         let resumed = due + Duration::from_secs(100);
         let next = rhythm.following(due, resumed);
         assert!(next > resumed && next <= resumed + Duration::from_millis(1100));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn observers_take_turns_whenever_they_started() {
+        let (start, interval) = (Instant::now(), Duration::from_secs(6));
+        let agents = [1, 2, 3].map(|id| holdfast_core::view::Agent {
+            id: holdfast_core::AgentId(id),
+            name: AgentName::new(&format!("a{id}")).expect("valid"),
+            region: "eu".parse().expect("valid"),
+            observer: true,
+            heard: None,
+        });
+        let mut probes = agents.each_ref().map(|agent| {
+            let late = Duration::from_millis(agent.id.0 * agent.id.0 * 777);
+            let stagger = Stagger::of(agents.iter(), agent.id).expect("an observer");
+            let turn = Turn { stagger, origin: Timestamp(1_700_000_000_123) + late };
+            let rhythm = Rhythm::new(start + late, seed(&target(1), &agent.name), interval);
+            rhythm.in_turn(Some(turn), &target(1)).after(start + interval * 10)
+        });
+        probes.sort_unstable();
+        for gap in [probes[1] - probes[0], probes[2] - probes[1]] {
+            assert!(gap.abs_diff(interval / 3) <= interval / 20, "{gap:?}");
+        }
     }
 
     #[test]

@@ -21,6 +21,7 @@ use holdfast_core::observation::{ObserverState, Target};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::Address;
+use holdfast_core::stagger::Stagger;
 use holdfast_core::{AgentName, Timestamp, View};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
@@ -210,6 +211,8 @@ impl Scheduler {
         let nothing = Services::new();
         let me = view.agents.values().find(|agent| agent.name == self.agent);
         let services = if me.is_some_and(|me| !me.observer) { &nothing } else { &view.services };
+        let stagger = me.and_then(|me| Stagger::of(view.agents.values(), me.id));
+        self.board.take_turn(stagger, self.clock.now());
         self.board.follow_objectives(&view.resources);
         let changes = self.board.reconcile(services);
         if changes.is_empty() {

@@ -10,7 +10,7 @@ use holdfast_core::spec::{Address, Check, Endpoint};
 use tokio::time::Instant;
 
 use crate::prober::ProbeSpec;
-use crate::rhythm::Rhythm;
+use crate::rhythm::{Rhythm, Turn};
 use crate::sentinels::SentinelSilence;
 
 /// The failures after a sentinel's answer that prove a fault of the endpoint.
@@ -121,6 +121,11 @@ impl Slot {
         self.endpoint = endpoint;
         self.check = check;
         changed
+    }
+
+    /// Probes at this turn, from the probe after the next one on.
+    pub(crate) fn take_turn(&mut self, turn: Option<Turn>) {
+        self.rhythm = self.rhythm.in_turn(turn, &self.target);
     }
 
     pub(crate) fn host(&self) -> Address {

@@ -17,4 +17,5 @@ pub mod safety;
 pub mod sample;
 pub mod sampler;
 pub mod selection;
+pub mod stagger;
 pub mod ttl;
