@@ -14,6 +14,7 @@
 //! Offline orders are laid over each view before it is compiled. Queries get the result. The
 //! last-known-good file and zone transfers get the group's own answers, whose serials they carry.
 
+mod lanes;
 mod large;
 
 use std::collections::BTreeSet;
@@ -24,11 +25,12 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use holdfast_core::seam::Clock;
 use holdfast_core::view::{Answers, NameAnswers, ServiceStatus};
-use holdfast_core::{DnsName, ServiceId, SharedMap, View};
+use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::lanes::Lanes;
 use crate::attempt::attempt;
 use crate::beside::beside_other_tasks;
 use crate::dnssec::{Signatures, Signers, SigningContext, Unsignable};
@@ -157,6 +159,7 @@ struct Overlay {
 
 #[derive(Debug)]
 struct Shared {
+    group: GroupId,
     current: ArcSwapOption<Published>,
     overlay: ArcSwap<Overlay>,
     /// True while servers answer SERVFAIL although there is a view.
@@ -183,25 +186,14 @@ pub fn signing_channel(signing: SigningContext) -> (Publisher, AnswersSource) {
 }
 
 fn make_channel(signing: Option<SigningContext>, compile: Compile) -> (Publisher, AnswersSource) {
-    let shared = Arc::new(Shared {
-        current: ArcSwapOption::empty(),
-        overlay: ArcSwap::default(),
-        withheld: AtomicBool::new(false),
-        unsure: ArcSwapOption::empty(),
-        retired: Retired::default(),
-        compile,
-        changed: watch::Sender::new(None),
-        presigned: watch::Sender::new(None),
-        signing,
-        signatures: Arc::default(),
-        leases: Arc::default(),
-    });
-    (Publisher { shared: Arc::clone(&shared) }, AnswersSource { shared })
+    let lanes = Arc::new(Lanes::new(signing, compile));
+    lanes.pair(Arc::clone(&lanes.global))
 }
 
 /// Publishes views to servers. Clones publish to the same ones.
 #[derive(Debug, Clone)]
 pub struct Publisher {
+    lanes: Arc<Lanes>,
     shared: Arc<Shared>,
 }
 
@@ -282,6 +274,7 @@ impl Publisher {
 /// The source of the views from which servers answer.
 #[derive(Debug, Clone)]
 pub struct AnswersSource {
+    lanes: Arc<Lanes>,
     shared: Arc<Shared>,
 }
 
@@ -341,6 +334,23 @@ impl AnswersSource {
 }
 
 impl Shared {
+    fn new(group: GroupId, signing: Option<SigningContext>, compile: Compile) -> Self {
+        Self {
+            group,
+            current: ArcSwapOption::empty(),
+            overlay: ArcSwap::default(),
+            withheld: AtomicBool::new(false),
+            unsure: ArcSwapOption::empty(),
+            retired: Retired::default(),
+            compile,
+            changed: watch::Sender::new(None),
+            presigned: watch::Sender::new(None),
+            signing,
+            signatures: Arc::default(),
+            leases: Arc::default(),
+        }
+    }
+
     fn publish(&self, answers: Arc<Answers>, services: Services, live: bool) -> PublishOutcome {
         let outcome = self.swap_in(&answers, &services, live);
         self.catch_up_with_overlay();

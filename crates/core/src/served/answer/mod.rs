@@ -109,6 +109,8 @@ pub struct Answer {
     pub varies: bool,
     /// Lease without which the answer must not be given, because it names a writer.
     pub lease: Option<Duration>,
+    /// Names on the way whose data needs a lease. Each needs that of the group that owns it.
+    pub leased: Vec<DnsName>,
 }
 
 impl Answer {
@@ -123,6 +125,7 @@ impl Answer {
             scope: 0,
             varies: false,
             lease: None,
+            leased: Vec::new(),
         }
     }
 }

@@ -109,6 +109,7 @@ impl<'a> Walk<'a> {
             Some(here) if here.refused => self.fail(),
             Some(here) => {
                 self.need(here.lease);
+                self.result.leased.extend(here.lease.map(|_| owner.clone()));
                 self.tell(zone, owner, here)
             }
             None => self.tell_nothing(zone, if exists { Code::NoError } else { Code::NameError }),
@@ -166,6 +167,7 @@ impl<'a> Walk<'a> {
         for found in [&wanted, &other] {
             self.note(found.scope, found.varies);
             self.need(found.lease);
+            self.result.leased.extend(found.leased.iter().cloned());
         }
         if wanted.answers.is_empty() {
             return match other.answers.is_empty() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 use hickory_proto::op::ResponseCode;
-use holdfast_core::DnsName;
+use holdfast_core::{DnsName, GroupId};
 use metrics::counter;
 
 use super::messages::seconds;
@@ -18,9 +18,14 @@ use crate::tsig::FUDGE;
 use crate::update::{self, Agreement, Decided};
 
 impl Transfers {
-    /// Sets the group that decides updates. `None` answers them with SERVFAIL.
+    /// Sets what decides the updates of the global group's zones. `None` answers them with SERVFAIL.
     pub fn lead_updates(&self, to: Option<Box<dyn Agreement>>) {
-        self.updates.lead(to);
+        self.lead_updates_of(GroupId(1), to);
+    }
+
+    /// Sets what decides the updates of a group's zones.
+    pub fn lead_updates_of(&self, group: GroupId, to: Option<Box<dyn Agreement>>) {
+        self.updates.lead(group, to);
     }
 
     pub(super) fn update(&self, message: &[u8], incoming: Incoming<'_>) -> PreparedReply {
@@ -79,7 +84,7 @@ impl Transfers {
             return Err(code);
         }
         let request = update::request_id(key, incoming.mac);
-        let begun = self.updates.decide(asked.by(key.clone()), request);
+        let begun = self.updates.decide(GroupId(1), asked.by(key.clone()), request);
         begun.ok_or(refusal.unwrap_or(ResponseCode::ServFail))
     }
 }

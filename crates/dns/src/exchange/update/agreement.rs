@@ -2,15 +2,16 @@
 //!
 //! The group may be there or not: DNS starts before it and ends after it. Without it every update is told SERVFAIL.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
 use hickory_proto::op::ResponseCode;
 use holdfast_core::audit::Hash;
 use holdfast_core::update::{UpdateCode, ZoneUpdate};
-use holdfast_core::{DnsName, Entry, RequestId};
+use holdfast_core::{DnsName, Entry, GroupId, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::tsig::FUDGE;
@@ -65,10 +66,10 @@ impl UpdatePlaces {
     }
 }
 
-/// The group, while there is one, and the places of updates that wait for it.
+/// The groups that run on this agent, and the places of updates that wait for them.
 #[derive(Default)]
 pub(crate) struct Path {
-    agreement: ArcSwapOption<Box<dyn Agreement>>,
+    agreements: ArcSwap<BTreeMap<GroupId, Arc<dyn Agreement>>>,
     places: UpdatePlaces,
 }
 
@@ -79,18 +80,27 @@ impl fmt::Debug for Path {
 }
 
 impl Path {
-    /// Lets updates go this way from now on; `None` closes it.
-    pub(crate) fn lead(&self, to: Option<Box<dyn Agreement>>) {
-        self.agreement.store(to.map(Arc::new));
+    /// Lets the updates of a group's zones go this way from now on; `None` closes it.
+    pub(crate) fn lead(&self, group: GroupId, to: Option<Box<dyn Agreement>>) {
+        let to: Option<Arc<dyn Agreement>> = to.map(Arc::from);
+        self.agreements.rcu(|all| {
+            let mut all = BTreeMap::clone(all);
+            match &to {
+                Some(to) => all.insert(group, Arc::clone(to)),
+                None => all.remove(&group),
+            };
+            all
+        });
     }
 
     /// Begins with an update; `None` where there is no way, or no place on it.
     pub(crate) fn decide(
         &self,
+        group: GroupId,
         update: ZoneUpdate,
         request: RequestId,
     ) -> Option<BoxFuture<'static, Decided>> {
-        let agreement = self.agreement.load_full()?;
+        let agreement = self.agreements.load().get(&group).cloned()?;
         Some(agreement.decide(update, request, self.places.take()?))
     }
 }
