@@ -188,6 +188,7 @@ impl RunningAgent {
         failed: Option<&holdfast_consensus::StartError>,
         global: Option<GlobalTier>,
     ) -> Result<Self, AgentError> {
+        let seams = crate::barrier::behind(config.barrier.as_ref(), seams);
         let (tasks, (seams, cut)) = (Tasks::new(CancellationToken::new()), cuttable(seams));
         let (audit, bridge, group) = open_stores(config, &seams, &tasks, failed).await?;
         let id = config.node.id;

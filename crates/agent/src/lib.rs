@@ -15,6 +15,7 @@ mod alterations;
 mod audit_bridge;
 mod backup_source;
 mod backups;
+mod barrier;
 mod calls;
 mod certificate;
 mod checkpoints;
@@ -82,6 +83,7 @@ pub mod world;
 
 pub use agent::{AgentSeams, AuditStorage, RunningAgent};
 pub use backups::check_backups;
+pub use barrier::Barrier;
 pub use calls::check_calls;
 pub use certificate::{CertificateError, certificate};
 pub use checkpoints::check_checkpoints;

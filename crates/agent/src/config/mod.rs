@@ -85,6 +85,8 @@ pub struct AgentConfig {
     pub shared: SharedConfig,
     /// Whose orders it follows without a quorum.
     pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
+    /// What the demo keeps it from reaching; no file sets it.
+    pub barrier: Option<crate::Barrier>,
 }
 
 /// Who an agent is.

@@ -252,6 +252,7 @@ impl Raw {
         };
         let config = AgentConfig {
             shared: super::SharedConfig::default(),
+            barrier: None,
             node: self.node.check(base, &cluster)?,
             raft: self.raft.check(&cluster.members)?,
             probe: self.probe.check()?,

@@ -57,6 +57,7 @@ fn meant(base: &Path) -> AgentConfig {
     let second = Duration::from_secs(1);
     AgentConfig {
         shared: SharedConfig::default(),
+        barrier: None,
         node: Node {
             id: AgentId(1),
             name: of("eu-1"),
