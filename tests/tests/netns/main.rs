@@ -25,6 +25,7 @@ mod guide;
 mod hanging;
 mod hooks;
 mod kdig;
+mod kubernetes;
 mod leaders;
 mod lost_directories;
 mod lost_majority;

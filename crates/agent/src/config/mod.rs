@@ -24,6 +24,7 @@ mod series;
 mod shared;
 mod sockets;
 mod store;
+mod variables;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,7 @@ pub use hooks::{HookCommand, HookCommands};
 pub use key_command::KeyCommand;
 pub use series::SeriesLimits;
 pub use shared::SharedConfig;
+pub use variables::ConfigVariable;
 
 /// A checked configuration.
 #[derive(Debug, Clone, PartialEq)]
@@ -294,8 +296,18 @@ pub enum ConfigError {
 impl AgentConfig {
     /// Reads and checks a file. Errors: what is wrong, where, and what would be right.
     pub fn read(path: &Path) -> Result<Self, ConfigError> {
+        Self::read_with(path, &[])
+    }
+
+    /// As [`AgentConfig::read`], with values for the file's variables.
+    pub fn read_with(path: &Path, variables: &[ConfigVariable]) -> Result<Self, ConfigError> {
         let text = saved::read(path)
             .map_err(|source| ConfigError::Unreadable { path: path.into(), source })?;
+        let text = variables::filled(&text, variables).map_err(|key| ConfigError::Value {
+            path: path.into(),
+            key: format!("--set {key}"),
+            problem: format!("the file has no ${{{key}}}; check the spelling, or leave it out"),
+        })?;
         Ok(Self { shared: SharedConfig::of(&text), ..Self::parse(&text, path)? })
     }
 

@@ -28,6 +28,8 @@ pub(crate) struct Args {
     /// Replace the running agent of this data directory without a lost DNS answer; if none runs, start as usual.
     #[arg(long)]
     replace: bool,
+    #[command(flatten)]
+    variables: check_config::Variables,
 }
 
 /// Commands of `agent`.
@@ -40,19 +42,19 @@ enum Below {
 /// Runs an agent, or prepares a new one.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     match (args.command, args.config) {
-        (None, Some(file)) => serve(&file, args.replace).await,
-        (Some(Below::Join(join)), None) if !args.replace => {
+        (None, Some(file)) => serve(&file, &args.variables, args.replace).await,
+        (Some(Below::Join(join)), None) if !args.replace && args.variables.set.is_empty() => {
             let file = join::run(&join, session).await?;
-            if join.start { serve(&file, false).await } else { Ok(Exit::Success) }
+            if join.start { serve(&file, &args.variables, false).await } else { Ok(Exit::Success) }
         }
         _ => Err(Failure::usage("`agent join` writes a new configuration")
-            .next("leave out --config and --replace, and name its directory with --dir")),
+            .next("leave out --config, --set and --replace, and name its directory with --dir")),
     }
 }
 
 /// Runs an agent until it is told to stop or another one has taken its place. SIGTERM and SIGINT stop it in good order; a second one ends the process at once.
-async fn serve(file: &Path, replace: bool) -> Outcome {
-    let config = check_config::read(file)?;
+async fn serve(file: &Path, variables: &check_config::Variables, replace: bool) -> Outcome {
+    let config = check_config::read(file, variables)?;
     let unusable = |error| Failure::error(format!("{}: {error}", file.display()));
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
     telemetry::start_metrics().map_err(unusable)?;

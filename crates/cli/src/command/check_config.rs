@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use holdfast_agent::config::Tls;
+use holdfast_agent::config::{ConfigVariable, Tls};
 use holdfast_agent::{
     AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_collectors,
     check_commands,
@@ -25,11 +25,21 @@ pub(crate) struct Args {
     /// Check the file alone, without the certificates and keys that it names.
     #[arg(long)]
     syntax_only: bool,
+    #[command(flatten)]
+    variables: Variables,
+}
+
+/// The values of a configuration's variables.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Variables {
+    /// Value for `${KEY}` in the configuration; may be given again.
+    #[arg(long, value_name = "KEY=VALUE")]
+    pub set: Vec<ConfigVariable>,
 }
 
 /// Reads and checks the file, and the certificates that it names.
 pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
-    let config = read(&args.file)?;
+    let config = read(&args.file, &args.variables)?;
     if let Some(why) = config.telemetry.wrong_level() {
         let what = format!("{}: telemetry.filter: {why}", args.file.display());
         return Err(Failure::error(what).next("correct it; until then the agent logs info"));
@@ -79,8 +89,8 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
 }
 
 /// Reads a configuration; the error names the place and what would be right.
-pub(crate) fn read(file: &std::path::Path) -> Result<AgentConfig, Failure> {
-    AgentConfig::read(file).map_err(|error| {
+pub(crate) fn read(file: &std::path::Path, variables: &Variables) -> Result<AgentConfig, Failure> {
+    AgentConfig::read_with(file, &variables.set).map_err(|error| {
         let failure = Failure::error(error.to_string());
         match error {
             // Says itself what to do.
@@ -144,13 +154,15 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("a.toml");
         std::fs::write(&file, "[node]\nname = \"a1\"\ndatadir = \"d\"\n").expect("written");
-        let text = read(&file).expect_err("an unknown key").to_string();
+        let text = read(&file, &Variables::default()).expect_err("an unknown key").to_string();
         assert!(text.contains("line 3, column 1") && text.contains("datadir"), "{text}");
         assert!(text.contains("next:    correct it, then: holdfast check-config"), "{text}");
         std::fs::write(&file, b"# gr\xf6\xdfe\n").expect("written");
-        let text = read(&file).expect_err("Latin-1").to_string();
+        let text = read(&file, &Variables::default()).expect_err("Latin-1").to_string();
         assert!(text.contains("line 1 is not UTF-8; save the file as UTF-8"), "{text}");
-        let text = read(&dir.path().join("none.toml")).expect_err("no such file").to_string();
+        let text = read(&dir.path().join("none.toml"), &Variables::default())
+            .expect_err("no such file")
+            .to_string();
         assert!(text.contains("cannot read") && !text.contains("correct it"), "{text}");
     }
 }
