@@ -261,6 +261,7 @@ impl Ask {
             | C::AdvanceTime
             | C::ReplaySpool(_)
             | C::KeepWatch
+            | C::Inherit(_)
             | C::Attest(_)
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }

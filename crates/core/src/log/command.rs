@@ -530,6 +530,8 @@ pub enum Command {
     ChangeSealing(crate::sealing::SealingChange),
     /// Asks for a role, decides about that, or begins or ends a lockdown.
     ChangeAccess(crate::elevation::AccessChange),
+    /// Takes over what the global group hands down to a region group.
+    Inherit(Box<crate::heritage::Heritage>),
     /// Plans, claims or ends a scheduled backup or its rehearsal.
     ReportBackup {
         /// Id of the agent that reports.
@@ -570,6 +572,7 @@ impl Command {
             Self::ChangeDrill(change) => change.label(),
             Self::ChangeSealing(change) => change.label(),
             Self::ChangeAccess(change) => change.label(),
+            Self::Inherit(_) => "inherit",
             Self::RecordDrillSight { .. } => "record_drill_sight",
             Self::Noted { change, .. } => change.label(),
             Self::SettleChange { .. } => "settle_change",

@@ -30,7 +30,9 @@ impl Command {
     pub fn family(&self) -> CommandFamily {
         match self {
             Self::ChangeSealing(SealingChange::Hold { .. }) => CommandFamily::Observe,
-            Self::ChangeSealing(_) | Self::ChangeAccess(_) => CommandFamily::Group,
+            Self::ChangeSealing(_) | Self::ChangeAccess(_) | Self::Inherit(_) => {
+                CommandFamily::Group
+            }
             Self::Noted { .. }
             | Self::SettleChange { .. }
             | Self::ApplyResource { .. }

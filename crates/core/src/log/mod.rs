@@ -11,6 +11,7 @@ pub mod drill;
 pub mod elevation;
 pub mod event;
 pub mod family;
+pub mod heritage;
 pub mod membership;
 pub mod offline;
 pub mod plan;

@@ -1,5 +1,6 @@
 //! Published data: the view that a state publishes, and the DNS answers that are derived from it.
 
 pub mod answer;
+mod handing_down;
 pub mod steer;
 pub mod view;

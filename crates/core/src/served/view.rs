@@ -278,6 +278,8 @@ pub struct View {
     pub elevations: Arc<crate::elevation::Elevations>,
     /// Sealing keys of the agents, and the one that seals.
     pub sealing: Arc<crate::sealing::SealingState>,
+    /// What this region group has from the global group.
+    pub inheritance: Option<Arc<crate::heritage::Inheritance>>,
     /// Keys of each signed zone, also of one that has no copy to serve yet.
     pub zone_keys: SharedMap<DnsName, Vec<crate::signing::ZoneKey>>,
     /// Revoked certificates and join tokens.

@@ -44,6 +44,7 @@ impl State {
     /// denial, or the freeze or safety rule that refuses the change.
     pub fn may(&self, actor: &Actor, command: &Command) -> Result<Option<ResourceName>, Rejection> {
         let binding = self.has_right(actor, command)?;
+        self.check_inherited(actor, command)?;
         self.check_grant_ends(actor, command)?;
         let binding = self.check_lockdown(actor, command)?.or(binding);
         self.check_freezes(actor, command)?;

@@ -356,7 +356,8 @@ pub(crate) fn of_zone(data: &Snapshot, zone: &ZoneState) -> Conditions {
 /// Returns the conditions that hold for the group, its agents and receivers.
 pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     let mut holding = Conditions::new();
-    for state in data.agents.values() {
+    // The global group has the same agents, and tells people of their troubles.
+    for state in data.agents.values().filter(|_| data.inheritance.is_none()) {
         if state.fell_silent() {
             let family = AlertFamily::ObserverSilent;
             let (key, condition) = of_agent(state, family, family.severity(None));

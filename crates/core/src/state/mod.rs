@@ -474,6 +474,7 @@ impl State {
             Command::ChangeDrill(change) => self.change_drill(work, change),
             Command::ChangeSealing(change) => self.change_sealing(work, change),
             Command::ChangeAccess(change) => self.change_access(work, change),
+            Command::Inherit(heritage) => self.inherit(work, heritage),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),
             Command::ChangeIncident { id, change } => self.change_incident(work, *id, change),

@@ -186,6 +186,7 @@ impl Published {
             bindings_used: data.bindings_used.clone(),
             elevations: data.elevations.clone(),
             sealing: data.sealing.clone(),
+            inheritance: data.inheritance.clone(),
             zone_keys,
             credentials: data.credentials.clone(),
             revisions: data.revisions.clone(),

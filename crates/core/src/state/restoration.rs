@@ -50,6 +50,8 @@ impl Snapshot {
         let others = self.resources.keys().filter(|key| {
             key.kind != ResourceKind::Binding || !FIRST_BINDINGS.contains(&key.name.as_str())
         });
+        let inherited = self.inheritance.as_deref().map(|had| &had.keys);
+        let others = others.filter(|key| inherited.is_none_or(|all| !all.contains(*key)));
         let counts = [
             ("zones", self.zones.len()),
             ("services", self.services.len()),
@@ -153,6 +155,10 @@ fn skip_serials(backup: &mut Snapshot, index: u64, at: Timestamp) {
 fn forget_observers(backup: &mut Snapshot, index: u64) {
     backup.agents.clear();
     Arc::make_mut(&mut backup.sealing).held.clear();
+    // The global group may be another one by now, whose log is shorter.
+    if let Some(had) = backup.inheritance.as_mut().map(Arc::make_mut) {
+        (had.generation, had.index, had.sum) = (0, 0, crate::hash::Hash([0; 32]));
+    }
     for id in backup.services.keys().cloned().collect::<Vec<ServiceId>>() {
         let Some(service) = backup.services.get_mut(&id).map(Arc::make_mut) else { continue };
         service.epoch = Epoch(index);

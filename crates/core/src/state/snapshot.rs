@@ -168,6 +168,8 @@ pub struct Snapshot {
     pub backups: Arc<crate::backups::BackupLedger>,
     /// Head up to which the audit chain is lost, because a restored backup lacked these records.
     pub audit_base: Option<Head>,
+    /// What this region group has from the global group; `None` before its first heritage.
+    pub inheritance: Option<Arc<crate::heritage::Inheritance>>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -395,6 +397,7 @@ impl Snapshot {
             resources: Resources::new(),
             bindings_used: Arc::default(),
             sealing: Arc::default(),
+            inheritance: None,
             elevations: Arc::default(),
             credentials: Arc::default(),
             revisions: SharedMap::new(),

@@ -215,6 +215,7 @@ fn to_kind(command: &Command) -> Kind {
         Command::AdvanceTime => Kind::AdvanceTime(pb::AdvanceTime {}),
         Command::ReplaySpool(replay) => Kind::ReplaySpool(replay.to_proto()),
         Command::KeepWatch => Kind::KeepWatch(pb::KeepWatch {}),
+        Command::Inherit(heritage) => Kind::Inherit(heritage.to_proto()),
         Command::StartRun(request) => Kind::StartRun(request.to_proto()),
         Command::ChangeRun { id, change, reason, override_rules } => {
             Kind::ChangeRun(super::run::change(*id, *change, reason, override_rules))
@@ -456,6 +457,9 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AdvanceTime(pb::AdvanceTime {}) => Ok(Command::AdvanceTime),
         Kind::ReplaySpool(proto) => Convert::from_proto(proto).map(Command::ReplaySpool),
         Kind::KeepWatch(pb::KeepWatch {}) => Ok(Command::KeepWatch),
+        Kind::Inherit(heritage) => {
+            Convert::from_proto(heritage).map(Box::new).map(Command::Inherit)
+        }
         Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
         Kind::ChangeRun(proto) => super::run::from_change(proto),
         Kind::ReportBackup(proto) => super::backups::from_report(proto),
@@ -553,6 +557,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeSettings(_) => "change_settings",
         Kind::AdvanceTime(_) => "advance_time",
         Kind::KeepWatch(_) => "keep_watch",
+        Kind::Inherit(_) => "inherit",
         Kind::StartRun(_) => "start_run",
         Kind::ChangeRun(_) => "change_run",
         Kind::ReportBackup(_) => "report_backup",

@@ -16,7 +16,7 @@ use crate::pb::v1 as pb;
 
 enumeration!(JoinStep, JoinStep { Invited, Claimed, Joined, Ended });
 
-fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
+pub(super) fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
     bytes.try_into().map(Hash).map_err(|_| DecodeError::invalid(field, "must have 32 bytes"))
 }
 

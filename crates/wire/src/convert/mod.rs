@@ -18,6 +18,7 @@ mod credentials;
 mod drill;
 mod elevation;
 mod guidance;
+mod heritage;
 mod incident;
 mod membership;
 mod objective;

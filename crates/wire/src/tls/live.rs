@@ -176,6 +176,13 @@ impl ServerTls {
         Some(trust.borrow().material.clone())
     }
 
+    /// Has an endpoint connect with this server's certificate and trust; `None` unless these come from a [`LiveTls`].
+    pub fn dial(&self, endpoint: Endpoint) -> Option<Endpoint> {
+        let Source::Live(trust, _) = &self.source else { return None };
+        let dialler = Dialler::of(&trust.borrow());
+        dialler.secure(endpoint).ok()
+    }
+
     /// The users and workloads that have connected.
     pub fn clients(&self) -> Vec<SeenClient> {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };

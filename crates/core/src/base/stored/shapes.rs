@@ -225,7 +225,8 @@ const SHAPES: &[Shape] = shapes! {
         ChangeRetention @14 { change reason } ReportRetention @14
         ChangeSealing @14 ChangeAccess @14
         ChangeCredentials @14
-        ReportBackup @14 { agent report } ]
+        ReportBackup @14 { agent report }
+        Inherit @15 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -335,6 +336,7 @@ const SHAPES: &[Shape] = shapes! {
     Head { length hash }
     Headroom { percent at }
     HeartbeatCheck { ttl }
+    Heritage { generation index sum resources lockdown settings sealing }
     HoldScope { from until service }
     Hole { start low to owed }
     Hook { type url secrets token user password tenant query ca_pem command regions agents side overlap timeout attempts
@@ -355,6 +357,7 @@ const SHAPES: &[Shape] = shapes! {
     IncidentRule { matchers respond_within @10 resolve_within @10 }
     IncidentStatus [ Investigating Identified Monitoring Resolved ]
     Indicator [ time latency events prometheus ]
+    Inheritance { generation index sum keys }
     InjectedFault { drill endpoints until }
     Invitation { member voter digest parcel serial certificate_ends lasting }
     JoinStep [ Invited Claimed Joined Ended ]
@@ -529,7 +532,8 @@ const SHAPES: &[Shape] = shapes! {
         sealing @14 elevations @14
         credentials @14
         backups @14
-        audit_base @14 }
+        audit_base @14
+        inheritance @15 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

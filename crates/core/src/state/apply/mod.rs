@@ -15,6 +15,7 @@ mod clear_override;
 mod delete_service;
 mod delete_zone;
 mod deregister_endpoint;
+mod inherit;
 mod names;
 mod patch_zone;
 mod pause;

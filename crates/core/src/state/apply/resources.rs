@@ -154,7 +154,7 @@ impl State {
         })
     }
 
-    fn drop_resource(&mut self, work: &mut Work<'_>, key: &ResourceKey) {
+    pub(super) fn drop_resource(&mut self, work: &mut Work<'_>, key: &ResourceKey) {
         self.end_silence(key);
         self.end_window(work, key);
         let before = self.declared_resource(key);

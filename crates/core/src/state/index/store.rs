@@ -104,6 +104,7 @@ split_snapshot! {
     update_order: VecDeque<(Timestamp, RequestId)>,
     bindings_used: Arc<BTreeMap<ResourceName, Timestamp>>,
     sealing: Arc<crate::sealing::SealingState>,
+    inheritance: Option<Arc<crate::heritage::Inheritance>>,
     elevations: Arc<crate::elevation::Elevations>,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,

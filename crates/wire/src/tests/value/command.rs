@@ -397,6 +397,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
             custody::custody_command().boxed(),
+            custody::heritage_command().boxed(),
             attestation::attest().boxed(),
             call::call_command().boxed()
         ],

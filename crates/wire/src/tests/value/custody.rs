@@ -1,6 +1,7 @@
 //! Arbitrary commands and events of sealing keys, and of rights for a limited time.
 
 use holdfast_core::elevation::{AccessChange, AccessDecision, AccessRequest, AccessWish, Lockdown};
+use holdfast_core::resource::{Resource, ResourceSpec, Role, Verb};
 use holdfast_core::sealing::{Resealed, SealingChange};
 
 use super::*;
@@ -37,6 +38,36 @@ pub(super) fn custody_command() -> impl Strategy<Value = Command> {
         text().prop_map(|reason| AccessChange::Unlock { reason }),
     ];
     prop_oneof![sealing.prop_map(Command::ChangeSealing), access.prop_map(Command::ChangeAccess)]
+}
+
+pub(super) fn heritage_command() -> impl Strategy<Value = Command> {
+    let lockdown = (any::<u64>(), text(), text(), stamp(), stamp()).prop_map(
+        |(id, commander, reason, set_at, expires_at)| Lockdown {
+            incident: IncidentId(id),
+            commander,
+            reason,
+            set_at,
+            expires_at,
+        },
+    );
+    let role = resource_name().prop_map(|name| Resource {
+        name,
+        spec: ResourceSpec::Role(Role { allow: vec![Verb::Read] }),
+    });
+    let place = (any::<u64>(), any::<u64>(), any::<[u8; 32]>());
+    (place, vec(role, 0..3), of(lockdown), settings(), of(key_id())).prop_map(
+        |((generation, index, sum), resources, lockdown, settings, key)| {
+            Command::Inherit(Box::new(holdfast_core::heritage::Heritage {
+                generation,
+                index,
+                sum: holdfast_core::hash::Hash(sum),
+                resources,
+                lockdown,
+                settings,
+                sealing: holdfast_core::sealing::SealingState { key, ..Default::default() },
+            }))
+        },
+    )
 }
 
 pub(super) fn custody_event() -> impl Strategy<Value = Event> {
