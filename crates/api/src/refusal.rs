@@ -198,6 +198,7 @@ impl From<Rejection> for Refusal {
             Rejection::Signing { next_step, .. }
             | Rejection::Frozen { next_step, .. }
             | Rejection::Run { next_step, .. }
+            | Rejection::Ownership { next_step, .. }
             | Rejection::Unsafe { next_step, .. }
             | Rejection::Membership { next_step, .. } => (Code::FailedPrecondition, next_step),
         };

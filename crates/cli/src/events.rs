@@ -23,6 +23,12 @@ use crate::words;
 
 pub(crate) use self::sentence::sentence;
 
+/// What happened to a region group, or to the owner of a zone.
+fn ownership(news: &pb::OwnershipNews) -> String {
+    let news = holdfast_core::regions::OwnershipNews::from_proto(news.clone());
+    news.map_or(String::new(), |news| news.told())
+}
+
 /// What happened on an agent without a quorum.
 fn spooled(record: &pb::Spooled) -> String {
     let event = record.event.clone().map(holdfast_core::spool::SpooledEvent::from_proto);
@@ -203,6 +209,7 @@ fn detail(event: &Event) -> String {
         }
         Event::JoinChanged(e) => with_reason(format!("{} (agent {})", e.name, e.agent), &e.note),
         Event::Backup(e) => backups::told(e),
+        Event::Ownership(e) => ownership(e),
         Event::DrillSigned(e) => with_reason(format!("run {}", e.run), &e.comment),
         Event::FailoverConverged(e) => convergence::summary(e),
         Event::ZoneApplied(e) => format!("{} ({})", e.zone, short(&e.digest)),

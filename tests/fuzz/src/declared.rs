@@ -61,7 +61,7 @@ pub(crate) fn sealing() -> SealingKeys {
 
 /// The view of a group that declared it all and waited until the parents may know the keys.
 pub(crate) fn view() -> Arc<View> {
-    let mut group = Group(State::new(GroupId(3)));
+    let mut group = Group(State::new(GroupId(1)));
     let key = TsigKey {
         algorithm: TsigAlgorithm::HmacSha256,
         secret: sealed(&tsig::SECRET, &TsigKey::context(&name(tsig::KEY))),

@@ -86,6 +86,7 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
                 "the agents could ask no name server and no resolver for the answer of {service}"
             )
         }
+        Event::Ownership(e) => super::ownership(e),
         Event::ServiceApplied(_) => format!("{who} changed the declaration of {service}"),
         _ => return None,
     })

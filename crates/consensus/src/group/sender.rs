@@ -137,6 +137,8 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
                     | Command::ReportBackup { .. }
+                    | Command::ChangeRegion(_)
+                    | Command::MoveZone(_)
                     | Command::ChangeCall { .. }
                     | Command::AcknowledgeWithdrawals { .. }
                     | Command::ReleaseAuthorization { .. }

@@ -235,6 +235,7 @@ impl Ask {
             }
             C::DeleteResource { key, .. } => Self::to_declare(key.kind.noun(), &key.name),
             C::RequestMembership(_) => Self::new(Administer, "cluster", "members"),
+            C::ChangeRegion(_) | C::MoveZone(_) => Self::new(Administer, "cluster", "regions"),
             // The token is the right.
             C::ChangeCredentials(CredentialChange::Claim { .. }) => return None,
             C::ChangeCredentials(CredentialChange::Revoke { .. }) => {

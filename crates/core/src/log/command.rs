@@ -530,6 +530,10 @@ pub enum Command {
     ChangeSealing(crate::sealing::SealingChange),
     /// Asks for a role, decides about that, or begins or ends a lockdown.
     ChangeAccess(crate::elevation::AccessChange),
+    /// Changes the register of region groups; the revision in the reply is the id of the group.
+    ChangeRegion(crate::regions::RegionChange),
+    /// Takes a step in the move of a zone; the revision in the reply is the owner epoch.
+    MoveZone(crate::regions::ZoneMove),
     /// Takes over what the global group hands down to a region group.
     Inherit(Box<crate::heritage::Heritage>),
     /// Plans, claims or ends a scheduled backup or its rehearsal.
@@ -572,6 +576,8 @@ impl Command {
             Self::ChangeDrill(change) => change.label(),
             Self::ChangeSealing(change) => change.label(),
             Self::ChangeAccess(change) => change.label(),
+            Self::ChangeRegion(change) => change.label(),
+            Self::MoveZone(step) => step.label(),
             Self::Inherit(_) => "inherit",
             Self::RecordDrillSight { .. } => "record_drill_sight",
             Self::Noted { change, .. } => change.label(),

@@ -295,6 +295,8 @@ pub enum Event {
     },
     /// An empty group continues a lost one from its backup.
     GroupRestored(crate::restoration::RestoredBackup),
+    /// The register of region groups, or the owner of a zone, changed.
+    Ownership(Box<crate::regions::OwnershipNews>),
     /// A command of a person or program was refused.
     CommandRefused {
         /// Name of the command.
@@ -622,6 +624,7 @@ impl Event {
             Self::RecordPruned { .. } => "record.pruned",
             Self::DrillStarted { .. } => "drill.started",
             Self::Backup(news) => news.kind(),
+            Self::Ownership(news) => news.kind(),
             Self::DrillSkipped { .. } => "drill.skipped",
             Self::DrillEnded(_) => "drill.ended",
             Self::CertificateRevoked(_) => "certificate.revoked",

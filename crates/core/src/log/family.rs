@@ -1,6 +1,7 @@
 //! Families of commands: people declare and order, agents report, and the group keeps itself going.
 
 use crate::command::Command;
+use crate::regions::{RegionChange, ZoneMove};
 use crate::sealing::SealingChange;
 
 /// Family of a command.
@@ -33,6 +34,11 @@ impl Command {
             Self::ChangeSealing(_) | Self::ChangeAccess(_) | Self::Inherit(_) => {
                 CommandFamily::Group
             }
+            Self::ChangeRegion(RegionChange::NoteVoters { .. })
+            | Self::MoveZone(ZoneMove::Acquire { .. } | ZoneMove::Learn { .. }) => {
+                CommandFamily::Upkeep
+            }
+            Self::ChangeRegion(_) | Self::MoveZone(_) => CommandFamily::Group,
             Self::Noted { .. }
             | Self::SettleChange { .. }
             | Self::ApplyResource { .. }

@@ -16,6 +16,7 @@ pub mod membership;
 pub mod offline;
 pub mod plan;
 pub mod readiness;
+pub mod regions;
 pub mod restoration;
 pub mod retention;
 pub mod revision;

@@ -36,6 +36,7 @@ use crate::plan::Plans;
 use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
 use crate::readiness::PlanChecks;
+use crate::regions::{Ownership, RegionGroup, ZoneOwner};
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
@@ -73,6 +74,8 @@ pub struct Answers {
     pub zones: SharedMap<DnsName, Arc<ZoneAnswers>>,
     /// Every name with data, in canonical order.
     pub names: SharedMap<DnsName, Arc<NameAnswers>>,
+    /// What this group knows of the owner of each apex that has moved.
+    pub owners: Arc<BTreeMap<DnsName, ZoneOwner>>,
 }
 
 impl Answers {
@@ -348,6 +351,10 @@ pub struct View {
     pub headroom: Headrooms,
     /// Readiness of recovery plans.
     pub readiness: PlanChecks,
+    /// Register of region groups; empty in a region group.
+    pub region_groups: Arc<BTreeMap<RegionName, RegionGroup>>,
+    /// Owners of zones, and the releases under way.
+    pub ownership: Arc<Ownership>,
 }
 
 impl View {

@@ -41,6 +41,7 @@ mod objectives;
 mod offline;
 mod opinions;
 mod outages;
+mod ownership;
 mod preview;
 mod provisional;
 mod publish;
@@ -474,6 +475,8 @@ impl State {
             Command::ChangeDrill(change) => self.change_drill(work, change),
             Command::ChangeSealing(change) => self.change_sealing(work, change),
             Command::ChangeAccess(change) => self.change_access(work, change),
+            Command::ChangeRegion(change) => self.change_region(work, change),
+            Command::MoveZone(step) => Err(Rejection::Superseded(step.label().into())),
             Command::Inherit(heritage) => self.inherit(work, heritage),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),

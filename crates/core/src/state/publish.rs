@@ -149,6 +149,7 @@ impl Published {
         self.agents = true;
     }
 
+    #[expect(clippy::too_many_lines, reason = "one line for each part of the view")]
     pub(super) fn refresh(
         &mut self,
         data: &Snapshot,
@@ -170,6 +171,7 @@ impl Published {
         answers.at = data.at;
         answers.logic_version = data.logic_version;
         answers.tsig_keys = data.tsig_keys.clone();
+        answers.owners = data.ownership.owners.clone();
         let agents = || data.agents.iter().map(|(id, a)| (*id, a.agent.clone())).collect();
         let overrides = || data.overrides.clone();
         let joined = !self.view.members.iter().eq(data.membership.members.keys());
@@ -221,6 +223,8 @@ impl Published {
             headroom: data.headroom.clone(),
             readiness: data.readiness.clone(),
             calls: data.calls.clone(),
+            region_groups: data.ownership.groups.clone(),
+            ownership: data.ownership.clone(),
         });
         self.view.clone()
     }

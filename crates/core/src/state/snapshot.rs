@@ -168,6 +168,8 @@ pub struct Snapshot {
     pub backups: Arc<crate::backups::BackupLedger>,
     /// Head up to which the audit chain is lost, because a restored backup lacked these records.
     pub audit_base: Option<Head>,
+    /// Region groups, and the owners of zones.
+    pub ownership: Arc<crate::regions::Ownership>,
     /// What this region group has from the global group; `None` before its first heritage.
     pub inheritance: Option<Arc<crate::heritage::Inheritance>>,
 }
@@ -383,6 +385,7 @@ impl Snapshot {
             pause: None,
             audit: Head::EMPTY,
             audit_base: None,
+            ownership: Arc::default(),
             membership: Membership::default(),
             agents: BTreeMap::new(),
             zones: BTreeMap::new(),

@@ -169,6 +169,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             "retention acts".into()
         }
         Event::Backup(news) => news.kind().into(),
+        Event::Ownership(news) => news.told(),
         Event::DrillSkipped { drill, why } => format!("drill {drill} is skipped: {why}"),
         Event::DrillEnded(run) => format!("drill {} ends: {}", run.drill, run.outcome.label()),
         Event::CertificateRevoked(one) => format!("certificate {} is revoked", one.serial),

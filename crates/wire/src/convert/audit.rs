@@ -196,6 +196,7 @@ fn to_kind(event: &Event) -> Kind {
             step: step.to_proto(),
             note: note.clone(),
         }),
+        Event::Ownership(news) => Kind::Ownership(news.as_ref().to_proto()),
         Event::Backup(news) => Kind::Backup(news.as_ref().to_proto()),
         Event::DrillSigned { run, comment } => {
             Kind::DrillSigned(pb::DrillSigned { run: *run, comment: comment.clone() })
@@ -474,6 +475,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         Kind::RecordPruned(pb::RecordPruned { class, pruning, before }) => {
             Ok(Event::RecordPruned { class: enumerated("class", class)?, pruning, before })
         }
+        Kind::Ownership(news) => Ok(Event::Ownership(Box::new(Convert::from_proto(news)?))),
         Kind::Backup(news) => Ok(Event::Backup(Box::new(Convert::from_proto(news)?))),
         Kind::DrillEnded(run) => Ok(Event::DrillEnded(Box::new(Convert::from_proto(run)?))),
         Kind::CertificateRevoked(e) => Convert::from_proto(e).map(Event::CertificateRevoked),

@@ -204,6 +204,8 @@ fn to_kind(command: &Command) -> Kind {
         Command::ChangeDrill(change) => Kind::ChangeDrill(change.to_proto()),
         Command::ChangeSealing(change) => Kind::ChangeSealing(change.to_proto()),
         Command::ChangeAccess(change) => Kind::ChangeAccess(change.to_proto()),
+        Command::ChangeRegion(change) => Kind::ChangeRegion(change.to_proto()),
+        Command::MoveZone(step) => Kind::MoveZone(step.to_proto()),
         Command::ReportBackup { agent, report } => {
             Kind::ReportBackup(super::backups::report(*agent, report))
         }
@@ -462,6 +464,8 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         }
         Kind::StartRun(proto) => Convert::from_proto(proto).map(Command::StartRun),
         Kind::ChangeRun(proto) => super::run::from_change(proto),
+        Kind::ChangeRegion(change) => Convert::from_proto(change).map(Command::ChangeRegion),
+        Kind::MoveZone(step) => Convert::from_proto(step).map(Command::MoveZone),
         Kind::ReportBackup(proto) => super::backups::from_report(proto),
         Kind::ReportHeadroom(proto) => super::run::from_report(&proto),
         Kind::RecordSeen(proto) => super::run::from_seen(&proto),
@@ -578,6 +582,8 @@ fn label(kind: &Kind) -> &'static str {
         Kind::ChangeDrill(_) => "change_drill",
         Kind::ChangeSealing(_) => "change_sealing",
         Kind::ChangeAccess(_) => "change_access",
+        Kind::ChangeRegion(_) => "change_region",
+        Kind::MoveZone(_) => "move_zone",
         Kind::RecordDrillSight(_) => "record_drill_sight",
         Kind::OpenIncident(_) => "open_incident",
         Kind::ChangeIncident(_) => "change_incident",

@@ -29,6 +29,7 @@ mod orders;
 mod outages;
 mod outbox;
 mod outcome;
+mod ownership;
 mod parent;
 mod plan;
 mod policy;

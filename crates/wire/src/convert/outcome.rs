@@ -77,6 +77,9 @@ impl Convert for Rejection {
             Self::Denied { problem, next_step } => {
                 Refused::Denied(pb::MembershipRefused { problem, next_step })
             }
+            Self::Ownership { problem, next_step } => {
+                Refused::Ownership(pb::MembershipRefused { problem, next_step })
+            }
             Self::Run { problem, next_step } => {
                 Refused::Run(pb::MembershipRefused { problem, next_step })
             }
@@ -122,6 +125,9 @@ impl Convert for Rejection {
             }
             Refused::Denied(pb::MembershipRefused { problem, next_step }) => {
                 Self::Denied { problem, next_step }
+            }
+            Refused::Ownership(pb::MembershipRefused { problem, next_step }) => {
+                Self::Ownership { problem, next_step }
             }
             Refused::Run(pb::MembershipRefused { problem, next_step }) => {
                 Self::Run { problem, next_step }

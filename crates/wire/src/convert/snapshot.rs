@@ -95,6 +95,7 @@ impl Convert for Snapshot {
             retention: (*self.retention != Retention::default()).then(|| self.retention.to_proto()),
             backups: (*self.backups != BackupLedger::default()).then(|| self.backups.to_proto()),
             audit_base: self.audit_base.map(|base| base.to_proto()),
+            ownership: (self.ownership != Arc::default()).then(|| self.ownership.to_proto()),
             turned_at_ms: self.turned_at.0,
             incidents: self.incidents.iter().map(incident).collect(),
             changes: self.changes.iter().map(outside_change).collect(),
@@ -162,6 +163,7 @@ impl Convert for Snapshot {
             sealing: Arc::new(optional("sealing", proto.sealing)?.unwrap_or_default()),
             inheritance: optional("inheritance", proto.inheritance)?.map(Arc::new),
             audit_base: optional("audit_base", proto.audit_base)?,
+            ownership: Arc::new(optional("ownership", proto.ownership)?.unwrap_or_default()),
             elevations: Arc::new(optional("elevations", proto.elevations)?.unwrap_or_default()),
             retention: Arc::new(optional("retention", proto.retention)?.unwrap_or_default()),
             backups: Arc::new(optional("backups", proto.backups)?.unwrap_or_default()),
@@ -186,7 +188,7 @@ impl Convert for Snapshot {
 }
 
 /// Converts every part, into whatever holds them.
-fn each<P, T, C: FromIterator<T>>(
+pub(super) fn each<P, T, C: FromIterator<T>>(
     field: &str,
     protos: Vec<P>,
     convert: impl Fn(P) -> Result<T, DecodeError>,

@@ -155,7 +155,8 @@ const SHAPES: &[Shape] = shapes! {
     AlertLevel [ journey services ]
     AllDown [ FailOpen LastKnownGood Fallback FailClosed ]
     Announcement { title text }
-    Answers { group generation index at logic_version @0 tsig_keys zones names }
+    Answers { group generation index at logic_version @0 tsig_keys zones names
+        owners @15 }
     Ask { verb on }
     Attempt { term begun_at letter }
     AttemptResult [ Done { message } Later { retry_at perhaps_done reason } Refused
@@ -226,7 +227,8 @@ const SHAPES: &[Shape] = shapes! {
         ChangeSealing @14 ChangeAccess @14
         ChangeCredentials @14
         ReportBackup @14 { agent report }
-        Inherit @15 ]
+        Inherit @15
+        ChangeRegion @15 MoveZone @15 ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
@@ -299,7 +301,8 @@ const SHAPES: &[Shape] = shapes! {
         LockdownEnded @14 { incident reason }
         GroupRestored @14
         CertificateRevoked @14 JoinChanged @14 { agent name step note }
-        Backup @14 ]
+        Backup @14
+        Ownership @15 ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -406,8 +409,13 @@ const SHAPES: &[Shape] = shapes! {
     OutsideChange { service author text link began_at ended_at key details }
     OutsideReport { annotations source began until }
     Override { id service order actor reason set_at expires_at ticket @9 }
+    Ownership { groups last_group voters owners releases declined lead }
+    OwnershipNews { step group zone number note }
+    OwnershipStep [ RegionAdded RegionRemoved RegionRefounded ZoneReleased ZoneAcquired ZoneDeclined ZoneForgotten
+        ZoneResumed ZoneReclaimed ]
     PageComponent { name description service matchers journey @10 }
     PageGroup { name components }
+    Parcel { version bytes }
     ParentDs { records ttl since seen_at }
     PartialDelivery { number missing }
     PartialWindow { source span endpoints }
@@ -453,13 +461,17 @@ const SHAPES: &[Shape] = shapes! {
     RecoveryPlan { steps direction services region from to wave_size trigger rto }
     Redundancy { policy needs anti_affinity }
     RedundancyPolicy [ OneSpare Double ]
+    RegionChange [ Add { region } Remove { region } Refound { region } NoteVoters { region founding voters } ]
+    RegionGroup { id region founders founding since }
     RegionRule [ Any Majority All AtLeast Percent ]
     Registers { pool port }
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner
         next_step } OutsideZones { name zones } InUse { name user next_step } InvalidOrder Superseded LimitReached
         { what limit } Signing { problem next_step } Update Membership { problem next_step } Denied @5 { problem next_step }
         Frozen @9 { problem next_step } Unsafe @13 { problem next_step }
-        Run @13 { problem next_step } ]
+        Run @13 { problem next_step }
+        Ownership @15 { problem next_step } ]
+    ReleaseProof { from generation index apex to epoch parcel }
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
     Report { agent boot sequence extent observations }
     Requested { index request_id change }
@@ -533,7 +545,8 @@ const SHAPES: &[Shape] = shapes! {
         credentials @14
         backups @14
         audit_base @14
-        inheritance @15 }
+        inheritance @15
+        ownership @15 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -583,7 +596,10 @@ const SHAPES: &[Shape] = shapes! {
     Zone { name soa name_servers ttl records client_subnet transfer updates dnssec primaries }
     ZoneAnswers { zone serial negative_ttl mname signing }
     ZoneKey { algorithm public private created }
+    ZoneMove [ Release { apex to } Acquire { proof parcel } Learn { apex owner epoch declined } Reclaim { apex } ]
+    ZoneOwner { group epoch held }
     ZonePatch { since @2 head @2 splices @2 }
+    ZoneRelease { proof parcel since }
     ZoneState { zone revision touched signing copied stale dynamic former_ttls_until serial_lead @2 }
     ZoneUpdate { zone key prerequisites changes }
 };

@@ -119,6 +119,14 @@ pub enum Rejection {
         /// Step that has to come first, or an alternative.
         next_step: String,
     },
+    /// The zone is another group's or on its way there, or the change of groups is invalid.
+    #[error("{problem}")]
+    Ownership {
+        /// Condition that forbids the command.
+        problem: String,
+        /// Step that has to come first, or an alternative.
+        next_step: String,
+    },
     /// The run cannot start, or the change does not fit its state.
     #[error("{problem}")]
     Run {
@@ -145,6 +153,7 @@ impl Rejection {
             Self::Denied { .. } => "PERMISSION_DENIED",
             Self::Frozen { .. } => "FROZEN",
             Self::Run { .. } => "RUN",
+            Self::Ownership { .. } => "OWNERSHIP",
             Self::Unsafe { .. } => "UNSAFE",
             Self::Signing { .. } => "SIGNING",
             Self::Update(_) => "UPDATE",

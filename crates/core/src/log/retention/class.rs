@@ -89,6 +89,7 @@ impl RetentionClass {
             }
             E::ZoneApplied { .. }
             | E::ZoneDeleted { .. }
+            | E::Ownership(_)
             | E::ZoneUpdated { .. }
             | E::ResourceApplied { .. }
             | E::ResourceDeleted { .. }

@@ -110,6 +110,7 @@ split_snapshot! {
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,
     alerts_dropped: u64,
+    ownership: Arc<crate::regions::Ownership>,
     credentials: Arc<crate::credentials::Credentials>,
     outbox: Arc<Outbox>,
     incidents: Incidents,

@@ -1,0 +1,344 @@
+//! Region groups, and the owner of each zone.
+//!
+//! The global group keeps the register of region groups. Each zone has one owner, and moves only
+//! between the global group and a region group:
+//!
+//! ```text
+//! old group   Release ─▶ frozen, still served ─────────────────────▶ Learn ─▶ forgotten, or resumed
+//!                └─ proof + parcel ─▶ courier ─┐                       ▲
+//! new group                                    └▶ Acquire ─▶ owned ────┤
+//!                                                    └─────▶ declined ─┘
+//! ```
+//!
+//! Invariants: an owner epoch has one owner. A group that has released a zone decides for it again
+//! only at a higher epoch. So the old group cannot cancel a release: the new one declines it, which
+//! gives the zone back at the next epoch. Of two entries about an apex, the higher epoch holds.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::hash::Hash;
+use crate::id::{AgentId, GroupId, RegionName};
+use crate::name::DnsName;
+use crate::time::Timestamp;
+
+/// Name of the global group for people; no region group can have it.
+pub const GLOBAL_NAME: &str = "global";
+
+impl GroupId {
+    /// The group of which every agent is a member.
+    pub const GLOBAL: Self = Self(1);
+
+    /// Returns `true` for the id of a region group.
+    pub fn is_regional(self) -> bool {
+        self.0 > Self::GLOBAL.0
+    }
+}
+
+/// Entry of a region group in the register.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegionGroup {
+    /// Id of the group, which is never used again.
+    pub id: GroupId,
+    /// Region whose agents are the members.
+    pub region: RegionName,
+    /// Members of the region at the founding.
+    pub founders: BTreeSet<AgentId>,
+    /// Number of the founding: 1, and higher when the group is founded anew.
+    pub founding: u64,
+    /// Time of the founding.
+    pub since: Timestamp,
+}
+
+/// A change of the register of region groups.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RegionChange {
+    /// Founds a group with the present members of a region.
+    Add {
+        /// The region.
+        region: RegionName,
+    },
+    /// Removes a group; refused while it owns or receives a zone.
+    Remove {
+        /// The region.
+        region: RegionName,
+    },
+    /// Founds a lost group anew, empty and under the same id.
+    ///
+    /// It is refused while most of the lost group's voters are still members.
+    Refound {
+        /// The region.
+        region: RegionName,
+    },
+    /// Records the voters of a group, as its leader reports them.
+    NoteVoters {
+        /// The region.
+        region: RegionName,
+        /// Founding to which the voters belong.
+        founding: u64,
+        /// The voters.
+        voters: BTreeSet<AgentId>,
+    },
+}
+
+impl RegionChange {
+    /// Name of the command in metrics, logs and the audit log.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Add { .. } => "add_region",
+            Self::Remove { .. } => "remove_region",
+            Self::Refound { .. } => "refound_region",
+            Self::NoteVoters { .. } => "note_region_voters",
+        }
+    }
+}
+
+/// What a group knows of the owner of an apex.
+///
+/// A release does not change it: the old group stays the owner of the frozen zone until it learns
+/// the outcome.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZoneOwner {
+    /// Group that owns the apex.
+    pub group: GroupId,
+    /// Owner epoch; 0 for an apex that has never left the global group.
+    pub epoch: u64,
+    /// `true` if this group's answers have the zone's data at `epoch`.
+    ///
+    /// It is `false` in the owner itself if the data was lost, until the zone is declared again.
+    pub held: bool,
+}
+
+/// Proof that a group has committed the release of an apex.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseProof {
+    /// Group that released the apex.
+    pub from: GroupId,
+    /// Generation of that group.
+    pub generation: u64,
+    /// Log index of the release.
+    pub index: u64,
+    /// The apex.
+    pub apex: DnsName,
+    /// The only group that may acquire it.
+    pub to: GroupId,
+    /// Owner epoch of that group.
+    pub epoch: u64,
+    /// SHA-256 of the parcel's bytes.
+    pub parcel: Hash,
+}
+
+/// A zone with all that decides its answers, in the stored encoding.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Parcel {
+    /// Logic version of the encoding.
+    pub version: u32,
+    /// The encoded content.
+    pub bytes: Arc<Vec<u8>>,
+}
+
+impl Parcel {
+    /// Most bytes of a parcel, which travels in one log entry.
+    pub const MOST_BYTES: usize = 2 << 20;
+}
+
+impl fmt::Debug for Parcel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Parcel({}, version {})", Hash::of(&self.bytes), self.version)
+    }
+}
+
+/// A release whose outcome the old group has not learnt yet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ZoneRelease {
+    /// The proof.
+    pub proof: ReleaseProof,
+    /// The zone at the release.
+    pub parcel: Parcel,
+    /// Time of the release.
+    pub since: Timestamp,
+}
+
+/// A step in the move of a zone from one group to another.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ZoneMove {
+    /// Freezes a zone, or an apex that is not declared, and offers it to another group.
+    Release {
+        /// The apex.
+        apex: DnsName,
+        /// The new owner.
+        to: GroupId,
+    },
+    /// Takes a released zone, or declines it if it does not fit.
+    Acquire {
+        /// Proof of the release.
+        proof: ReleaseProof,
+        /// The zone.
+        parcel: Parcel,
+    },
+    /// Takes over the committed entry of the other group, unless it is older.
+    ///
+    /// The group forgets a zone that is another's, and resumes one that is its own.
+    Learn {
+        /// The apex.
+        apex: DnsName,
+        /// Owner in that entry.
+        owner: GroupId,
+        /// Owner epoch in that entry.
+        epoch: u64,
+        /// Reason for which the other group declined the zone; empty if it did not.
+        declined: String,
+    },
+    /// Takes an apex back from the group of a region that has no members any more.
+    Reclaim {
+        /// The apex.
+        apex: DnsName,
+    },
+}
+
+impl ZoneMove {
+    /// Name of the command in metrics, logs and the audit log.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Release { .. } => "release_zone",
+            Self::Acquire { .. } => "acquire_zone",
+            Self::Learn { .. } => "learn_zone_owner",
+            Self::Reclaim { .. } => "reclaim_zone",
+        }
+    }
+}
+
+/// All that a group stores about groups and owners; empty until a region has a group.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ownership {
+    /// The register; empty in a region group.
+    pub groups: Arc<BTreeMap<RegionName, RegionGroup>>,
+    /// Highest id that a region group has had.
+    pub last_group: u32,
+    /// Voters that the leader of each region group last reported.
+    pub voters: BTreeMap<RegionName, BTreeSet<AgentId>>,
+    /// Owner of each apex that has moved.
+    pub owners: Arc<BTreeMap<DnsName, ZoneOwner>>,
+    /// Zones that are frozen here, by apex.
+    pub releases: BTreeMap<DnsName, ZoneRelease>,
+    /// Reason for which the last move of an apex was declined, if it was.
+    pub declined: BTreeMap<DnsName, String>,
+    /// Difference by which epochs of services and ids of overrides are ahead of the log index.
+    pub lead: u64,
+}
+
+impl Ownership {
+    /// Most apexes whose owners a group remembers.
+    pub const MOST_OWNERS: usize = 10_000;
+    /// Most zones that are frozen in a group at once.
+    pub const MOST_RELEASES: usize = 8;
+
+    /// Returns the entry at or above a name, with its apex.
+    pub fn owner_of(&self, name: &DnsName) -> Option<(&DnsName, &ZoneOwner)> {
+        if self.owners.is_empty() {
+            return None;
+        }
+        let mut above = core::iter::successors(Some(name.clone()), DnsName::parent);
+        above.find_map(|apex| self.owners.get_key_value(&apex))
+    }
+
+    /// Returns the release that freezes a name.
+    pub fn release_of(&self, name: &DnsName) -> Option<&ZoneRelease> {
+        self.releases.values().find(|release| name.is_within(&release.proof.apex))
+    }
+
+    /// Returns the entry of a region group.
+    pub fn group(&self, id: GroupId) -> Option<&RegionGroup> {
+        self.groups.values().find(|group| group.id == id)
+    }
+
+    /// Returns the name of a group for people, or its number if this group does not know it.
+    pub fn name_of(&self, id: GroupId) -> String {
+        match self.group(id) {
+            Some(group) => group.region.to_string(),
+            None if id.is_regional() => id.0.to_string(),
+            None => GLOBAL_NAME.into(),
+        }
+    }
+}
+
+/// Kind of a change of groups or owners.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OwnershipStep {
+    /// A region got a group.
+    RegionAdded,
+    /// The group of a region was removed.
+    RegionRemoved,
+    /// The group of a region was founded anew.
+    RegionRefounded,
+    /// This group froze a zone and offered it to another.
+    ZoneReleased,
+    /// This group took a zone.
+    ZoneAcquired,
+    /// This group gave a released zone back.
+    ZoneDeclined,
+    /// This group dropped a zone that another owns.
+    ZoneForgotten,
+    /// This group learnt that it owns a zone at a higher epoch.
+    ZoneResumed,
+    /// This group took an apex back from a region without members.
+    ZoneReclaimed,
+}
+
+/// A change of groups or owners, as the audit chain records it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnershipNews {
+    /// What happened.
+    pub step: OwnershipStep,
+    /// Name of the region's group, or of the other group of a move; may be empty.
+    pub group: String,
+    /// Apex of the zone; empty for a change of the register.
+    pub zone: String,
+    /// Owner epoch of the zone, or the founding of the group.
+    pub number: u64,
+    /// Hash of the parcel, the reason of a refusal, or the founders; may be empty.
+    pub note: String,
+}
+
+impl OwnershipNews {
+    /// Kind of the event.
+    pub fn kind(&self) -> &'static str {
+        match self.step {
+            OwnershipStep::RegionAdded => "region.added",
+            OwnershipStep::RegionRemoved => "region.removed",
+            OwnershipStep::RegionRefounded => "region.refounded",
+            OwnershipStep::ZoneReleased => "zone.released",
+            OwnershipStep::ZoneAcquired => "zone.acquired",
+            OwnershipStep::ZoneDeclined => "zone.declined",
+            OwnershipStep::ZoneForgotten => "zone.forgotten",
+            OwnershipStep::ZoneResumed => "zone.resumed",
+            OwnershipStep::ZoneReclaimed => "zone.reclaimed",
+        }
+    }
+
+    /// Returns the change as a sentence without its full stop.
+    pub fn told(&self) -> String {
+        let Self { step, group, zone, number, note } = self;
+        let what = match step {
+            OwnershipStep::RegionAdded => return format!("region {group} got a group ({note})"),
+            OwnershipStep::RegionRemoved => return format!("group {group} was removed"),
+            OwnershipStep::RegionRefounded => {
+                return format!("group {group} was founded anew ({note})");
+            }
+            OwnershipStep::ZoneReleased => format!("was released to group {group}"),
+            OwnershipStep::ZoneAcquired => format!("was acquired from group {group}"),
+            OwnershipStep::ZoneDeclined => format!("was given back to group {group}"),
+            OwnershipStep::ZoneForgotten => format!("belongs to group {group}"),
+            OwnershipStep::ZoneResumed => "belongs to this group".into(),
+            OwnershipStep::ZoneReclaimed => format!("was taken back from the lost group {group}"),
+        };
+        let colon = if note.is_empty() { "" } else { ": " };
+        format!("zone {zone} {what} at owner epoch {number}{colon}{note}")
+    }
+}
