@@ -124,6 +124,8 @@ pub struct GroupConfig {
     /// Agents that may know this one: asked at the first start whether its number is free. Who is who goes by them
     /// until there is a membership.
     pub peers: Vec<Member>,
+    /// How it begins, if another group's register names it.
+    pub founding: Option<crate::Founding>,
     /// How long [`propose`](crate::Group::propose), a read and a membership change may take.
     pub patience: Duration,
     /// A new group takes changes of people and programs only once it is [told to](crate::Group::open).
@@ -143,6 +145,7 @@ impl GroupConfig {
             snapshot_every: 10_000,
             keep_entries: 2_000,
             peers: Vec::new(),
+            founding: None,
             patience: Duration::from_secs(5),
             opens_when_told: false,
         }

@@ -133,6 +133,15 @@ impl Life {
         self.superseded_by.subscribe()
     }
 
+    /// Lets an empty directory begin in this generation, unless it has heard of a later one.
+    pub(crate) fn begin_in(&self, generation: u64) -> io::Result<()> {
+        if generation > self.number() {
+            self.change(|stored| stored.number = generation)?;
+            self.number.store(generation, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
     /// What was ordered and is not known to be in the log.
     pub(crate) fn recovery(&self) -> Option<Recovery> {
         self.lock().recovery.clone()

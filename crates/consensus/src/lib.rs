@@ -19,6 +19,7 @@ mod config;
 mod contacts;
 mod error;
 mod files;
+mod founding;
 mod generation;
 mod group;
 mod groups;
@@ -31,6 +32,7 @@ mod recovery;
 mod restoration;
 mod room;
 mod rt;
+mod scope;
 mod state_machine;
 #[cfg(test)]
 mod testing;
@@ -44,6 +46,7 @@ pub use error::{
     Attempts, ChangeError, ProposeError, ReadError, RecoverError, RestoreError, StartError,
 };
 pub use files::replace_file;
+pub use founding::Founding;
 pub use group::{Group, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace};
 pub use groups::Groups;
 pub use identity::Rules;
@@ -51,3 +54,4 @@ pub use log_store::{Damage, DiskTrouble, Fatal, MemoryDisk, SyncPolicy};
 pub use metrics::describe_metrics;
 pub use restoration::ordered_restore;
 pub use rt::{at_length, with_seed};
+pub use scope::{GroupScope, InScope};

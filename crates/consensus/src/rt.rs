@@ -18,6 +18,8 @@ use rand_openraft::SeedableRng as _;
 use rand_openraft::rngs::SmallRng;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use crate::scope::GroupScope;
+
 thread_local! {
     static SEED: Cell<Option<u64>> = const { Cell::new(None) };
 }
@@ -93,7 +95,10 @@ impl AsyncRuntime for Rt {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        match GroupScope::current() {
+            scope if scope.is_global() => TokioRuntime::spawn(future),
+            scope => TokioRuntime::spawn(scope.around(future)),
+        }
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

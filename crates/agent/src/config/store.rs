@@ -132,7 +132,7 @@ impl Keys {
             program.check(&format!("{key}.{name}"), &format!("{key}.env"))?;
         }
         let timeout = self.limit(key, COMMAND_LIMIT)?;
-        Ok(CommandConfig { argv, fetch: self.fetch.clone(), env, timeout })
+        Ok(CommandConfig { argv, fetch: self.fetch.clone(), env, prefix: String::new(), timeout })
     }
 
     fn of_bucket(&self, base: &Path, key: &str, place: &str) -> Result<S3Config, Problem> {

@@ -42,6 +42,7 @@ async fn run(
     let program = argv.first().map_or("", String::as_str);
     let mut command = Command::new(program);
     command.args(argv.iter().skip(1)).current_dir("/").env_clear().env("PATH", PATH);
+    let name = format!("{}{name}", config.prefix);
     command.envs(&config.env).env("HOLDFAST_FILE", name).kill_on_drop(true);
     let output = if file.is_some() { Stdio::null() } else { Stdio::piped() };
     command.stdout(output).stderr(Stdio::piped());

@@ -53,6 +53,8 @@ pub struct CommandConfig {
     pub fetch: Option<Vec<String>>,
     /// Further variables of their environment.
     pub env: BTreeMap<String, String>,
+    /// What the names of all files begin with.
+    pub prefix: String,
     /// Time for one run.
     pub timeout: Duration,
 }
@@ -78,7 +80,22 @@ impl fmt::Display for StoreConfig {
     }
 }
 
+/// What the name of a region group's folder begins with.
+pub const REGION_FOLDER: &str = "region.";
+
 impl StoreConfig {
+    /// Returns the part of this store that a region's group has for itself.
+    #[must_use]
+    pub fn of_region(&self, region: &str) -> Self {
+        let mut part = self.clone();
+        match &mut part {
+            Self::Directory(path) => path.push(format!("{REGION_FOLDER}{region}")),
+            Self::S3(bucket) => bucket.prefix += &format!("{REGION_FOLDER}{region}/"),
+            Self::Command(command) => command.prefix = format!("{REGION_FOLDER}{region}."),
+        }
+        part
+    }
+
     /// Checks what this machine can tell without a request or a write. Errors: what to mend.
     pub fn check(&self) -> Result<(), String> {
         match self {

@@ -110,13 +110,23 @@ impl Directory {
     }
 }
 
-fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
-    // Only the last part of the path: a missing one above may be a share that is not mounted.
+/// Returns the directory that people have named, of which a region's folder is a part.
+fn named(folder: &Path) -> &Path {
+    let name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+    if name.starts_with(super::REGION_FOLDER) { above(folder) } else { folder }
+}
+
+/// Makes only the last part of the path: a missing one above may be a share that is not mounted.
+fn make(folder: &Path) -> io::Result<()> {
     match DirBuilder::new().mode(0o700).create(folder) {
-        Ok(()) => File::open(above(folder))?.sync_all()?,
-        Err(error) if error.kind() == ErrorKind::AlreadyExists || folder.is_dir() => {}
-        Err(error) => return Err(error),
+        Ok(()) => File::open(above(folder))?.sync_all(),
+        Err(error) if error.kind() == ErrorKind::AlreadyExists || folder.is_dir() => Ok(()),
+        Err(error) => Err(error),
     }
+}
+
+fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
+    make(named(folder)).and_then(|()| make(folder))?;
     sweep(folder);
     let mut mark = [0; 8];
     SystemRandom::new().fill(&mut mark).map_err(|_| io::Error::other("no random numbers"))?;
@@ -155,7 +165,7 @@ fn sweep(folder: &Path) {
 
 fn files_in(folder: &Path, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {
     let entries = match fs::read_dir(folder) {
-        Err(error) if error.kind() == ErrorKind::NotFound && above(folder).is_dir() => {
+        Err(error) if error.kind() == ErrorKind::NotFound && above(named(folder)).is_dir() => {
             return Ok(Vec::new());
         }
         entries => entries.map_err(|error| told(&error))?,

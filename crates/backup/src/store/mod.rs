@@ -26,7 +26,7 @@ use std::sync::Arc;
 use holdfast_notify::Courier;
 use tokio::sync::Semaphore;
 
-pub use config::{CommandConfig, S3Config, StoreConfig};
+pub use config::{CommandConfig, REGION_FOLDER, S3Config, StoreConfig};
 pub use credentials::CredentialSource;
 
 /// The most bytes of a file.

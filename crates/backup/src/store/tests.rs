@@ -15,6 +15,7 @@ fn scripts(folder: &Path, put: &str, fetch: Option<&str>) -> Store {
     let argv = |script: &str| ["/bin/sh", "-c", script].map(String::from).to_vec();
     let env = [("TO", folder.display().to_string()), ("TOKEN", "hunter22".into())];
     store(StoreConfig::Command(CommandConfig {
+        prefix: String::new(),
         argv: argv(put),
         fetch: fetch.map(argv),
         env: env.map(|(name, value)| (name.to_owned(), value)).into(),

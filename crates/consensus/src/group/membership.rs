@@ -71,11 +71,29 @@ impl Group {
             let directory = self.directory_to_form_with(member).await?;
             nodes.insert(member.id.0, NodeRecord::from(member.joining(directory)));
         }
+        self.begin_with(nodes).await
+    }
+
+    /// Writes the first entry of a [founded](crate::Founding) group, if this agent is a first voter
+    /// and has no log. Errors: see [`ChangeError`].
+    pub async fn found(&self) -> Result<(), ChangeError> {
+        let config = &self.0.config;
+        let Some(founding) = &config.founding else { return Ok(()) };
+        // An empty member may have taken over the generation of a recovery or a restore.
+        if !founding.voters.contains_key(&config.me.id) || self.generation() != founding.generation {
+            return Ok(());
+        }
+        let nodes = founding.first_members().map(|(id, voter)| (id.0, NodeRecord::from(voter)));
+        self.begin_with(nodes.collect()).await
+    }
+
+    async fn begin_with(&self, nodes: BTreeMap<u64, NodeRecord>) -> Result<(), ChangeError> {
+        let raft = self.raft().map_err(ChangeError::Stopped)?;
         match raft.initialize(nodes).await {
             // Somebody was faster, or a leader has made this node a member already.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
             Err(RaftError::APIError(error)) => Err(ChangeError::Refused(error.to_string())),
-            Err(RaftError::Fatal(fatal)) => Err(stopped(&fatal)),
+            Err(RaftError::Fatal(fatal)) => Err(ChangeError::Stopped(fatal.to_string())),
         }
     }
 

@@ -127,6 +127,9 @@ impl Group {
         let snapshots = SnapshotIo::of(&config.storage);
         let mut snapshot = None;
         if fresh {
+            let first = config.founding.as_ref().map_or(0, |founding| founding.generation);
+            let begun = link.generation.begin_in(first);
+            begun.map_err(|error| storage_error(&config, "the generation", error))?;
             ask_peers(&config, &link).await?;
         } else {
             let (io, snapshots, peers) = (&*io, &snapshots, &config.peers);
@@ -529,7 +532,8 @@ fn identify(
         None => {
             let draw = || u128::from(seams.entropy.next_u64());
             // 0 means "not bound".
-            let directory = (draw() << 64 | draw()).max(1);
+            let given = config.founding.as_ref().and_then(|founding| founding.directory_of(me));
+            let directory = given.unwrap_or_else(|| (draw() << 64 | draw()).max(1));
             let (cluster, boot) = (config.cluster.clone(), BootId(0));
             Identity { cluster, agent: me, directory, boot, rules: None }
         }
@@ -550,8 +554,10 @@ async fn ask_peers(config: &GroupConfig, link: &Link) -> Result<(), StartError> 
         .map(|peer| async move { link.ask(&peer.peer(), IDENTIFY, Bytes::new(), timeout).await });
     for answer in futures_util::future::join_all(asks).await {
         let reply = answer.ok().and_then(|bytes| decode::<IdentifyReply>("identity", &bytes).ok());
-        let known = reply.and_then(|reply| reply.yours()).filter(|known| *known != 0);
-        if known.is_some_and(|known| known != link.directory) {
+        let Some(reply) = reply else { continue };
+        // A founder would get the same id for a second directory, so its promises tell.
+        let has_promised = config.founding.is_some() && reply.promise().is_some_and(|it| it.term > 0);
+        if has_promised || reply.yours().is_some_and(|known| known != 0 && known != link.directory) {
             return Err(StartError::Wiped { place: place(config), agent: config.me.id });
         }
     }
