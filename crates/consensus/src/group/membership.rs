@@ -80,7 +80,8 @@ impl Group {
         let config = &self.0.config;
         let Some(founding) = &config.founding else { return Ok(()) };
         // An empty member may have taken over the generation of a recovery or a restore.
-        if !founding.voters.contains_key(&config.me.id) || self.generation() != founding.generation {
+        if !founding.voters.contains_key(&config.me.id) || self.generation() != founding.generation
+        {
             return Ok(());
         }
         let nodes = founding.first_members().map(|(id, voter)| (id.0, NodeRecord::from(voter)));

@@ -556,8 +556,10 @@ async fn ask_peers(config: &GroupConfig, link: &Link) -> Result<(), StartError> 
         let reply = answer.ok().and_then(|bytes| decode::<IdentifyReply>("identity", &bytes).ok());
         let Some(reply) = reply else { continue };
         // A founder would get the same id for a second directory, so its promises tell.
-        let has_promised = config.founding.is_some() && reply.promise().is_some_and(|it| it.term > 0);
-        if has_promised || reply.yours().is_some_and(|known| known != 0 && known != link.directory) {
+        let has_promised =
+            config.founding.is_some() && reply.promise().is_some_and(|it| it.term > 0);
+        if has_promised || reply.yours().is_some_and(|known| known != 0 && known != link.directory)
+        {
             return Err(StartError::Wiped { place: place(config), agent: config.me.id });
         }
     }

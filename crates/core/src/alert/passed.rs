@@ -21,9 +21,12 @@ pub fn mark_passed(annotations: &mut BTreeMap<String, String>, cluster: &str) {
     passed.push_str(cluster);
 }
 
-/// Returns `true` if this cluster sent the alert with these annotations.
+/// Returns `true` if this cluster, or a region's group `CLUSTER/REGION`, sent the alert with these annotations.
 pub fn has_passed(annotations: &BTreeMap<String, String>, cluster: &str) -> bool {
-    annotations.get(PASSED).is_some_and(|passed| passed.split('\n').any(|one| one == cluster))
+    let is_own = |one: &str| {
+        one.strip_prefix(cluster).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    annotations.get(PASSED).is_some_and(|passed| passed.split('\n').any(is_own))
 }
 
 #[cfg(test)]

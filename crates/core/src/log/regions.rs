@@ -54,6 +54,16 @@ pub struct RegionGroup {
     pub founding: u64,
     /// Time of the founding.
     pub since: Timestamp,
+    /// The founders that vote, as the global group knew them then; the first log entry names them.
+    pub first_voters: BTreeMap<AgentId, crate::membership::Member>,
+}
+
+impl RegionGroup {
+    /// Returns how many of so many agents get a vote: an odd number, and five at most.
+    pub fn votes_among(candidates: usize) -> usize {
+        let most = candidates.min(5);
+        if most.is_multiple_of(2) { most.saturating_sub(1) } else { most }
+    }
 }
 
 /// A change of the register of region groups.

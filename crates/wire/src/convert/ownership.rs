@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_core::hash::Hash;
+use holdfast_core::membership::Member;
 use holdfast_core::regions::{
     Ownership, OwnershipNews, OwnershipStep, Parcel, RegionChange, RegionGroup, ReleaseProof,
     ZoneMove, ZoneOwner, ZoneRelease,
@@ -236,11 +237,14 @@ fn group(group: &RegionGroup) -> pb::RegisteredGroup {
         founders: numbers(&group.founders),
         founding: group.founding,
         since_ms: group.since.0,
+        first_voters: group.first_voters.clone().into_iter().map(|one| one.to_proto()).collect(),
     }
 }
 
 fn from_group(proto: pb::RegisteredGroup) -> Result<(RegionName, RegionGroup), DecodeError> {
+    let voters: Vec<(AgentId, Member)> = from_list("first_voters", proto.first_voters)?;
     let group = RegionGroup {
+        first_voters: voters.into_iter().collect(),
         id: GroupId(proto.id),
         region: parse("region", &proto.region)?,
         founders: agents(proto.founders),

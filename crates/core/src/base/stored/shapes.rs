@@ -462,7 +462,7 @@ const SHAPES: &[Shape] = shapes! {
     Redundancy { policy needs anti_affinity }
     RedundancyPolicy [ OneSpare Double ]
     RegionChange [ Add { region } Remove { region } Refound { region } NoteVoters { region founding voters } ]
-    RegionGroup { id region founders founding since }
+    RegionGroup { id region founders founding since first_voters }
     RegionRule [ Any Majority All AtLeast Percent ]
     Registers { pool port }
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner

@@ -1,6 +1,6 @@
 //! `ChangeRegion`: changes the register of region groups, which only the global group has.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -10,6 +10,7 @@ use super::refused;
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, GroupId, RegionName};
+use crate::membership::Member;
 use crate::regions::{GLOBAL_NAME, OwnershipNews, OwnershipStep, RegionChange, RegionGroup};
 use crate::state::{State, Work};
 
@@ -47,6 +48,7 @@ impl State {
             return Ok(Reply::Stored { revision: known.id.0.into(), changed: false });
         }
         let founders = self.founders(region)?;
+        let first_voters = self.first_voters(region, &founders)?;
         // A lost generation may have given out ids that this one does not know.
         let lost = u32::try_from(self.data.generation / 1000).unwrap_or(u32::MAX);
         let last = self.data.ownership.last_group.max(GroupId::GLOBAL.0).max(lost);
@@ -56,7 +58,7 @@ impl State {
         };
         self.ownership().last_group = id;
         let (id, region, since) = (GroupId(id), region.clone(), self.data.at);
-        let group = RegionGroup { id, region, founders, founding: 1, since };
+        let group = RegionGroup { id, region, founders, founding: 1, since, first_voters };
         Ok(self.found(work, OwnershipStep::RegionAdded, group))
     }
 
@@ -101,7 +103,8 @@ impl State {
             );
         }
         let (founders, founding) = (self.founders(region)?, lost.founding + 1);
-        let group = RegionGroup { founders, founding, since: self.data.at, ..lost };
+        let first_voters = self.first_voters(region, &founders)?;
+        let group = RegionGroup { founders, founding, since: self.data.at, first_voters, ..lost };
         Ok(self.found(work, OwnershipStep::RegionRefounded, group))
     }
 
@@ -135,6 +138,22 @@ impl State {
             return refused(format!("no member of the cluster is in region {region}"), next);
         }
         Ok(founders)
+    }
+
+    /// Chooses the founders that vote. Errors: none of them may.
+    fn first_voters(
+        &self,
+        region: &RegionName,
+        founders: &BTreeSet<AgentId>,
+    ) -> Result<BTreeMap<AgentId, Member>, Rejection> {
+        let may_vote = |id: &AgentId| founders.contains(id);
+        let members = || self.data.membership.members.iter().filter(|(id, _)| may_vote(id));
+        let votes = RegionGroup::votes_among(members().count());
+        if votes == 0 {
+            let next = "add \"voter\" to node.roles of an agent there, and restart it";
+            return refused(format!("no agent in region {region} may vote"), next);
+        }
+        Ok(members().take(votes).map(|(id, member)| (*id, member.clone())).collect())
     }
 
     /// Returns the names of those agents that are members.
