@@ -81,6 +81,7 @@ const NEEDS: [(&str, Need); 119] = {
         ("DnsService/PreviewAnswer", May(Read)),
         ("DnsService/DumpAnswers", May(Read)),
         ("DnsService/CheckPropagation", May(Read)),
+        ("DnsService/WaitApplied", May(Read)),
         ("DrillService/ListDrills", May(Read)),
         ("DrillService/GetDrillRun", May(Read)),
         ("DrillService/StartDrill", Change(Order, "drill", &[2])),

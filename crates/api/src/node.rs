@@ -139,11 +139,63 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn silent_after(&self) -> Duration;
     /// What DNS answers from here. Errors: why it answers SERVFAIL to every question.
     fn served(&self) -> Result<Arc<Answers>, String>;
+    /// What knows the lanes of DNS, here and on other agents; `None` on a node without peers.
+    fn answering(&self) -> Option<Arc<dyn Answering>> {
+        None
+    }
     /// Where an address is, as this node's DNS server knows; `None` without a database.
     fn place(&self, address: IpAddr) -> Option<Place> {
         let _ = address;
         None
     }
+}
+
+/// A log index that DNS is to answer from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Awaited {
+    /// The name of the group; `None` for the group that serves the request.
+    pub group: Option<String>,
+    /// The index in its log.
+    pub index: u64,
+    /// Whether all agents are meant, or this one.
+    pub all: bool,
+    /// How long agents wait for the index.
+    pub wait: Duration,
+    /// How long everything may take.
+    pub within: Duration,
+}
+
+/// How far the DNS of an agent is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DnsProgress {
+    /// It answers from this index, which is the awaited one or a later one.
+    Reached(u64),
+    /// It answers from this earlier index, or has no answers of the group.
+    Behind(Option<u64>),
+    /// The agent serves no DNS.
+    NoDns,
+    /// The agent did not tell, for this reason.
+    Unknown(String),
+}
+
+/// An agent, and how far its DNS is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AgentProgress {
+    /// Its name.
+    pub name: String,
+    /// Its region.
+    pub region: String,
+    /// How far it is.
+    pub progress: DnsProgress,
+}
+
+/// Knows what the lanes of DNS answer from.
+#[async_trait]
+pub trait Answering: Send + Sync + 'static {
+    /// Waits until the agents answer from an index, or the wait is over; `None` if there is no such group.
+    async fn wait(&self, awaited: Awaited) -> Option<Vec<AgentProgress>>;
+    /// A sentence for each region group whose answers here may be old.
+    fn problems(&self) -> Vec<String>;
 }
 
 /// Why beats did not reach whoever leads.

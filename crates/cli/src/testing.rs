@@ -102,6 +102,7 @@ answer_some! {
     DnsService for OneName;
     dump_answers: DumpAnswersRequest => DumpAnswersResponse,
     check_propagation: CheckPropagationRequest => CheckPropagationResponse,
+    wait_applied: WaitAppliedRequest => WaitAppliedResponse,
     {
         async fn preview_answer(
             &self,

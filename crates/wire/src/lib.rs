@@ -19,6 +19,7 @@ pub mod codec;
 pub mod convert;
 pub mod door;
 pub mod error;
+pub mod feed;
 mod hook_request;
 pub mod lookup;
 pub mod offline_key;

@@ -324,6 +324,7 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
         authorities: authorities.map(|one| one.info(None)).collect(),
         disk_problem: facts.disk_problem().unwrap_or_default(),
         audit_alteration: facts.audit_alteration().unwrap_or_default(),
+        lane_problems: facts.answering().map(|lanes| lanes.problems()).unwrap_or_default(),
         checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),
         started_at_ms: identity.started_at.0,
         anchors: Some(identity.anchors),

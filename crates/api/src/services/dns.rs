@@ -15,7 +15,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::dns_service_server::DnsService;
 use tonic::{Request, Response, Status};
 
-use super::{client_of, named, page_size, propagation};
+use super::{applied, client_of, named, page_size, propagation};
 use crate::caller::Call;
 use crate::context::{Context, at};
 use crate::refusal::Refusal;
@@ -102,6 +102,13 @@ impl DnsService for Dns {
         let call = Call::of(request)?;
         let response = propagation::check(&self.0, &call.body).await?;
         Ok(at(response.index, response))
+    }
+
+    async fn wait_applied(
+        &self,
+        request: Request<pb::WaitAppliedRequest>,
+    ) -> Result<Response<pb::WaitAppliedResponse>, Status> {
+        Ok(Response::new(applied::wait(&self.0, Call::of(request)?).await?))
     }
 }
 

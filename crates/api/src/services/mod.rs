@@ -1,6 +1,7 @@
 //! The services, one per file.
 
 mod alerts;
+mod applied;
 mod audit;
 mod authorization;
 mod backup;

@@ -150,6 +150,7 @@ CredentialService/CancelJoinToken   .      .         .        .        .        
 DnsService/PreviewAnswer            x      x         x        x        x          x       x       x     x        x
 DnsService/DumpAnswers              x      x         x        x        x          x       x       x     x        x
 DnsService/CheckPropagation         x      x         x        x        x          x       x       x     x        x
+DnsService/WaitApplied              x      x         x        x        x          x       x       x     x        x
 DrillService/ListDrills             x      x         x        x        x          x       x       x     x        x
 DrillService/GetDrillRun            x      x         x        x        x          x       x       x     x        x
 DrillService/StartDrill             .      .         .        x        x          .       x       x     .        x

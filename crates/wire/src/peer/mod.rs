@@ -100,6 +100,10 @@ kinds! {
     DrillLease = 260 "drill_lease";
     /// Asks an agent to look up a name at its own DNS listener.
     OwnLookup = 261 "own_lookup";
+    /// Asks for the answers of a region group, and waits for newer ones.
+    Lane = 425 "lane";
+    /// Asks an agent to reply when its DNS answers from a log index.
+    Applied = 426 "applied";
 }
 
 /// A message from one agent to another.

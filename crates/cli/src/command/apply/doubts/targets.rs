@@ -125,6 +125,7 @@ mod tests {
         DnsService for Refusing;
         dump_answers: DumpAnswersRequest => DumpAnswersResponse,
         check_propagation: CheckPropagationRequest => CheckPropagationResponse,
+        wait_applied: WaitAppliedRequest => WaitAppliedResponse,
         preview_answer: PreviewAnswerRequest => PreviewAnswerResponse,
         {}
     }
