@@ -244,6 +244,7 @@ impl RunningAgent {
         agent.begin_duties(cast, id);
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
+        crate::placing::begin(&agent.tasks, &agent.group, config);
         agent.begin_forming(config);
         agent.enter(&config.node.region);
         Ok(agent)
@@ -267,16 +268,14 @@ impl RunningAgent {
         }
     }
 
-    /// Forms the cluster, if this agent is its first member and is new. Every first member has to run before it
+    /// Forms the cluster, if this agent is its first voter and is new. Every first voter has to run before it
     /// succeeds, so it goes on in the background.
     fn begin_forming(&self, config: &AgentConfig) {
-        let first =
-            config.cluster.members.first().is_some_and(|member| member.id == config.node.id);
-        if !first {
+        let voters = config.cluster.members.iter().filter(|member| member.votes);
+        let members: Arc<Vec<Member>> = Arc::new(voters.map(member_of).collect());
+        if members.first().is_none_or(|first| first.id != config.node.id) {
             return;
         }
-        let members: Arc<Vec<Member>> =
-            Arc::new(config.cluster.members.iter().map(member_of).collect());
         let (group, token) = (self.group.clone(), self.tasks.cancel_token());
         self.tasks.supervise("form", move || form(group.clone(), members.clone(), token.clone()));
     }
@@ -293,7 +292,8 @@ impl RunningAgent {
             sequence: Arc::default(),
         });
         let (probing, token) = (cast.probing.clone(), self.tasks.cancel_token());
-        self.tasks.supervise("probe", move || probing.clone().run(token.clone()));
+        let probes = config.node.roles.prober;
+        self.tasks.supervise("probe", move || probing.clone().run(probes, token.clone()));
         let token = self.tasks.cancel_token();
         self.tasks.supervise("report", move || reporter.clone().run(token.clone()));
     }
@@ -431,7 +431,7 @@ fn scheduler_config(config: &AgentConfig) -> SchedulerConfig {
     }
 }
 
-fn member_of(member: &InitialMember) -> Member {
+pub(crate) fn member_of(member: &InitialMember) -> Member {
     Member {
         id: member.id,
         name: member.name.to_string(),
@@ -470,6 +470,8 @@ pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfi
         election_min: config.raft.election_min,
         election_max: config.raft.election_max,
     };
+    group.shortest_heartbeat = (!config.raft.is_set).then_some(config.raft.heartbeat);
+    group.may_vote = config.node.roles.voter;
     group.snapshot_every = config.raft.snapshot_every;
     group.opens_when_told = true;
     // Members that lag by less than a fifth of the way to the next snapshot catch up from the log.

@@ -46,6 +46,7 @@ mod onlooker;
 mod outlook;
 mod pages;
 mod peers;
+mod placing;
 mod privileges;
 mod probe_once;
 mod probing;

@@ -53,8 +53,11 @@ impl Probing {
         }
     }
 
-    /// Probes what the view declares, until cancelled.
-    pub(crate) async fn run(self: Arc<Self>, cancel: CancellationToken) {
+    /// Probes what the view declares, until cancelled. An agent without the role only looks whether it is cut off.
+    pub(crate) async fn run(self: Arc<Self>, probes: bool, cancel: CancellationToken) {
+        if !probes {
+            return self.outlook.run(cancel).await;
+        }
         let scheduler = Scheduler::new(
             self.config,
             self.agent.clone(),

@@ -103,7 +103,7 @@ pub enum AgentError {
     #[error("{0}")]
     Unreadable(String),
     /// The group is to be started anew on its directory.
-    #[error("the group is started anew, as was ordered")]
+    #[error("the group is started anew")]
     Renewed,
     /// A listener ended by itself.
     #[error("{0}")]

@@ -90,6 +90,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// The latest opinions on a service, as far as this node has them; `None` if it knows no such service.
     fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory>;
 
+    /// The timers of this node, and its round trips to the others.
+    fn pace(&self) -> Option<holdfast_consensus::GroupPace> {
+        None
+    }
+
     /// The applied index and the hash of the state at it. Hashes everything, so it is asked for on purpose.
     fn state_hash(&self) -> (u64, Hash);
 

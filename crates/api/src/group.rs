@@ -136,6 +136,10 @@ impl Consensus for Group {
         Self::opinion_history(self, service)
     }
 
+    fn pace(&self) -> Option<holdfast_consensus::GroupPace> {
+        Some(Self::pace(self))
+    }
+
     fn state_hash(&self) -> (u64, Hash) {
         let (index, hash, _) = Self::state_hash(self);
         (index, hash)

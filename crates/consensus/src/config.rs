@@ -78,13 +78,6 @@ impl Timings {
         }
     }
 
-    /// For members whose slowest round trip is `rtt`: heartbeats at least 2 round trips apart, elections at least 10.
-    pub fn for_round_trip(rtt: Duration) -> Self {
-        let heartbeat = (rtt * 2).max(Self::REGION.heartbeat);
-        let election_min = (rtt * 10).max(Self::REGION.election_min);
-        Self { heartbeat, election_min, election_max: election_min * 2 }
-    }
-
     /// These, or slower ones for a disk that takes so long to make a write durable: both ends of an election store a vote, and
     /// nobody else may stand meanwhile.
     #[must_use]
@@ -117,6 +110,10 @@ pub struct GroupConfig {
     pub storage: Storage,
     /// How fast it is.
     pub timings: Timings,
+    /// If set, the timings follow the [round trip](crate::Group::keep_pace), and no heartbeat is shorter than this.
+    pub shortest_heartbeat: Option<Duration>,
+    /// Whether this agent accepts a vote.
+    pub may_vote: bool,
     /// Entries between snapshots.
     pub snapshot_every: u64,
     /// Entries below the snapshot that the log keeps for members that lag.
@@ -142,6 +139,8 @@ impl GroupConfig {
             listens: None,
             storage,
             timings: Timings::REGION,
+            shortest_heartbeat: None,
+            may_vote: true,
             snapshot_every: 10_000,
             keep_entries: 2_000,
             peers: Vec::new(),

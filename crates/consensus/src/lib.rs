@@ -47,7 +47,9 @@ pub use error::{
 };
 pub use files::replace_file;
 pub use founding::Founding;
-pub use group::{Group, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace};
+pub use group::{
+    Group, GroupPace, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace,
+};
 pub use groups::Groups;
 pub use identity::Rules;
 pub use log_store::{Damage, DiskTrouble, Fatal, MemoryDisk, SyncPolicy};

@@ -53,6 +53,23 @@ pub(crate) fn status(group: &str, status: &crate::GroupStatus) {
     set(IS_LEADER, f64::from(u8::from(status.role == crate::RaftRole::Leader)));
 }
 
+/// Gauge: the round trip to the slowest member.
+const ROUND_TRIP: &str = "holdfast_raft_round_trip_seconds";
+/// Gauge: the heartbeat in force.
+const HEARTBEAT: &str = "holdfast_raft_heartbeat_seconds";
+/// Gauge: how far this agent's clock is ahead of the members' clocks.
+const CLOCK_OFFSET: &str = "holdfast_clock_offset_seconds";
+
+#[allow(clippy::cast_precision_loss, reason = "a gauge is a float; offsets stay far below 2^52")]
+pub(crate) fn pace(group: &str, pace: &crate::GroupPace) {
+    let set = |name: &'static str, value: f64| {
+        metrics::gauge!(name, "group" => group.to_owned()).set(value);
+    };
+    set(ROUND_TRIP, pace.round_trips.values().max().map_or(0.0, Duration::as_secs_f64));
+    set(HEARTBEAT, pace.timings.heartbeat.as_secs_f64());
+    set(CLOCK_OFFSET, pace.clock_offset_ms as f64 / 1000.0);
+}
+
 /// [`COMMIT_DURATION`] of a group.
 pub(crate) fn commit_duration(group: &str) -> Histogram {
     metrics::histogram!(COMMIT_DURATION, "group" => group.to_owned())
@@ -79,6 +96,13 @@ pub fn describe_metrics() {
         COMMIT_DURATION,
         Unit::Seconds,
         "From proposal at the leader to its outcome"
+    );
+    describe_gauge!(ROUND_TRIP, Unit::Seconds, "The round trip to the slowest member");
+    describe_gauge!(HEARTBEAT, Unit::Seconds, "The heartbeat in force");
+    describe_gauge!(
+        CLOCK_OFFSET,
+        Unit::Seconds,
+        "How far this agent's clock is ahead of the members' clocks"
     );
     describe_counter!(REFUSED, "Peer messages that were refused, by reason");
 }

@@ -19,6 +19,7 @@ pub mod mistakes;
 mod offline;
 mod propagation;
 mod raw;
+mod roles;
 pub mod saved;
 mod series;
 mod shared;
@@ -30,6 +31,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_core::placement::Placed;
+use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentId, AgentName, GroupId, RegionName};
 use holdfast_dns::{GeoConfig, QueryLogConfig};
 
@@ -44,6 +47,7 @@ pub use dns::DnsGuard;
 pub use duration::{format_duration, parse_duration};
 pub use hooks::{HookCommand, HookCommands};
 pub use key_command::KeyCommand;
+pub use roles::misplaced;
 pub use series::SeriesLimits;
 pub use shared::SharedConfig;
 pub use variables::ConfigVariable;
@@ -100,6 +104,8 @@ pub struct Node {
     pub name: AgentName,
     /// Where it is.
     pub region: RegionName,
+    /// What it does.
+    pub roles: AgentRoles,
     /// Where it keeps its data.
     pub data_dir: PathBuf,
     /// Where it writes status pages, if it does.
@@ -138,6 +144,8 @@ pub struct InitialMember {
     pub peer: SocketAddr,
     /// Where clients reach it.
     pub api: SocketAddr,
+    /// Whether it begins as a voter; else as a learner.
+    pub votes: bool,
 }
 
 /// The cluster an agent belongs to.
@@ -154,6 +162,16 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Where the first members are, and which of them vote.
+    pub fn placement(&self) -> Vec<Placed> {
+        let placed = |one: &InitialMember| Placed {
+            region: one.region.clone(),
+            votes: one.votes,
+            probes: true,
+        };
+        self.members.iter().map(placed).collect()
+    }
+
     /// Whether an agent is among the first members.
     pub fn begins_with(&self, id: AgentId) -> bool {
         self.members.iter().any(|member| member.id == id)
@@ -169,6 +187,8 @@ pub struct Raft {
     pub election_min: Duration,
     /// The longest election timeout; also the leader's lease.
     pub election_max: Duration,
+    /// Whether the file sets a timer. If not, these are the shortest, and the round trip may lengthen them.
+    pub is_set: bool,
     /// Entries between snapshots.
     pub snapshot_every: u64,
 }

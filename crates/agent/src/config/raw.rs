@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_core::resource::check_url;
+use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentId, GroupId};
 use holdfast_dns::{GeoConfig, QueryLogConfig};
 use holdfast_probe::{AddressPolicy, Cidr, CidrError};
@@ -70,6 +71,7 @@ struct RawNode {
     name: String,
     id: Option<u64>,
     region: Option<String>,
+    roles: Option<Vec<String>>,
     data_dir: PathBuf,
     pages_dir: Option<PathBuf>,
     user: Option<String>,
@@ -103,6 +105,7 @@ struct RawMember {
     region: String,
     peer: String,
     api: String,
+    votes: Option<bool>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -285,6 +288,7 @@ impl Raw {
             tls,
         };
         sockets::check(&config.listen, config.dns.tls.as_ref())?;
+        super::roles::check(&config)?;
         Ok(config)
     }
 }
@@ -341,7 +345,18 @@ impl RawNode {
         }
         let data_dir = base.join(self.data_dir);
         let pages_dir = self.pages_dir.map(|path| base.join(path));
-        Ok(Node { id, name, region, data_dir, pages_dir, user: self.user, group: self.group })
+        let roles = self.roles.map(|names| AgentRoles::from_names(&names)).transpose();
+        let roles = roles.map_err(|why| problem("node.roles", why))?.unwrap_or_default();
+        Ok(Node {
+            id,
+            name,
+            region,
+            roles,
+            data_dir,
+            pages_dir,
+            user: self.user,
+            group: self.group,
+        })
     }
 }
 
@@ -392,6 +407,7 @@ impl RawCluster {
                 region: raw.region.parse().map_err(|e| problem(&key, e))?,
                 peer,
                 api: socket(&format!("{key}.api"), &raw.api)?,
+                votes: raw.votes.unwrap_or(true),
             });
         }
         let manual = self.manual.map(manual).transpose()?;
@@ -447,7 +463,9 @@ impl RawRaft {
         if snapshot_every < 100 {
             return Err(problem("raft.snapshot_every", "must be at least 100 entries"));
         }
-        Ok(Raft { heartbeat, election_min: min, election_max: max, snapshot_every })
+        let is_set =
+            self.heartbeat.or(self.election_timeout_min).or(self.election_timeout_max).is_some();
+        Ok(Raft { heartbeat, election_min: min, election_max: max, is_set, snapshot_every })
     }
 }
 

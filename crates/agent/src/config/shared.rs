@@ -25,10 +25,11 @@ const SHARED: [&str; 14] = [
     "listen",
 ];
 /// Keys that a join writes itself, or that the new agent does not need.
-const OWN: [&str; 10] = [
+const OWN: [&str; 11] = [
     "node.name",
     "node.id",
     "node.region",
+    "node.roles",
     "node.data_dir",
     "cluster.id",
     "cluster.members",

@@ -31,7 +31,9 @@ pub(crate) struct Leases(pub(crate) Context);
 
 /// Checks that a lease outlasts a change of the leader, by this agent's timings. Errors: each election would stop the writer.
 pub(super) fn check_lease(context: &Context, service: &Service) -> Result<(), Refusal> {
-    let election = context.deps.election_timeout;
+    let measured = context.deps.agreement.pace().filter(|pace| pace.measured);
+    let measured = measured.map(|pace| pace.timings.heartbeat * 6).unwrap_or_default();
+    let election = context.deps.election_timeout.max(measured);
     let (least, rules) = (shortest_lease(election), service.failover.exclusive.as_ref());
     let Some(rules) = rules.filter(|rules| rules.lease < least) else { return Ok(()) };
     let problem = format!(

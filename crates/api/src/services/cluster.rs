@@ -250,12 +250,18 @@ fn page(context: &Context, overview: &GroupOverview, view: &Arc<View>) -> pb::Ge
         }
         Health::Halted { reason, .. } => reason,
     };
+    let pace = context.deps.agreement.pace();
+    let member = |one: &GroupMember| {
+        let round_trip = pace.as_ref().and_then(|pace| pace.round_trips.get(&one.id));
+        let round_trip_us = round_trip.and_then(|took| u64::try_from(took.as_micros()).ok());
+        pb::Member { round_trip_us, ..member(one, overview, view) }
+    };
     pb::GetClusterResponse {
         cluster: context.deps.facts.identity().cluster,
         group: overview.group.0,
         generation: overview.generation,
         node: Some(node(context, overview)),
-        members: overview.members.iter().map(|m| member(m, overview, view)).collect(),
+        members: overview.members.iter().map(member).collect(),
         leader: overview.leader.map_or(0, |id| id.0),
         term: overview.term,
         quorum: overview.quorum,
@@ -278,6 +284,12 @@ fn page(context: &Context, overview: &GroupOverview, view: &Arc<View>) -> pb::Ge
         requested_change: overview.requested.as_ref().map(MembershipChange::to_proto),
         joint: overview.joint,
         settings: Some(view.settings.to_proto()),
+        timers: pace.as_ref().map(|pace| pb::RaftTimers {
+            heartbeat_ms: millis(pace.timings.heartbeat),
+            election_min_ms: millis(pace.timings.election_min),
+            election_max_ms: millis(pace.timings.election_max),
+            measured: pace.measured,
+        }),
     }
 }
 
@@ -348,6 +360,7 @@ fn task(task: Task) -> pb::Task {
 
 fn member(member: &GroupMember, overview: &GroupOverview, view: &View) -> pb::Member {
     let agent = view.agents.get(&member.id);
+    let roles = view.roles.get(&member.id).map(|roles| roles.names()).unwrap_or_default();
     pb::Member {
         id: member.id.0,
         name: member.name.clone(),
@@ -359,5 +372,7 @@ fn member(member: &GroupMember, overview: &GroupOverview, view: &View) -> pb::Me
         matched_index: member.matched_index,
         last_heard_ms: member.last_heard.map(millis),
         observing: agent.is_some_and(|agent| agent.heard.is_some()),
+        roles: roles.into_iter().map(str::to_owned).collect(),
+        round_trip_us: None,
     }
 }

@@ -70,6 +70,7 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
         "id": config.node.id.0,
         "name": config.node.name.to_string(),
         "region": config.node.region.to_string(),
+        "roles": config.node.roles.names(),
         "data_dir": config.node.data_dir.display().to_string(),
         "plaintext": matches!(config.tls, Tls::Plaintext),
         "listen": {
@@ -80,11 +81,13 @@ pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
         },
         "members": config.cluster.members.iter().map(|member| member.name.to_string()).collect::<Vec<_>>(),
     });
-    let losses = placement::blind_after_any(
-        config.cluster.members.iter().map(|member| member.region.clone()),
-    );
+    let losses = placement::blind_at_first(&config.cluster.placement());
     let blind = (!losses.is_empty()).then(|| placement::warning(&losses));
-    session.out.page(&Page::line(data, text).warnings(blind))?;
+    session
+        .out
+        .page(&Page::line(data, text).warnings(
+            holdfast_agent::config::misplaced(&config.cluster).into_iter().chain(blind),
+        ))?;
     Ok(Exit::Success)
 }
 

@@ -391,6 +391,12 @@ pub(crate) struct IdentifyReply {
     /// Up to which entry the answering node has applied its log; absent of earlier versions.
     #[prost(uint64, optional, tag = "10")]
     pub(crate) applied: Option<u64>,
+    /// Whether the answering node lacks the role of a voter.
+    #[prost(bool, tag = "445")]
+    pub(crate) declines_vote: bool,
+    /// What its wall clock shows; absent of earlier versions.
+    #[prost(uint64, optional, tag = "446")]
+    pub(crate) clock_ms: Option<u64>,
 }
 
 impl IdentifyReply {

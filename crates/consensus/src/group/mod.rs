@@ -14,6 +14,7 @@ mod former;
 mod membership;
 mod mend;
 mod notes;
+mod pace;
 mod propose;
 mod recover;
 mod relay;
@@ -63,6 +64,7 @@ use crate::state_machine::StateMachine;
 use crate::types::Types;
 pub(crate) use clock::Stamper;
 pub(crate) use mend::perform;
+pub use pace::GroupPace;
 use propose::Proposer;
 pub use recover::{LogEnd, RecoveryOrder};
 pub use restore::RestorePlace;
@@ -91,6 +93,8 @@ struct Inner {
     _status_sender: watch::Sender<GroupStatus>,
     heard: Arc<Heard>,
     denials: Denials,
+    /// The latest round trips to the other members.
+    samples: pace::Samples,
     /// The views that other members gave while this member did not hear the leader.
     relayed: watch::Sender<Arc<View>>,
     /// The state behind these views.

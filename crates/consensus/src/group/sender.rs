@@ -111,6 +111,9 @@ fn check_forwarded(
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
+        Command::DeclareRoles { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} declares the roles of agent {agent}; every agent declares its own"
+        ))),
         Command::ReportBackup { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports a backup of agent {agent}; every agent reports its own"
         ))),
@@ -134,6 +137,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::DeclareRoles { .. }
                     | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
                     | Command::ReportBackup { .. }

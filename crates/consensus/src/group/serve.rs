@@ -297,6 +297,8 @@ impl Group {
         let mut reply = reply.running(self.0.boot, twin);
         reply.former = self.0.machine.is_former(message.from);
         reply.applied = Some(self.0.machine.progress().borrow().applied);
+        reply.declines_vote = !self.0.config.may_vote;
+        reply.clock_ms = Some(self.0.link.clocks.own().0);
         encode(&reply.standing(self.log_end(), self.has_stopped_for_good())).into()
     }
 

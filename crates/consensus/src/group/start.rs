@@ -98,7 +98,7 @@ impl Group {
         let started = match io.load() {
             Ok(stored) => {
                 config.storage.keep_room().await;
-                config.timings = timings_on(&*io, config.timings).await;
+                config.timings = timings_on(&*io, config.paced()).await;
                 Self::start_on((io.clone(), stored), config, seams, &machine).await
             }
             Err(error) => Err(log_error(&config, error)),
@@ -350,6 +350,7 @@ impl Parts {
             _status_sender: sender,
             heard,
             denials: Denials::default(),
+            samples: super::pace::Samples::default(),
             relayed,
             copied,
             steady,

@@ -19,6 +19,7 @@
 //! [`configured`] holds the rule of logic version 1, which counts silent observers as well.
 
 mod configured;
+mod stand_ins;
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
@@ -32,6 +33,7 @@ use crate::sample::{Abstention, Failure};
 use crate::spec::{Quorum, RegionRule};
 use crate::time::Timestamp;
 pub use configured::tally as tally_of_configured;
+pub use stand_ins::tally_with_stand_ins;
 
 /// The group's judgement on an endpoint.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -266,6 +266,7 @@ impl Ask {
             | C::Attest(_)
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }
+            | C::DeclareRoles { .. }
             | C::RecordPlan { .. }
             | C::RecordSeen { .. }
             | C::RecordEvents { term: Some(_), .. }

@@ -364,6 +364,13 @@ pub enum Command {
         /// `true` withdraws the acknowledgement.
         withdraw: bool,
     },
+    /// Records the roles that an agent's configuration gives it.
+    DeclareRoles {
+        /// Agent that speaks of itself.
+        agent: AgentId,
+        /// Its roles.
+        roles: crate::roles::AgentRoles,
+    },
     /// Records the conditions that only an agent itself knows, such as its clock.
     ReportConditions {
         /// Agent that reports.
@@ -616,6 +623,7 @@ impl Command {
             Self::RaiseLogicVersion { .. } => "raise_logic_version",
             Self::RecoverGroup { .. } => "recover_group",
             Self::AcknowledgeAlert { .. } => "acknowledge_alert",
+            Self::DeclareRoles { .. } => "declare_roles",
             Self::ReportConditions { .. } => "report_conditions",
             Self::ChangeOutbox { .. } => "change_outbox",
             Self::RecordPlan { .. } => "record_plan",

@@ -86,6 +86,7 @@ impl Command {
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }
+            | Self::DeclareRoles { .. }
             | Self::RecordEvents { .. }
             | Self::ReplaySpool(_)
             | Self::ReportBackup { .. }

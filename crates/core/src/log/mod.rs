@@ -20,6 +20,7 @@ pub mod regions;
 pub mod restoration;
 pub mod retention;
 pub mod revision;
+pub mod roles;
 pub mod run;
 pub mod sealing;
 pub mod spool;

@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::id::{AgentId, RegionName};
+use crate::id::RegionName;
 use crate::observation::ObserverState;
 use crate::quorum::{self, Verdict, Voice};
 use crate::spec::Quorum;
@@ -32,32 +32,45 @@ impl fmt::Display for Loss {
     }
 }
 
+/// An agent, as far as its placement matters.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Placed {
+    /// Region of the agent.
+    pub region: RegionName,
+    /// `true` if the agent is a voter of the group.
+    pub votes: bool,
+    /// `true` if the agent probes.
+    pub probes: bool,
+}
+
 /// Returns the losses after which a failure could not be decided, the smallest first.
 ///
-/// A region is left out if the loss of one of its agents is enough, or if it has all agents. Each
-/// agent is given as its region, and whether it votes. `logic_version` is the one in force.
-pub fn blind_after(rule: &Quorum, agents: &[(RegionName, bool)], logic_version: u32) -> Vec<Loss> {
-    let voters = agents.iter().filter(|(_, votes)| *votes).count();
+/// A region is left out if the loss of one of its agents is enough, or if it has all agents.
+/// `logic_version` is the one in force.
+pub fn blind_after(rule: &Quorum, agents: &[Placed], logic_version: u32) -> Vec<Loss> {
+    let voters = agents.iter().filter(|one| one.votes).count();
+    let idle = agents.iter().filter(|one| one.votes && !one.probes).count();
     let decided = |lost: &dyn Fn(usize, &RegionName) -> bool| {
-        let voices = agents.iter().enumerate().map(|(place, (region, votes))| {
-            let gone = lost(place, region);
+        let all = || agents.iter().enumerate().map(|(place, one)| (one, lost(place, &one.region)));
+        let voices = all().filter(|(one, _)| one.probes).map(|(one, gone)| {
             let state = if gone { ObserverState::Unknown } else { ObserverState::Down };
-            Voice { region, votes: *votes, state }
+            Voice { region: &one.region, votes: one.votes, state }
         });
-        let voters = u32::try_from(voters).unwrap_or(u32::MAX);
         let tally = match logic_version < HEARD_DECIDE {
             true => quorum::tally_of_configured(rule, voices),
-            false => quorum::tally(rule, voters, voices),
+            false => quorum::tally_with_stand_ins(rule, (voters, idle), voices),
         };
-        tally.result == Some(Verdict::Down)
+        // Stand-ins give opinions, and no quorum for the log.
+        let left = all().filter(|(one, gone)| one.votes && !gone).count();
+        tally.result == Some(Verdict::Down) && (idle == 0 || left * 2 > voters)
     };
     let mut losses = BTreeSet::new();
-    for (place, (region, _)) in agents.iter().enumerate() {
+    for (place, one) in agents.iter().enumerate() {
         if !decided(&|other, _| other == place) {
-            losses.insert(Loss::Agent(region.clone()));
+            losses.insert(Loss::Agent(one.region.clone()));
         }
     }
-    let regions: BTreeSet<&RegionName> = agents.iter().map(|(region, _)| region).collect();
+    let regions: BTreeSet<&RegionName> = agents.iter().map(|one| &one.region).collect();
     for region in &regions {
         let alone = regions.len() == 1 || losses.contains(&Loss::Agent((*region).clone()));
         if !alone && !decided(&|_, other| other == *region) {
@@ -70,11 +83,28 @@ pub fn blind_after(rule: &Quorum, agents: &[(RegionName, bool)], logic_version: 
 /// Returns the agents of a view in the form for [`blind_after`].
 ///
 /// Until Raft's log has named the voters, every observer counts as one.
-pub fn agents_of(view: &View) -> Vec<(RegionName, bool)> {
-    let agents: &BTreeMap<AgentId, _> = &view.agents;
-    let observers = agents.values().filter(|agent| agent.observer);
+pub fn agents_of(view: &View) -> Vec<Placed> {
+    let known = view.agents.values().filter(|one| one.observer || !view.roles_of(one.id).prober);
     let votes = |id| view.voters.is_empty() || view.voters.contains(id);
-    observers.map(|agent| (agent.region.clone(), votes(&agent.id))).collect()
+    known
+        .map(|one| Placed {
+            region: one.region.clone(),
+            votes: votes(&one.id),
+            probes: one.observer,
+        })
+        .collect()
+}
+
+/// Returns the region that has more than half of the votes in a group of three regions or more,
+/// with its votes and all votes. A lone voter cannot be placed better.
+pub fn overweight(agents: &[Placed]) -> Option<(&RegionName, usize, usize)> {
+    let mut votes: BTreeMap<&RegionName, usize> = BTreeMap::new();
+    for one in agents {
+        *votes.entry(&one.region).or_default() += usize::from(one.votes);
+    }
+    let (regions, all) = (votes.len(), votes.values().sum::<usize>());
+    let (region, most) = votes.into_iter().max_by_key(|(_, votes)| *votes)?;
+    (regions >= 3 && all > 1 && most * 2 > all).then_some((region, most, all))
 }
 
 #[cfg(test)]
@@ -89,14 +119,32 @@ mod tests {
         blind_under(HEARD_DECIDE, rule, agents)
     }
 
+    /// An agent with a star does not probe.
+    fn placed(agents: &str) -> Vec<Placed> {
+        let one = |word: &str| Placed {
+            region: RegionName::new(word.trim_matches(['(', ')', '*'])).expect("a label"),
+            votes: !word.starts_with('('),
+            probes: !word.contains('*'),
+        };
+        agents.split_whitespace().map(one).collect()
+    }
+
+    #[test]
+    fn from_three_regions_on_none_has_most_votes() {
+        for (agents, is_over) in [
+            ("eu eu eu us ap", true),
+            ("eu eu us (ap)", true),
+            ("eu eu us ap", false),
+            ("eu (eu) (eu) (eu) us ap", false),
+            ("eu eu us", false),
+            ("eu (us) (ap)", false),
+        ] {
+            assert_eq!(overweight(&placed(agents)).is_some(), is_over, "{agents}");
+        }
+    }
+
     fn blind_under(version: u32, rule: RegionRule, agents: &str) -> alloc::string::String {
-        let agents: Vec<(RegionName, bool)> = agents
-            .split_whitespace()
-            .map(|word| {
-                let region = word.trim_matches(['(', ')']);
-                (RegionName::new(region).expect("a label"), !word.starts_with('('))
-            })
-            .collect();
+        let agents = placed(agents);
         let rule = Quorum { regions: rule, ..Quorum::default() };
         let losses: Vec<_> =
             blind_after(&rule, &agents, version).iter().map(Loss::to_string).collect();
@@ -126,6 +174,9 @@ mod tests {
             (RegionRule::All, "eu us ap", "an agent in ap, an agent in eu, an agent in us"),
             (RegionRule::AtLeast(2), "eu eu us", "an agent in us, region eu"),
             (RegionRule::AtLeast(2), "eu us ap", ""),
+            (RegionRule::Majority, "eu* us* ap* (eu) (us) (ap)", ""),
+            (RegionRule::Majority, "eu* eu* us* (eu) (us) (ap)", "region eu"),
+            (RegionRule::Majority, "eu us ap*", "an agent in eu, an agent in us"),
         ] {
             assert_eq!(blind(rule, agents), expected, "{rule:?} of {agents}");
         }

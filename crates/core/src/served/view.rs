@@ -295,6 +295,8 @@ pub struct View {
     pub pending: Arc<BTreeMap<RequestId, Pending>>,
     /// Admitted agents by id.
     pub agents: Arc<BTreeMap<AgentId, Agent>>,
+    /// Roles of the agents that do not have all.
+    pub roles: Arc<BTreeMap<AgentId, crate::roles::AgentRoles>>,
     /// Ids of the group's members.
     pub members: Arc<BTreeSet<AgentId>>,
     /// Ids of the group's voters.
@@ -358,6 +360,11 @@ pub struct View {
 }
 
 impl View {
+    /// Returns the roles of an agent: all, until it has declared others.
+    pub fn roles_of(&self, agent: AgentId) -> crate::roles::AgentRoles {
+        self.roles.get(&agent).copied().unwrap_or_default()
+    }
+
     /// Returns the declaration of an objective.
     pub fn slo(&self, name: &ResourceName) -> Option<&Slo> {
         Slo::named(&self.resources, name)

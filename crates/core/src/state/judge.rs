@@ -159,7 +159,9 @@ impl<'a> Observers<'a> {
             return quorum::tally_of_configured(&spec.quorum, voices);
         }
         let voters = if self.voters.is_empty() { observers().count() } else { self.voters.len() };
-        quorum::tally(&spec.quorum, u32::try_from(voters).unwrap_or(u32::MAX), voices)
+        let is_idle = |id: &&AgentId| self.agents.get(*id).is_some_and(AgentState::declines_probes);
+        let idle = self.voters.iter().filter(is_idle).count();
+        quorum::tally_with_stand_ins(&spec.quorum, (voters, idle), voices)
     }
 }
 

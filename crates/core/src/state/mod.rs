@@ -464,6 +464,7 @@ impl State {
             Command::AcknowledgeAlert { key, comment, withdraw } => {
                 self.acknowledge_alert(work, key, (comment, *withdraw))
             }
+            Command::DeclareRoles { agent, roles } => self.declare_roles(work, *agent, *roles),
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
             Command::ChangeOutbox { to, change } => self.change_outbox(work, to, change),
             Command::RecordPlan { term, key, plan } => self.record_plan(work, *term, (key, plan)),

@@ -173,6 +173,7 @@ impl Published {
         answers.tsig_keys = data.tsig_keys.clone();
         answers.owners = data.ownership.owners.clone();
         let agents = || data.agents.iter().map(|(id, a)| (*id, a.agent.clone())).collect();
+        let roles = || data.agents.iter().filter_map(|(id, a)| Some((*id, a.roles?))).collect();
         let overrides = || data.overrides.clone();
         let joined = !self.view.members.iter().eq(data.membership.members.keys());
         let members = || data.membership.members.keys().copied().collect();
@@ -194,6 +195,7 @@ impl Published {
             revisions: data.revisions.clone(),
             owners: data.owners.clone(),
             pending: data.pending.clone(),
+            roles: renewed(&self.view.roles, self.agents, roles),
             agents: renewed(&self.view.agents, core::mem::take(&mut self.agents), agents),
             members: renewed(&self.view.members, joined, members),
             voters: renewed(&self.view.voters, revoted, || data.membership.voters.clone()),

@@ -187,12 +187,24 @@ pub struct AgentState {
     pub paged: Option<Target>,
     /// Last report of the agent about itself.
     pub conditions: Option<AgentConditions>,
+    /// Roles of the agent, unless it has all.
+    pub roles: Option<crate::roles::AgentRoles>,
 }
 
 impl AgentState {
-    /// Returns `true` if the agent is an observer that reported before, and is not heard now.
+    /// Returns `true` if the agent reported before, and is not heard now.
     pub fn fell_silent(&self) -> bool {
-        self.agent.observer && self.agent.heard.is_none() && self.boot.is_some()
+        self.reports() && self.agent.heard.is_none() && self.boot.is_some()
+    }
+
+    /// Returns `true` if the agent sends reports; those of one that does not probe are empty.
+    pub(super) fn reports(&self) -> bool {
+        self.agent.observer || self.declines_probes()
+    }
+
+    /// Returns `true` if the agent's roles say that it does not probe.
+    pub(super) fn declines_probes(&self) -> bool {
+        self.roles.is_some_and(|roles| !roles.prober)
     }
 }
 

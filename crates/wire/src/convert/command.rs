@@ -240,6 +240,9 @@ fn to_kind(command: &Command) -> Kind {
             let (key, comment) = (key.to_string(), comment.clone());
             Kind::AcknowledgeAlert(pb::AcknowledgeAlert { key, comment, withdraw: *withdraw })
         }
+        Command::DeclareRoles { agent, roles } => {
+            Kind::DeclareRoles(pb::DeclareRoles { agent: agent.0, roles: Some(roles.to_proto()) })
+        }
         Command::ReportConditions { agent, reported } => {
             let reported = Some(reported.to_proto());
             Kind::ReportConditions(pb::ReportConditions { agent: agent.0, reported })
@@ -481,6 +484,9 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AcknowledgeAlert(pb::AcknowledgeAlert { key, comment, withdraw }) => {
             Ok(Command::AcknowledgeAlert { key: parse("key", &key)?, comment, withdraw })
         }
+        Kind::DeclareRoles(pb::DeclareRoles { agent, roles }) => {
+            Ok(Command::DeclareRoles { agent: AgentId(agent), roles: required("roles", roles)? })
+        }
         Kind::ReportConditions(pb::ReportConditions { agent, reported }) => {
             let reported = required("reported", reported)?;
             Ok(Command::ReportConditions { agent: AgentId(agent), reported })
@@ -573,6 +579,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::RaiseLogicVersion(_) => "raise_logic_version",
         Kind::RecoverGroup(_) => "recover_group",
         Kind::AcknowledgeAlert(_) => "acknowledge_alert",
+        Kind::DeclareRoles(_) => "declare_roles",
         Kind::ReportConditions(_) => "report_conditions",
         Kind::ChangeOutbox(_) => "change_outbox",
         Kind::RecordPlan(_) => "record_plan",

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_core::membership::{Former, Member, Membership, MembershipChange, Requested};
+use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentId, Timestamp};
 
 use super::Convert;
@@ -40,6 +41,18 @@ impl Convert for (AgentId, Member) {
             directory: u128::from_be_bytes(directory),
         };
         Ok((AgentId(proto.id), member))
+    }
+}
+
+impl Convert for AgentRoles {
+    type Proto = pb::AgentRoles;
+
+    fn to_proto(&self) -> pb::AgentRoles {
+        pb::AgentRoles { voter: self.voter, prober: self.prober, dns: self.dns }
+    }
+
+    fn from_proto(proto: pb::AgentRoles) -> Result<Self, DecodeError> {
+        Ok(Self { voter: proto.voter, prober: proto.prober, dns: proto.dns })
     }
 }
 

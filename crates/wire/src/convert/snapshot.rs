@@ -245,6 +245,7 @@ fn agent(state: &AgentState) -> pb::AgentState {
         sequence: state.sequence,
         paged: state.paged.as_ref().map(Convert::to_proto),
         conditions: state.conditions.as_ref().map(Convert::to_proto),
+        roles: state.roles.as_ref().map(Convert::to_proto),
     }
 }
 
@@ -259,7 +260,8 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
     let boot = proto.boot.map(BootId);
     let paged: Option<Target> = optional("paged", proto.paged)?;
     let conditions = optional("conditions", proto.conditions)?;
-    Ok((agent.id, AgentState { agent, boot, sequence: proto.sequence, paged, conditions }))
+    let (sequence, roles) = (proto.sequence, optional("roles", proto.roles)?);
+    Ok((agent.id, AgentState { agent, boot, sequence, paged, conditions, roles }))
 }
 
 fn deleted_zone((name, until): (&DnsName, &Timestamp)) -> pb::DeletedZone {

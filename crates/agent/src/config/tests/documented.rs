@@ -185,7 +185,10 @@ fn every_default_is_what_the_parser_gives_without_the_key() {
             table.remove(name);
         } else {
             let value = value_of(default).unwrap_or_else(|| panic!("{key}: what is {default:?}?"));
-            assert_eq!(with(key, value), without, "{key}: {default}");
+            // A timer that is set no longer follows the round trip.
+            let unset =
+                |it: AgentConfig| AgentConfig { raft: Raft { is_set: false, ..it.raft }, ..it };
+            assert_eq!(with(key, value).map(unset), without, "{key}: {default}");
             assert!(without.is_ok(), "{key}: {without:?}");
         }
     }

@@ -53,6 +53,7 @@ fn meant(base: &Path) -> AgentConfig {
         region: of(region),
         peer: of(peer),
         api: of(api),
+        votes: true,
     };
     let second = Duration::from_secs(1);
     AgentConfig {
@@ -62,6 +63,7 @@ fn meant(base: &Path) -> AgentConfig {
             id: AgentId(1),
             name: of("eu-1"),
             region: of("eu"),
+            roles: AgentRoles::ALL,
             data_dir: base.join("data"),
             pages_dir: None,
             user: Some("holdfast".to_owned()),
@@ -87,6 +89,7 @@ fn meant(base: &Path) -> AgentConfig {
             heartbeat: second / 10,
             election_min: second,
             election_max: second * 60,
+            is_set: true,
             snapshot_every: 1000,
         },
         tls: Tls::Mutual {

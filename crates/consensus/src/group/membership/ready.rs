@@ -27,8 +27,13 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// A member keeps up if it applies within this time what the leader has applied.
 const KEEPS_UP: Duration = Duration::from_secs(1);
 
-/// A member does not answer.
-struct Silent;
+/// Why a member is not ready, however long the leader waits.
+enum Unfit {
+    /// It does not answer.
+    Silent,
+    /// It lacks the role of a voter.
+    NoVoter,
+}
 
 impl Group {
     /// Checks that a member which is to vote or to lead keeps up. Errors: the refusal.
@@ -53,6 +58,11 @@ impl Group {
         // What else stands against the change, the state says in its own words.
         let Some(member) = machine.member(*id) else { return Ok(()) };
         let (problem, next_step) = match self.lag_of(&member_at(*id, &member), until).await {
+            // The state may not know its roles yet.
+            Err(Unfit::NoVoter) => {
+                let result = Err(Rejection::no_voter(*id));
+                return Err(Outcome { index: self.applied_here(), result });
+            }
             Ok(None) => return Ok(()),
             Ok(Some(lag)) => {
                 let entries = if lag == 1 { "entry" } else { "entries" };
@@ -61,7 +71,7 @@ impl Group {
                     "wait until it has caught up, then try again",
                 )
             }
-            Err(Silent) => (
+            Err(Unfit::Silent) => (
                 "does not answer the leader".to_owned(),
                 "start it or mend its network, then try again",
             ),
@@ -101,7 +111,7 @@ impl Group {
 
     /// How many entries the member is behind in the end; `None` once it keeps up, and where it does not say that. Errors:
     /// in the end it does not answer.
-    async fn lag_of(&self, peer: &PeerAddress, until: Instant) -> Result<Option<u64>, Silent> {
+    async fn lag_of(&self, peer: &PeerAddress, until: Instant) -> Result<Option<u64>, Unfit> {
         let begun = Instant::now();
         let until = (begun + PATIENCE).min(begun + until.saturating_duration_since(begun) / 2);
         loop {
@@ -112,6 +122,7 @@ impl Group {
                     Ok(applied) if applied.is_none_or(|applied| applied >= goal) => {
                         return Ok(None);
                     }
+                    Err(Unfit::NoVoter) => return Err(Unfit::NoVoter),
                     last if Instant::now() >= in_time => break last,
                     _ => tokio::time::sleep(IDENTIFY_PAUSE).await,
                 }
@@ -126,10 +137,13 @@ impl Group {
         self.0.machine.progress().borrow().applied
     }
 
-    /// Up to which entry the member has applied the log, where it says so. Errors: it does not answer.
-    async fn applied_by(&self, peer: &PeerAddress) -> Result<Option<u64>, Silent> {
+    /// Up to which entry the member has applied the log, where it says so. Errors: it is unfit.
+    async fn applied_by(&self, peer: &PeerAddress) -> Result<Option<u64>, Unfit> {
         let answer = self.0.link.ask(peer, IDENTIFY, Bytes::new(), IDENTIFY_TIMEOUT).await;
-        let answer = answer.map_err(|_| Silent)?;
-        Ok(decode::<IdentifyReply>("identity", &answer).ok().and_then(|reply| reply.applied))
+        let answer = answer.map_err(|_| Unfit::Silent)?;
+        match decode::<IdentifyReply>("identity", &answer) {
+            Ok(reply) if reply.declines_vote => Err(Unfit::NoVoter),
+            reply => Ok(reply.ok().and_then(|reply| reply.applied)),
+        }
     }
 }

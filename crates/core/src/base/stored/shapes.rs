@@ -148,7 +148,8 @@ const SHAPES: &[Shape] = shapes! {
     Agent { id name region observer heard }
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
-    AgentState { agent boot sequence paged conditions @9 }
+    AgentRoles { voter prober dns }
+    AgentState { agent boot sequence paged conditions @9 roles @15 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
         AuditAltered @14 SealingKeys@14 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
@@ -228,7 +229,8 @@ const SHAPES: &[Shape] = shapes! {
         ChangeCredentials @14
         ReportBackup @14 { agent report }
         Inherit @15
-        ChangeRegion @15 MoveZone @15 ]
+        ChangeRegion @15 MoveZone @15
+        DeclareRoles @15 { agent roles } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }

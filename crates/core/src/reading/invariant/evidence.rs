@@ -186,7 +186,7 @@ fn recount(
     for agent in view.agents.values().filter(|agent| agent.observer) {
         regions.entry(&agent.region).or_default().observers += 1;
     }
-    let (mut seen, mut voters) = (BTreeSet::new(), 0);
+    let (mut seen, mut voters, mut opinions) = (BTreeSet::new(), 0, 0);
     for opinion in evidence {
         let configured = view.agents.get(&opinion.agent).filter(|agent| agent.observer);
         if configured.is_none_or(|agent| agent.region != opinion.region) {
@@ -198,6 +198,7 @@ fn recount(
         voters += usize::from(
             opinion.state != ObserverState::Unknown && view.voters.contains(&opinion.agent),
         );
+        opinions += usize::from(opinion.state != ObserverState::Unknown);
         let region = regions.entry(&opinion.region).or_default();
         match opinion.state {
             ObserverState::Up => region.up += 1,
@@ -206,10 +207,22 @@ fn recount(
         }
     }
     let heard_decide = view.answers.logic_version >= HEARD_DECIDE;
-    if heard_decide && !view.voters.is_empty() && voters * 2 <= view.voters.len() {
+    if heard_decide && !view.voters.is_empty() && !is_majority(view, voters, opinions) {
         return Err("it is not a majority of the voters that has an opinion");
     }
     bears_out(status.spec.quorum, heard_decide, &regions, verdict)
+}
+
+/// Returns `true` if so many opinions, of which `voters` are those of voters, fill most seats.
+fn is_majority(view: &View, voters: usize, opinions: usize) -> bool {
+    let idle = view.voters.iter().filter(|id| !view.roles_of(**id).prober).count();
+    if idle == 0 {
+        return voters * 2 > view.voters.len();
+    }
+    let observers = view.agents.values().filter(|agent| agent.observer);
+    let learners = observers.filter(|agent| !view.voters.contains(&agent.id)).count();
+    let empty = idle.saturating_sub(learners);
+    opinions >= 2 && opinions.min(voters + idle) * 2 > view.voters.len() - empty
 }
 
 fn bears_out(

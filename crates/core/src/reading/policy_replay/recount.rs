@@ -7,9 +7,10 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::id::{AgentId, BootId, EndpointName, RegionName};
+use crate::id::{AgentId, BootId, EndpointName};
 use crate::observation::ObserverState;
 use crate::quorum::Verdict;
+use crate::roles::AgentRoles;
 use crate::spec::{Check, CheckKind, Service};
 use crate::state::{
     AgentState, CheckState, ObserverPanel, OpinionHistory, OpinionKey, OpinionState, ServiceState,
@@ -65,12 +66,18 @@ pub(super) fn write(service: &mut ServiceState, opinions: &Opinions, at: Timesta
 
 /// Makes these the observers and voters. Returns `true` if the observers changed.
 pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
-    let seated = |(id, region): (&AgentId, &RegionName)| {
+    let seated = |id: &AgentId| {
         let name = super::group::LABEL.parse().expect("a label");
-        let agent = Agent { id: *id, name, region: region.clone(), observer: true, heard: None };
-        (*id, AgentState { agent, boot: None, sequence: 0, paged: None, conditions: None })
+        // A voter that is no observer does not probe, and its region counts for nothing.
+        let known = panel.observers.get(id).cloned();
+        let observer = known.is_some();
+        let roles = (!observer).then_some(AgentRoles { prober: false, ..AgentRoles::ALL });
+        let region = known.unwrap_or_else(|| super::group::LABEL.parse().expect("a label"));
+        let agent = Agent { id: *id, name, region, observer, heard: None };
+        (*id, AgentState { agent, boot: None, sequence: 0, paged: None, conditions: None, roles })
     };
-    let agents: BTreeMap<AgentId, AgentState> = panel.observers.iter().map(seated).collect();
+    let everybody = panel.observers.keys().chain(&panel.voters);
+    let agents: BTreeMap<AgentId, AgentState> = everybody.map(seated).collect();
     data.membership.voters.clone_from(&panel.voters);
     let is_changed = data.agents != agents;
     data.agents = agents;

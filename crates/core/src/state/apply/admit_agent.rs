@@ -22,6 +22,7 @@ impl State {
         observer: bool,
     ) -> Result<Reply, Rejection> {
         let stored = self.data.agents.get(&id);
+        let observer = observer && !stored.is_some_and(AgentState::declines_probes);
         let same = stored.is_some_and(|s| {
             s.agent.name == *name && s.agent.region == *region && s.agent.observer == observer
         });
@@ -51,6 +52,7 @@ impl State {
             sequence: 0,
             paged: None,
             conditions: None,
+            roles: None,
         };
         self.data.unindexed().agents.entry(id).or_insert_with(fresh).agent = agent.clone();
         self.published.mark_agents();

@@ -12,6 +12,7 @@ mod change_sealing;
 mod change_settings;
 mod change_signing;
 mod clear_override;
+mod declare_roles;
 mod delete_service;
 mod delete_zone;
 mod deregister_endpoint;

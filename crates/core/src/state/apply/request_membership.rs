@@ -23,6 +23,7 @@ impl State {
             return Ok(Reply::Done);
         }
         self.check_no_drill(change)?;
+        self.check_may_vote(change)?;
         let requested = Requested {
             index: work.index,
             request_id: work.entry.request_id,
@@ -69,10 +70,10 @@ impl State {
         requested.take_if(|open| open.change == MembershipChange::TransferLeadership(leader));
     }
 
-    /// Returns `true` if the agent is an observer and is not heard.
+    /// Returns `true` if the agent sends reports and is not heard.
     pub(in crate::state) fn is_silent(&self, id: AgentId) -> bool {
         let known = self.data.agents.get(&id);
-        known.is_some_and(|known| known.agent.observer && known.agent.heard.is_none())
+        known.is_some_and(|known| known.reports() && known.agent.heard.is_none())
     }
 
     fn leads_already(&self, change: &MembershipChange) -> bool {

@@ -396,6 +396,10 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         prop_oneof![
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
+            any::<(u64, bool, bool, bool)>().prop_map(|(agent, voter, prober, dns)| {
+                let roles = holdfast_core::roles::AgentRoles { voter, prober, dns };
+                Command::DeclareRoles { agent: AgentId(agent), roles }
+            }),
             custody::custody_command().boxed(),
             custody::heritage_command().boxed(),
             attestation::attest().boxed(),

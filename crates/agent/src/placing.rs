@@ -1,0 +1,106 @@
+//! What an agent does for its place in a group: it records its roles and keeps its timers. While it
+//! leads, it also adds the first members that begin as learners.
+//!
+//! All that is left to do follows from the configuration and the view, so each step is repeated until
+//! the view shows it.
+
+use std::time::Duration;
+
+use holdfast_consensus::{Group, Member, RaftRole};
+use holdfast_core::membership::MembershipChange;
+use holdfast_core::roles::AgentRoles;
+use holdfast_core::{Actor, ActorKind, Command, GroupId};
+use tokio::time::sleep;
+
+use crate::agent::member_of;
+use crate::config::{AgentConfig, Node, misplaced};
+use crate::tasks::Tasks;
+
+/// Pause between two looks at what is left to do.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// Pause after a refusal, which seldom passes by itself.
+const REFUSED_PAUSE: Duration = Duration::from_secs(30);
+/// Time for which a learner is asked in one look.
+const PATIENCE: Duration = Duration::from_millis(100);
+
+/// Begins the tasks `timers`, `roles` and, where the configuration has any, `learners`.
+pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
+    let members = config.cluster.members.iter();
+    let learners: Vec<Member> = members.filter(|one| !one.votes).map(member_of).collect();
+    if group.id() == GroupId::GLOBAL && !learners.is_empty() {
+        run(tasks, "learners", (group.clone(), learners), add_learners);
+    }
+    if let Some(why) =
+        misplaced(&config.cluster).filter(|_| group.view().borrow().voters.is_empty())
+    {
+        tracing::warn!(why, "the first members are placed badly");
+    }
+    run(tasks, "roles", (group.clone(), config.node.clone()), declare_roles);
+    run(tasks, "timers", group.clone(), |group: Group| async move { group.keep_pace().await });
+}
+
+fn run<T, F>(tasks: &Tasks, name: &'static str, with: T, work: fn(T) -> F)
+where
+    T: Clone + Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    let cancel = tasks.cancel_token();
+    tasks.supervise(name, move || {
+        let (work, cancel) = (work(with.clone()), cancel.clone());
+        async move {
+            cancel.run_until_cancelled(work).await;
+        }
+    });
+}
+
+/// Keeps this agent's roles in the state, also after a restore has forgotten them.
+async fn declare_roles((group, node): (Group, Node)) {
+    let (agent, roles, mut views) = (node.id, node.roles, group.steady_view());
+    loop {
+        let differ = views.wait_for(|view| {
+            view.answers.logic_version >= AgentRoles::FROM
+                && view.agents.contains_key(&agent)
+                && view.roles_of(agent) != roles
+        });
+        if differ.await.is_err() {
+            return std::future::pending().await;
+        }
+        let actor = Actor::new(ActorKind::Agent, node.name.to_string());
+        if let Err(error) = group.propose(None, actor, Command::DeclareRoles { agent, roles }).await
+        {
+            tracing::debug!(%error, "this agent's roles are not recorded yet");
+        }
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+/// Adds the learners that were never members, as soon as they run.
+async fn add_learners((group, mut learners): (Group, Vec<Member>)) {
+    while !learners.is_empty() {
+        sleep(LOOK_EVERY).await;
+        if group.status().borrow().role != RaftRole::Leader {
+            continue;
+        }
+        learners.retain(|one| {
+            group.read_newest(|state| {
+                let known = &state.snapshot().membership;
+                let is_in = known.members.get(&one.id).is_some_and(|it| it.name == one.name);
+                !is_in && !known.is_former(one.id)
+            })
+        });
+        let mut is_refused = false;
+        for learner in &learners {
+            let Ok(directory) = group.directory_of(learner, PATIENCE).await else { continue };
+            let add = MembershipChange::Add { id: learner.id, member: learner.joining(directory) };
+            let asked = group.propose(None, Actor::system(), Command::RequestMembership(add)).await;
+            if let Ok(Err(why)) = asked.map(|outcome| outcome.result) {
+                tracing::error!(agent = learner.name, %why, "a learner of cluster.members is refused");
+                is_refused = true;
+            }
+        }
+        if is_refused {
+            sleep(REFUSED_PAUSE).await;
+        }
+    }
+    std::future::pending::<()>().await;
+}

@@ -1,0 +1,230 @@
+//! Timers that follow the round trip between the members, and the offset of this member's clock.
+//!
+//! ```text
+//! ask each member every 2 s ─▶ the shortest of its last 10 round trips ─▶ the slowest member ─▶ a step
+//!        ─another step than the one in force─▶ the file `timers` ─▶ the group starts again
+//! ```
+//!
+//! Raft takes its timers at its start, so a change costs a restart of the group on this member. It is
+//! therefore rare: there are four steps, and load cannot raise the shortest of ten round trips unless it
+//! delays all of them. Slower timers come at once, because a group whose heartbeats are answered too late
+//! keeps no leader. Faster ones come after ten minutes with twice the room, while every member answers.
+//! Voters change one after the other. Each member decides for itself, so this needs no quorum.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use holdfast_core::AgentId;
+use holdfast_wire::peer::PeerAddress;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Group, MemberStatus};
+use crate::codec::decode;
+use crate::codec::rpc::IdentifyReply;
+use crate::config::{GroupConfig, Timings};
+use crate::network::IDENTIFY;
+
+/// The file with the heartbeat of the next start, in milliseconds.
+const FILE: &str = "timers";
+/// The heartbeats that round trips lead to.
+const STEPS: [Duration; 4] = [ms(50), ms(250), ms(500), ms(1000)];
+/// The slowest step that a learner causes: it needs the log, and elections do not need it.
+const FOR_LEARNERS: Duration = STEPS[1];
+/// How often each member is asked, and how long its answer may take.
+const EVERY: Duration = Duration::from_secs(2);
+/// The round trips of which the shortest counts.
+const SAMPLES: usize = 10;
+/// A round trip is forgotten after this time.
+const FRESH: Duration = Duration::from_mins(1);
+/// How long faster timers must have been enough.
+const CALM: Duration = Duration::from_mins(10);
+/// The time between the changes of two voters.
+const TURN: Duration = Duration::from_secs(6);
+
+const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// The timers of a member, and what it has measured.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GroupPace {
+    /// The timers in force.
+    pub timings: Timings,
+    /// Whether they follow the round trip.
+    pub measured: bool,
+    /// The shortest recent round trip to each member that answers.
+    pub round_trips: BTreeMap<AgentId, Duration>,
+    /// How far this member's clock is ahead of the middle of its own and the others', in milliseconds.
+    pub clock_offset_ms: i64,
+}
+
+/// One answer of a member.
+#[derive(Debug, Clone, Copy)]
+struct Sample {
+    at: Instant,
+    took: Duration,
+    /// How far this member's clock was ahead of the other's; older programs do not tell theirs.
+    ahead_ms: Option<i64>,
+}
+
+/// The latest answers of the other members.
+#[derive(Debug, Default)]
+pub(super) struct Samples(Mutex<BTreeMap<AgentId, VecDeque<Sample>>>);
+
+impl Samples {
+    fn fresh(&self) -> MutexGuard<'_, BTreeMap<AgentId, VecDeque<Sample>>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, samples| {
+            samples.retain(|sample| sample.at.elapsed() <= FRESH);
+            !samples.is_empty()
+        });
+        all
+    }
+
+    fn add(&self, member: AgentId, sample: Sample) {
+        let mut all = self.fresh();
+        let samples = all.entry(member).or_default();
+        samples.truncate(SAMPLES - 1);
+        samples.push_front(sample);
+    }
+
+    /// The fastest answer of each member that gave at least so many.
+    fn fastest(&self, least: usize) -> BTreeMap<AgentId, Sample> {
+        let all = self.fresh();
+        let enough = all.iter().filter(|(_, samples)| samples.len() >= least);
+        let fastest = |samples: &VecDeque<Sample>| samples.iter().min_by_key(|s| s.took).copied();
+        enough.filter_map(|(id, samples)| Some((*id, fastest(samples)?))).collect()
+    }
+}
+
+/// The step at which a heartbeat is answered in time: Raft waits for three quarters of it.
+fn step_for(round_trip: Duration, votes: bool) -> Duration {
+    let enough = STEPS.into_iter().find(|step| *step * 2 >= round_trip * 3);
+    let step = enough.unwrap_or(STEPS[STEPS.len() - 1]);
+    if votes { step } else { step.min(FOR_LEARNERS) }
+}
+
+/// The heartbeat that would be better than `now`. Each member comes with its vote and its round trip, if known.
+fn better(
+    (shortest, now): (Duration, Duration),
+    members: &[(bool, Option<Duration>)],
+) -> Option<Duration> {
+    let needed = |room: u32| {
+        let steps =
+            members.iter().filter_map(|(votes, trip)| Some(step_for((*trip)? * room, *votes)));
+        steps.fold(shortest, Duration::max)
+    };
+    if needed(1) > now {
+        return Some(needed(1));
+    }
+    let are_known = members.iter().all(|(_, trip)| trip.is_some());
+    Some(needed(2)).filter(|step| are_known && *step < now)
+}
+
+impl GroupConfig {
+    /// The timings that the last round trips of the life before asked for.
+    pub(super) fn paced(&self) -> Timings {
+        let stored = self.storage.read(FILE).ok().flatten();
+        let stored = stored.and_then(|bytes| std::str::from_utf8(&bytes).ok()?.trim().parse().ok());
+        match (self.shortest_heartbeat, stored.map(ms)) {
+            (Some(shortest), Some(heartbeat))
+                if heartbeat > shortest && STEPS.contains(&heartbeat) =>
+            {
+                Timings { heartbeat, election_min: heartbeat * 3, election_max: heartbeat * 6 }
+            }
+            _ => self.timings,
+        }
+    }
+}
+
+impl Group {
+    /// The timers in force, and what [`Group::keep_pace`] has measured.
+    pub fn pace(&self) -> GroupPace {
+        let fastest = self.0.samples.fastest(1);
+        let mut ahead: Vec<i64> = fastest.values().filter_map(|s| s.ahead_ms).chain([0]).collect();
+        ahead.sort_unstable();
+        let middle = [ahead[(ahead.len() - 1) / 2], ahead[ahead.len() / 2]];
+        GroupPace {
+            timings: self.0.config.timings,
+            measured: self.0.config.shortest_heartbeat.is_some(),
+            round_trips: fastest.iter().map(|(id, sample)| (*id, sample.took)).collect(),
+            clock_offset_ms: i64::midpoint(middle[0], middle[1]),
+        }
+    }
+
+    /// Measures round trips for ever, and asks for a [renewal](Group::renewal) when other timers are better.
+    pub async fn keep_pace(&self) {
+        let mut wanted: Option<(Duration, Instant)> = None;
+        loop {
+            let next = Instant::now() + EVERY;
+            let (others, rank) = self.partners();
+            let answers = join_all(others.iter().map(|member| self.measure(member))).await;
+            crate::metrics::pace(&self.0.label, &self.pace());
+            let now = self.0.config.timings.heartbeat;
+            wanted = self.better_heartbeat(&others).map(|step| {
+                wanted.filter(|(same, _)| *same == step).unwrap_or_else(|| (step, Instant::now()))
+            });
+            if let Some((step, since)) = wanted {
+                let wait = if step < now { CALM } else { Duration::ZERO } + TURN * rank;
+                if since.elapsed() >= wait && (step > now || answers.iter().all(Option::is_some)) {
+                    self.change_pace(step).await;
+                }
+            }
+            sleep_until(next).await;
+        }
+    }
+
+    /// The members that this one exchanges the log with, and the number of voters before it.
+    fn partners(&self) -> (Vec<MemberStatus>, u32) {
+        let (me, mut members) = (self.0.config.me.id, self.0.status.borrow().members.clone());
+        let rank = members.iter().filter(|one| one.voter && one.id < me).count();
+        let votes = members.iter().any(|one| one.id == me && one.voter);
+        members.retain(|one| one.id != me && (votes || one.voter));
+        (members, u32::try_from(rank).unwrap_or(0))
+    }
+
+    async fn measure(&self, member: &MemberStatus) -> Option<()> {
+        let (link, sent) = (&self.0.link, Instant::now());
+        let peer = PeerAddress { id: member.id, address: member.address.clone() };
+        let answer = link.ask(&peer, IDENTIFY, Bytes::new(), EVERY).await.ok()?;
+        let took = sent.elapsed();
+        let shown = decode::<IdentifyReply>("identity", &answer).ok()?.clock_ms;
+        let own = link.clocks.own().before(took / 2).0;
+        let ahead_ms =
+            shown.and_then(|shown| (i128::from(own) - i128::from(shown)).try_into().ok());
+        self.0.samples.add(member.id, Sample { at: Instant::now(), took, ahead_ms });
+        Some(())
+    }
+
+    fn better_heartbeat(&self, others: &[MemberStatus]) -> Option<Duration> {
+        let shortest = self.0.config.shortest_heartbeat.filter(|_| self.raft().is_ok())?;
+        let known = self.0.samples.fastest(SAMPLES);
+        let trip = |one: &MemberStatus| (one.voter, known.get(&one.id).map(|sample| sample.took));
+        let members: Vec<_> = others.iter().map(trip).collect();
+        better((shortest, self.0.config.timings.heartbeat), &members)
+    }
+
+    async fn change_pace(&self, heartbeat: Duration) {
+        if self.0.renewal.is_cancelled() {
+            return;
+        }
+        let text = format!("{}\n", heartbeat.as_millis());
+        if let Err(error) = self.0.config.storage.replace_beside(FILE, text.into()).await {
+            return tracing::debug!(%error, "other timers cannot be stored; the present ones stay");
+        }
+        let slowest = self.pace().round_trips.into_values().max().unwrap_or_default();
+        tracing::warn!(
+            group = self.0.label,
+            ?slowest,
+            ?heartbeat,
+            "the round trip between the agents asks for other timers; the group starts again with them"
+        );
+        self.0.renewal.cancel();
+    }
+}
+
+#[cfg(test)]
+mod tests;
