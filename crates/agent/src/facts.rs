@@ -198,6 +198,11 @@ impl AgentFacts {
         served.map(|served| Arc::clone(served.answers())).ok_or_else(|| self.dns_part().detail)
     }
 
+    /// What DNS has of a group, whether it answers from that or not.
+    pub(crate) fn answers_of(&self, group: holdfast_core::GroupId) -> Option<Arc<Answers>> {
+        Some(Arc::clone(self.sources.answers.of_group(group)?.current()?.answers()))
+    }
+
     fn dns_part(&self) -> HealthPart {
         let answers = &self.sources.answers;
         let served = answers.served();

@@ -441,6 +441,10 @@ impl NodeFacts for AgentFacts {
     fn served(&self) -> Result<Arc<Answers>, String> {
         AgentFacts::served(self)
     }
+
+    fn answers_of(&self, group: holdfast_core::GroupId) -> Option<Arc<Answers>> {
+        AgentFacts::answers_of(self, group)
+    }
 }
 
 #[cfg(test)]

@@ -5,8 +5,11 @@
 //!
 //! Denials become part of the audit log: each denied change with its method and object, and reads once in [`QUIET`] for each caller
 //! and verb. So does, once a day, that a binding was used. A denial that the group cannot record waits in the node's spool.
+//!
+//! A region group is judged by the global group's rights, and inherits the latest of these before each change.
 
 mod ending;
+mod inherited;
 mod object;
 
 use std::collections::BTreeMap;
@@ -30,6 +33,7 @@ use tower::Layer;
 
 use crate::agreement::Consensus;
 use crate::caller::Caller;
+use crate::heir::Heir;
 use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
@@ -230,12 +234,18 @@ pub(crate) struct AccessLayer(Arc<Access>);
 struct Access {
     agreement: Arc<dyn Consensus>,
     offline: Arc<dyn OfflineDesk>,
+    /// Present if the group is a region's.
+    heir: Option<Heir>,
     recorded: Mutex<BTreeMap<(String, Verb), Instant>>,
 }
 
 impl AccessLayer {
-    pub(crate) fn new(agreement: Arc<dyn Consensus>, offline: Arc<dyn OfflineDesk>) -> Self {
-        Self(Arc::new(Access { agreement, offline, recorded: Mutex::default() }))
+    pub(crate) fn new(
+        agreement: Arc<dyn Consensus>,
+        offline: Arc<dyn OfflineDesk>,
+        heir: Option<Heir>,
+    ) -> Self {
+        Self(Arc::new(Access { agreement, offline, heir, recorded: Mutex::default() }))
     }
 }
 
@@ -271,7 +281,7 @@ impl Access {
 
     /// An answer that ends where its reader may no longer read: streams go on for days.
     fn watch(self: Arc<Self>, body: Body, actor: Actor, ask: Ask) -> Body {
-        let has_end = self.agreement.view().borrow().rights.first_end(&actor).is_some();
+        let has_end = self.judge().view().borrow().rights.first_end(&actor).is_some();
         if has_end && !body.is_end_stream() {
             return self.watch_in_silence(body, actor, ask);
         }
@@ -299,11 +309,12 @@ impl Access {
         if logic_version < ROLES {
             return;
         }
-        let denial = self.agreement.view().borrow().rights.check(&actor, &ask).err();
+        let denial = self.judge().view().borrow().rights.check(&actor, &ask).err();
         let command = Command::CheckRight(ask);
         let label = command.label().to_owned();
         let proposal = Proposal { request_id: None, actor: actor.clone(), command };
         let asks_group = denial.is_none() || self.agreement.overview().quorum;
+        let asks_group = asks_group && self.catch_up(PATIENCE).await.is_ok();
         if asks_group && self.agreement.propose(proposal, PATIENCE).await.is_ok() {
             return;
         }
@@ -333,7 +344,7 @@ pub(crate) struct Checked<S> {
 
 impl<S> Service<Request<Body>> for Checked<S>
 where
-    S: Service<Request<Body>, Response = Response<Body>>,
+    S: Service<Request<Body>, Response = Response<Body>> + Clone + Send + 'static,
     S::Future: Send + 'static,
 {
     type Response = Response<Body>;
@@ -346,6 +357,23 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let need = Need::of(request.uri().path());
+        if self.access.heir.is_some() && inherited::needs_heritage(need, request.uri().path()) {
+            return Box::pin(self.clone().after_heritage(need, request));
+        }
+        self.checked(need, request)
+    }
+}
+
+impl<S> Checked<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>>,
+    S::Future: Send + 'static,
+{
+    fn checked(
+        &mut self,
+        need: Need,
+        request: Request<Body>,
+    ) -> BoxFuture<Response<Body>, S::Error> {
         let Some(ask) = need.ask() else { return Box::pin(self.inner.call(request)) };
         let Some(caller) = request.extensions().get::<Caller>() else {
             return Box::pin(self.inner.call(request));

@@ -109,6 +109,18 @@ pub trait Consensus: Send + Sync + 'static {
     ) -> Result<u128, AgreementError>;
 }
 
+/// Longest wait for a group whose answer a request can do without.
+const FRESHENING: Duration = Duration::from_secs(1);
+
+/// Brings the view of a group up to date if a quorum is in reach, and soon gives up otherwise.
+pub(crate) async fn freshen(group: &dyn Consensus, within: Duration) {
+    if group.overview().quorum
+        && let Err(error) = group.read_index(FRESHENING.min(within / 4)).await
+    {
+        tracing::debug!(%error, "the request goes on with the view as it is");
+    }
+}
+
 /// A node that is let in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewMember {

@@ -3,6 +3,8 @@
 //! With TLS, the actor is the client's certificate. One of another cluster's authority is refused, and so are a revoked one and
 //! that of an agent that was removed. One that is no member yet may ask to be let in, with its own certificate. In clear text, which is served on
 //! loopback alone, the client names itself.
+//!
+//! A present member that passes a request on to a region group says whose it is. Nobody else is believed.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,10 +13,11 @@ use std::time::Duration;
 use holdfast_core::revision::Note;
 use holdfast_core::{Actor, ActorKind};
 use holdfast_wire::Convert as _;
-use holdfast_wire::pb::v1::ChangeNote;
+use holdfast_wire::pb::v1::{self as pb, ChangeNote};
 use holdfast_wire::tls::{Identity, ServerTls};
 use prost::Message as _;
 use tokio::time::Instant;
+use tonic::codegen::http::HeaderMap;
 use tonic::service::Interceptor;
 use tonic::{Code, Request, Status};
 
@@ -28,6 +31,11 @@ pub const ACTOR_METADATA: &str = "x-holdfast-actor";
 
 /// The metadata in which a client says why it changes a declaration: a `ChangeNote`.
 pub(crate) const NOTE_METADATA: &str = "holdfast-note-bin";
+
+/// The metadata in which a member says whose request it passes on: an `Actor`.
+pub(crate) const CALLER_METADATA: &str = "holdfast-caller-bin";
+/// The metadata in which a client says how long it waits.
+pub(crate) const TIMEOUT_METADATA: &str = "grpc-timeout";
 
 /// The name of clients in clear text that give none.
 const ANONYMOUS: &str = "anonymous";
@@ -118,7 +126,7 @@ impl Interceptor for Gate {
                 self.check_revocation(&request)?;
                 let caller = certified(&request, cluster, self.common_names)?;
                 self.check_member(&caller.actor)?;
-                caller
+                self.passed_on(&request, caller)?
             }
             None => self_named(&request)?,
         };
@@ -159,6 +167,30 @@ impl Gate {
                 }
             })
         }
+    }
+
+    /// Whose request it is that `sender` sends. Errors: it names another, and is no present member.
+    fn passed_on(&self, request: &Request<()>, sender: Caller) -> Result<Caller, Refusal> {
+        let Some(told) = request.metadata().get_bin(CALLER_METADATA) else { return Ok(sender) };
+        let members = self.agreement.overview().members;
+        let is_member = sender.actor.kind == ActorKind::Agent
+            && members.iter().any(|member| member.name == sender.actor.name);
+        if !is_member {
+            return Err(Refusal::new(
+                Code::PermissionDenied,
+                "NOT_A_MEMBER",
+                format!("{} is no member, and cannot speak for another caller", sender.client),
+                format!("leave the metadata {CALLER_METADATA} out"),
+            ));
+        }
+        let actor = told.to_bytes().ok().and_then(|bytes| pb::Actor::decode(bytes).ok());
+        let actor = actor.and_then(|actor| Actor::from_proto(actor).ok());
+        let actor = actor.filter(|actor| actor.kind != ActorKind::System);
+        let actor = actor.ok_or_else(|| Refusal::field(CALLER_METADATA, "it names no caller"))?;
+        self.check_member(&actor)?;
+        let (name, groups) = (actor.name.clone(), actor.groups.clone());
+        let client = Identity { kind: actor.kind, name, groups, cluster: None }.to_string();
+        Ok(Caller { actor, client: client.as_str().into() })
     }
 
     /// Errors: the certificate is of an agent that was a member.
@@ -231,7 +263,15 @@ fn self_named(request: &Request<()>) -> Result<Caller, Refusal> {
 
 /// How long the request may take: nearly as long as the client waits.
 fn patience<T>(request: &Request<T>) -> Duration {
-    let given = request.metadata().get("grpc-timeout").and_then(|value| value.to_str().ok());
+    share_of(request.metadata().get(TIMEOUT_METADATA).and_then(|value| value.to_str().ok()))
+}
+
+/// The same, of a request with these headers.
+pub(crate) fn patience_in(headers: &HeaderMap) -> Duration {
+    share_of(headers.get(TIMEOUT_METADATA).and_then(|value| value.to_str().ok()))
+}
+
+fn share_of(given: Option<&str>) -> Duration {
     match given.and_then(parse_timeout) {
         Some(limit) => limit - limit / RETURN_SHARE,
         None => PATIENCE,

@@ -143,6 +143,11 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn answering(&self) -> Option<Arc<dyn Answering>> {
         None
     }
+    /// What its DNS has of another region's group, if anything.
+    fn answers_of(&self, group: holdfast_core::GroupId) -> Option<Arc<Answers>> {
+        let _ = group;
+        None
+    }
     /// Where an address is, as this node's DNS server knows; `None` without a database.
     fn place(&self, address: IpAddr) -> Option<Place> {
         let _ = address;

@@ -43,10 +43,12 @@ use crate::access::AccessLayer;
 use crate::caller::Gate;
 use crate::context::{Context, Deps};
 use crate::feed::Feed;
+use crate::guests::Guests;
 use crate::intake::IntakeLayer;
 use crate::joins::Desk;
 use crate::limit::{Limiter, Rate};
 use crate::native::ExplainLayer;
+use crate::routing::RoutingLayer;
 use crate::services;
 use crate::services::restore::LARGEST_PART;
 
@@ -78,6 +80,8 @@ pub struct ApiConfig {
     pub burst: u32,
     /// Connections at once.
     pub connections: ConnectionLimits,
+    /// The region groups that are served through the same port.
+    pub guests: Guests,
 }
 
 impl Default for ApiConfig {
@@ -88,6 +92,7 @@ impl Default for ApiConfig {
             requests_per_second: RATE.0,
             burst: RATE.1,
             connections: CONNECTIONS,
+            guests: Guests::default(),
         }
     }
 }
@@ -147,6 +152,7 @@ pub async fn serve(
         agreement: Arc::clone(&agreement),
     };
     let routes = routes(&context)?;
+    let _open = config.guests.open(Arc::clone(&agreement));
 
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE_INTERVAL))
@@ -159,7 +165,8 @@ pub async fn serve(
     let incoming = Door::new(listener, Port::Api, config.connections, SILENCE).incoming();
     let router = server
         .layer(InterceptorLayer::new(gate.attested(context.attester.clone())))
-        .layer(AccessLayer::new(agreement, Arc::clone(&context.deps.offline)))
+        .layer(RoutingLayer::new(&context, config.guests.clone()))
+        .layer(AccessLayer::new(agreement, Arc::clone(&context.deps.offline), None))
         .layer(ExplainLayer)
         .layer(IntakeLayer::default())
         .add_routes(routes);
@@ -180,7 +187,7 @@ pub async fn serve(
     }
 }
 
-fn routes(context: &Context) -> Result<Routes, ApiServerError> {
+pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
     let reflection = tonic_reflection::server::Builder::configure()
         .register_encoded_file_descriptor_set(pb::DESCRIPTORS)
         .build_v1()

@@ -22,9 +22,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 impl Access {
     /// The rights by which an actor is judged at the group's present time.
     pub(super) fn rights_of(&self, actor: &Actor) -> Arc<Rights> {
-        let rights = Arc::clone(&self.agreement.view().borrow().rights);
+        let rights = Arc::clone(&self.judge().view().borrow().rights);
         let Some(end) = rights.first_end(actor) else { return rights };
-        let now = self.agreement.time();
+        let now = self.agreement.time().max(self.judge().time());
         if now < end {
             return rights;
         }

@@ -1,6 +1,6 @@
-//! Requests may name the group that is to answer. An agent is in one group, and refuses what is for others.
+//! Requests may name the number of the group that is to answer, which refuses what is for others.
 //!
-//! Older clients do not send the field, which means the agent's own group.
+//! The metadata of a request chooses its group. This field only makes sure, and 0 fits every group.
 
 use holdfast_core::GroupId;
 use holdfast_wire::pb::v1 as pb;
@@ -97,8 +97,8 @@ impl Context {
         if asked == GroupId(0) || asked == own {
             return Ok(call);
         }
-        let what = format!("this agent is not in group {asked}, but in group {own}");
-        let next = "ask an agent of that group, or leave `group` out";
+        let what = format!("the request is for group {asked}, and has reached group {own}");
+        let next = "name that group in the metadata holdfast-group, or leave `group` out";
         Err(Refusal::new(Code::NotFound, "NOT_FOUND", what, next).into())
     }
 }

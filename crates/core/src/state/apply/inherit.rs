@@ -33,7 +33,7 @@ impl State {
         heritage: &Heritage,
     ) -> Result<Reply, Rejection> {
         let Heritage { generation, index, sum, .. } = *heritage;
-        if self.data.group == GroupId(1) {
+        if self.data.group == GroupId::GLOBAL {
             return Err(Rejection::InvalidOrder("only a region group inherits".into()));
         }
         let had = self.data.inheritance.clone();
