@@ -249,13 +249,39 @@ impl Ownership {
     /// Most zones that are frozen in a group at once.
     pub const MOST_RELEASES: usize = 8;
 
-    /// Returns the entry at or above a name, with its apex.
+    /// Returns the entry at or above a name that has the highest epoch, with its apex.
+    ///
+    /// No entry is ever removed, so that no old proof counts again.
     pub fn owner_of(&self, name: &DnsName) -> Option<(&DnsName, &ZoneOwner)> {
         if self.owners.is_empty() {
             return None;
         }
-        let mut above = core::iter::successors(Some(name.clone()), DnsName::parent);
-        above.find_map(|apex| self.owners.get_key_value(&apex))
+        let above = core::iter::successors(Some(name.clone()), DnsName::parent);
+        above.filter_map(|apex| self.owners.get_key_value(&apex)).max_by_key(|(_, one)| one.epoch)
+    }
+
+    /// Returns the last owner epoch of an apex that this group knows, or has given out.
+    pub fn last_epoch(&self, apex: &DnsName) -> Option<u64> {
+        let released = self.releases.get(apex).map(|release| release.proof.epoch);
+        released.max(self.owners.get(apex).map(|owner| owner.epoch))
+    }
+
+    /// Returns the highest owner epoch of an apex, and of those above and below it.
+    pub fn highest_epoch(&self, apex: &DnsName) -> u64 {
+        let above = core::iter::successors(apex.parent(), DnsName::parent);
+        let below = self.owners.range(apex.clone()..).map(|(other, _)| other);
+        let below = below.take_while(|other| other.is_within(apex)).cloned();
+        above.chain(below).filter_map(|other| self.last_epoch(&other)).max().unwrap_or(0)
+    }
+
+    /// Returns `true` if the entry of another group replaces what this one knows.
+    pub fn is_news(&self, apex: &DnsName, owner: GroupId, epoch: u64) -> bool {
+        match (self.releases.get(apex), self.owners.get(apex)) {
+            (Some(ZoneRelease { proof, .. }), _) => {
+                epoch > proof.epoch || (epoch == proof.epoch && owner == proof.to)
+            }
+            (None, known) => epoch > known.map_or(0, |known| known.epoch),
+        }
     }
 
     /// Returns the release that freezes a name.

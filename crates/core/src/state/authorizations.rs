@@ -86,7 +86,7 @@ impl State {
             return;
         };
         let grant = Authorization {
-            epoch: Epoch(work.index),
+            epoch: Epoch(self.entry_number()),
             holder: holder.clone(),
             since: self.data.at,
             lease: rules.lease,
@@ -268,7 +268,7 @@ impl State {
     /// Members acknowledge only a lease after their start, so the lost group's leases end too.
     pub(super) fn doubt_writers(&mut self, work: &mut Work<'_>) {
         let mut grants = self.data.authorizations.clone();
-        let (epoch, since) = (Epoch(work.index), self.data.at);
+        let (epoch, since) = (Epoch(self.entry_number()), self.data.at);
         for (id, service) in &self.data.services {
             let Some(rules) = &service.spec.failover.exclusive else { continue };
             let first = || service.spec.endpoints().next().map(serve);

@@ -68,7 +68,7 @@ impl State {
             service: new.service,
             from: new.from,
             to: new.to,
-            epoch: new.epoch.unwrap_or(Epoch(work.index)),
+            epoch: new.epoch.unwrap_or(Epoch(self.entry_number())),
             parameters,
             timeout: new.timeout.unwrap_or(hook.timeout()).clamp(shortest, longest),
             attempts: new.attempts.unwrap_or(hook.attempts()).clamp(1, Hook::MOST_ATTEMPTS),

@@ -35,6 +35,10 @@ impl State {
         for (id, touch) in &touched {
             let stale = self.judge(work, id);
             self.note_unjudged(work, id);
+            if self.is_frozen(id) {
+                self.published.mark(id);
+                continue;
+            }
             self.decide(work, id, *touch, &stale);
             self.settle_authorization(work, id);
             self.settle_ttl(work, id);
@@ -111,7 +115,7 @@ impl State {
     /// Applies a decision: stores it, raises the epoch if the answer changed, and records the
     /// events.
     fn take(&mut self, work: &mut Work<'_>, id: &ServiceId, touch: Touch, decision: Decision) {
-        let at = self.data.at;
+        let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
         let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
         let Decision { automatic, selection, cause, blocked, steps, recheck, settled } = decision;
         let cause = cause.unwrap_or(match touch {
@@ -141,7 +145,7 @@ impl State {
             if !changed {
                 return None;
             }
-            service.epoch = Epoch(work.index);
+            service.epoch = epoch;
             service.selected_at = at;
             let counts = !pools_only || from.changes_pool(&service.selection);
             let shifts = cause == Cause::Ordered || cause.is_automatic() && counts;

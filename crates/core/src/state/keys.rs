@@ -49,6 +49,7 @@ impl State {
     pub(super) fn tell_ready_keys(&mut self, work: &mut Work<'_>) {
         let now = self.data.at;
         let ready = self.index.key_dues.iter().take_while(|(due, _)| *due <= now);
+        let ready = ready.filter(|(_, apex)| !self.is_frozen_name(apex));
         for apex in ready.map(|(_, apex)| apex.clone()).collect::<Vec<_>>() {
             let tags = self.change_zone(&apex, |zone| {
                 zone.signing.tell_newest();

@@ -217,14 +217,12 @@ impl State {
 
     /// Returns the next deadline, at which the leader proposes `AdvanceTime`.
     pub fn next_deadline(&self) -> Option<Deadline> {
-        let service = self
-            .index
-            .due
-            .first()
-            .map(|(at, _)| Deadline { at: *at, reason: "a held move or a TTL is due" });
+        let service = self.index.due.iter().find(|(_, id)| !self.is_frozen(id));
+        let service =
+            service.map(|(at, _)| Deadline { at: *at, reason: "a held move or a TTL is due" });
         let order = self.index.orders.first();
         let order = order.map(|(at, _)| Deadline { at, reason: "an override expires" });
-        let key = self.index.key_dues.first();
+        let key = self.index.key_dues.iter().find(|(_, apex)| !self.is_frozen_name(apex));
         let key = key.map(|(at, _)| Deadline { at: *at, reason: "every cache knows a zone's key" });
         let pauses = self.data.pause.iter().chain(self.data.pauses.values());
         let pause = pauses.map(|p| Deadline { at: p.expires_at, reason: "the pause expires" });
@@ -365,6 +363,7 @@ impl State {
         reason = "one alternative each: the compiler finds a missing one"
     )]
     fn perform(&mut self, work: &mut Work<'_>, command: &Command) -> Result<Reply, Rejection> {
+        self.check_ownership(command)?;
         match command {
             Command::ApplyZone { zone, if_revision } => {
                 self.apply_zone(work, Cow::Borrowed(zone), *if_revision)
@@ -477,7 +476,7 @@ impl State {
             Command::ChangeSealing(change) => self.change_sealing(work, change),
             Command::ChangeAccess(change) => self.change_access(work, change),
             Command::ChangeRegion(change) => self.change_region(work, change),
-            Command::MoveZone(step) => Err(Rejection::Superseded(step.label().into())),
+            Command::MoveZone(step) => self.move_zone(work, step),
             Command::Inherit(heritage) => self.inherit(work, heritage),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
             Command::OpenIncident(new) => self.open_incident(work, new),

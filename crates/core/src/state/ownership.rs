@@ -1,22 +1,93 @@
 //! `ChangeRegion` and `MoveZone`: the register of region groups, and the owners of zones.
 //!
-//! [`crate::regions`] has the protocol.
+//! [`crate::regions`] has the protocol. A released zone is frozen: its endpoints are still judged,
+//! so that alerts fire, but nothing is decided and no command changes it.
+//!
+//! A forced recovery or a restore may lose committed steps. So a group of generation G gives out
+//! only owner epochs above G, which its lost generations have not reached.
 
+mod acquire;
+mod content;
+mod guard;
+mod learn;
 mod register;
+mod release;
+#[cfg(test)]
+mod tests;
 
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 
-use super::State;
-use crate::command::Rejection;
-use crate::regions::Ownership;
+use super::{State, Work};
+use crate::command::{Rejection, Reply};
+use crate::event::Event;
+use crate::id::GroupId;
+use crate::name::DnsName;
+use crate::regions::{Ownership, OwnershipNews, OwnershipStep, ZoneMove, ZoneOwner};
 
 fn refused<T>(problem: String, next_step: impl Into<String>) -> Result<T, Rejection> {
     Err(Rejection::Ownership { problem, next_step: next_step.into() })
 }
 
+/// Returns `true` if the apexes differ, and one lies under the other.
+fn nest(one: &DnsName, other: &DnsName) -> bool {
+    one != other && (one.is_within(other) || other.is_within(one))
+}
+
 impl State {
+    pub(super) fn move_zone(
+        &mut self,
+        work: &mut Work<'_>,
+        step: &ZoneMove,
+    ) -> Result<Reply, Rejection> {
+        match step {
+            ZoneMove::Release { apex, to } => self.release_zone(work, apex, *to),
+            ZoneMove::Acquire { proof, parcel } => self.acquire_zone(work, proof, parcel),
+            ZoneMove::Learn { apex, owner, epoch, declined } => {
+                self.learn_owner(work, apex, (*owner, *epoch), declined)
+            }
+            ZoneMove::Reclaim { apex } => self.reclaim_zone(work, apex),
+        }
+    }
+
+    /// Returns the number that this entry gives to a changed answer, a grant or an override.
+    ///
+    /// It is the log index until the group acquires a zone from one whose log is longer.
+    pub(super) fn entry_number(&self) -> u64 {
+        self.data.index.saturating_add(self.data.ownership.lead)
+    }
+
     fn ownership(&mut self) -> &mut Ownership {
         Arc::make_mut(self.data.unindexed().ownership)
+    }
+
+    /// Returns the lowest owner epoch above `after` that this group may give out.
+    fn next_owner_epoch(&self, apex: &DnsName, after: u64) -> u64 {
+        let known = self.data.ownership.highest_epoch(apex);
+        known.max(after).max(self.data.generation).saturating_add(1)
+    }
+
+    /// Stores the owner of an apex, which ends its release.
+    fn set_owner(&mut self, apex: &DnsName, owner: ZoneOwner, declined: &str) {
+        let ownership = self.ownership();
+        ownership.releases.remove(apex);
+        Arc::make_mut(&mut ownership.owners).insert(apex.clone(), owner);
+        ownership.declined.remove(apex);
+        if !declined.is_empty() {
+            ownership.declined.insert(apex.clone(), declined.into());
+        }
+    }
+
+    /// Records a step of a move; `other` is the other group.
+    fn say_moved(
+        &self,
+        work: &mut Work<'_>,
+        (step, other): (OwnershipStep, GroupId),
+        (apex, number): (&DnsName, u64),
+        note: &str,
+    ) {
+        let (group, zone) = (self.data.ownership.name_of(other), apex.to_string());
+        let news = OwnershipNews { step, group, zone, number, note: note.into() };
+        work.say(None, Event::Ownership(news.into()));
     }
 }

@@ -19,6 +19,7 @@ use crate::guidance::SteerRequest;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::overrides::Order;
+use crate::regions::Ownership;
 use crate::resource::ResourceKind;
 use crate::spec::{Mode, RecordData};
 use crate::view::{Dynamic, NameAnswers, View};
@@ -134,6 +135,7 @@ impl State {
             plans: data.plans.clone(),
             turned_at: data.turned_at,
             pauses: data.pauses.clone(),
+            ownership: Arc::new(Ownership { lead: data.ownership.lead, ..Ownership::default() }),
             ..Snapshot::empty(data.group)
         })
     }

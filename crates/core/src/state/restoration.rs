@@ -142,7 +142,9 @@ impl State {
 /// Gives each zone a serial that the lost group has not reached, whatever the log index skips.
 fn skip_serials(backup: &mut Snapshot, index: u64, at: Timestamp) {
     let skipped = skipped_serials(at.since(backup.at));
-    for zone in backup.zones.values_mut() {
+    // A released zone keeps the serial of its parcel.
+    let zones = backup.zones.values_mut();
+    for zone in zones.filter(|zone| backup.ownership.release_of(&zone.zone.name).is_none()) {
         zone.touched = backup.index;
         let wanted = zone.serial().wrapping_add(skipped);
         (zone.touched, zone.serial_lead) = (index, 0);
@@ -161,7 +163,7 @@ fn forget_observers(backup: &mut Snapshot, index: u64) {
     }
     for id in backup.services.keys().cloned().collect::<Vec<ServiceId>>() {
         let Some(service) = backup.services.get_mut(&id).map(Arc::make_mut) else { continue };
-        service.epoch = Epoch(index);
+        service.epoch = Epoch(index.saturating_add(backup.ownership.lead));
         let checks = service.endpoints.values_mut().flat_map(|one| one.checks.values_mut());
         checks.for_each(|check| check.opinions.clear());
     }

@@ -418,6 +418,7 @@ const SHAPES: &[Shape] = shapes! {
     PageComponent { name description service matchers journey @10 }
     PageGroup { name components }
     Parcel { version bytes }
+    ParcelContent { zone services orders pauses tsig_keys sets rules number serial kept_until }
     ParentDs { records ttl since seen_at }
     PartialDelivery { number missing }
     PartialWindow { source span endpoints }

@@ -39,16 +39,22 @@ impl Progress {
             return Err(broken(Property::S2, what));
         }
         (self.generation, self.index, self.at) = (answers.generation, answers.index, answers.at);
-        view.services.iter().try_for_each(|(id, status)| self.check_epoch(id, status.epoch))
+        let lead = view.ownership.lead;
+        view.services.iter().try_for_each(|(id, status)| self.check_epoch(id, status.epoch, lead))
     }
 
-    fn check_epoch(&mut self, service: &ServiceId, epoch: Epoch) -> Result<(), Violation> {
+    fn check_epoch(
+        &mut self,
+        service: &ServiceId,
+        epoch: Epoch,
+        lead: u64,
+    ) -> Result<(), Violation> {
         let known = self.epochs.entry(service.clone()).or_insert(epoch);
         if epoch < *known {
             let what = format!("{service} goes back from epoch {known} to {epoch}");
             return Err(broken(Property::S2, what));
         }
-        if epoch.0 > self.index {
+        if epoch.0 > self.index.saturating_add(lead) {
             let what = format!("{service} is at epoch {epoch}, the node at index {}", self.index);
             return Err(broken(Property::S2, what));
         }

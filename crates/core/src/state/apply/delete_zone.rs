@@ -78,7 +78,7 @@ impl State {
     /// Keeps the last serial of a zone, unless the log index has passed it.
     ///
     /// Above the limit, the lowest serial is dropped.
-    fn keep_serial(&mut self, apex: &DnsName, serial: u32) {
+    pub(in crate::state) fn keep_serial(&mut self, apex: &DnsName, serial: u32) {
         // Serials have 32 bits.
         let reached = (self.data.index & 0xffff_ffff) as u32;
         let serials = self.data.unindexed().deleted_serials;
@@ -93,7 +93,7 @@ impl State {
     }
 
     /// Returns the time until which caches may hold data of deleted zones at names of a new one.
-    pub(super) fn deleted_kept_until(&self, apex: &DnsName) -> Timestamp {
+    pub(in crate::state) fn deleted_kept_until(&self, apex: &DnsName) -> Timestamp {
         let deleted = self.data.deleted_zones.iter();
         let same = deleted.filter(|(name, _)| name.is_within(apex) || apex.is_within(name));
         same.map(|(_, until)| *until).max().unwrap_or(Timestamp(0))

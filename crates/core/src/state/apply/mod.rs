@@ -50,6 +50,9 @@ use alloc::string::{String, ToString};
 use core::time::Duration;
 
 pub(super) use self::delete_zone::KEEPS_SERIALS;
+pub(super) use self::service::MAX_SERVICES;
+pub(super) use self::set_override::MAX_OVERRIDES;
+pub(super) use self::zone::MAX_ZONES;
 use super::State;
 use crate::command::{Rejection, Reply};
 use crate::id::ServiceId;

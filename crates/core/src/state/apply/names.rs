@@ -80,6 +80,7 @@ impl State {
                 let field = format!("records[{}]", record.name);
                 Err(Rejection::InvalidSpec(SpecError { field, problem }))
             }
+            RecordData::Alias(target) => self.check_unfrozen(target),
             RecordData::Ns(_) | RecordData::Dname(_) => match self.service_in(&record.name) {
                 Some(service) => Err(Rejection::NameInUse {
                     name: record.name.to_string(),
@@ -183,6 +184,9 @@ impl State {
     /// one query. One that does not grow leaves it a dead address.
     pub(in crate::state) fn touch_led_away(&mut self, index: u64) {
         for apex in self.index.led_away.zones().clone() {
+            if self.is_frozen_name(&apex) {
+                continue;
+            }
             self.change_zone(&apex, |zone| zone.touched = index);
             self.published.mark_zone(&apex);
         }

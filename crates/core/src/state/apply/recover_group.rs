@@ -56,6 +56,10 @@ impl State {
     pub(super) fn skip_serials(&mut self, index: u64) {
         let zones: Vec<DnsName> = self.data.zones.keys().cloned().collect();
         for apex in &zones {
+            // A released zone keeps the serial of its parcel.
+            if self.is_frozen_name(apex) {
+                continue;
+            }
             self.change_zone(apex, |zone| {
                 zone.serial_lead = zone.serial_lead.wrapping_add(SKIPPED_SERIALS);
             });
@@ -68,7 +72,7 @@ impl State {
     /// Returns the number of serials that a zone skips if the group knows no serial of it.
     ///
     /// Lost agents may have served such a zone.
-    pub(super) fn skipped_if_unknown(&self) -> u32 {
+    pub(in crate::state) fn skipped_if_unknown(&self) -> u32 {
         let may_be_lost = self.data.logic_version >= SKIPS_SERIALS && self.data.generation > 0;
         if may_be_lost { SKIPPED_SERIALS } else { 0 }
     }

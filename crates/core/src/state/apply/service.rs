@@ -30,7 +30,7 @@ const MARKS_BY_INDEX: u32 = 2;
 /// Logic version from which a check does not count as changed when its secrets are sealed.
 const SEALING_IS_NO_CHANGE: u32 = 7;
 /// Most services of a group.
-const MAX_SERVICES: usize = 100_000;
+pub(in crate::state) const MAX_SERVICES: usize = 100_000;
 
 impl State {
     pub(in crate::state) fn apply_service(
@@ -65,6 +65,8 @@ impl State {
         if stored.is_some_and(|stored| *stored.spec == *service) {
             return Ok(Declared { revision, changed: false });
         }
+        self.check_service_unfrozen(&service.id)?;
+        self.check_decides(&service.dns.name)?;
         self.check_service_names(service)?;
         self.check_exclusive(service)?;
         if stored.is_none() && self.data.services.len() >= MAX_SERVICES {
@@ -96,7 +98,7 @@ impl State {
             self.put_service(ServiceState {
                 spec: spec.clone(),
                 revision: work.index,
-                epoch: Epoch(work.index),
+                epoch: Epoch(self.entry_number()),
                 selection: Selection::default(),
                 selected_at: at,
                 last_good: None,

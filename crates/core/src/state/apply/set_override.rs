@@ -15,7 +15,7 @@ use crate::state::{State, Touch, Work};
 use crate::ttl::{calm_ttl, short_ttl};
 
 /// Most overrides in force in a group.
-const MAX_OVERRIDES: usize = 10_000;
+pub(in crate::state) const MAX_OVERRIDES: usize = 10_000;
 
 impl State {
     pub(in crate::state) fn set_override(
@@ -39,6 +39,7 @@ impl State {
         (owner, reason, ticket): (&str, &str, &str),
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
+        self.check_service_unfrozen(service)?;
         let spec = &self.service(service)?.spec;
         check_scope(spec, order)?;
         check_ttl(spec, self.data.settings.ttl_floor, order)?;
@@ -52,7 +53,7 @@ impl State {
         for refusal in self.ask_rules(service, Shift::Order(order), overriding)? {
             work.say(Some(service), overridden(refusal));
         }
-        let id = OverrideId(work.index);
+        let id = OverrideId(self.entry_number());
         let expires_at = self.data.at + lasting;
         let order = Override {
             id,

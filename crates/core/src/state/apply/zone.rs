@@ -23,7 +23,7 @@ use crate::view::Dynamic;
 const CHECKS_CHANGES: u32 = 2;
 
 /// Most zones of a group.
-const MAX_ZONES: usize = 1000;
+pub(in crate::state) const MAX_ZONES: usize = 1000;
 
 impl State {
     pub(in crate::state) fn apply_zone(
@@ -61,6 +61,7 @@ impl State {
         let replaced =
             stored.map(|stored| (stored.revision, Declaration::Zone(stored.zone.clone())));
         self.put_zone(state, changes);
+        self.hold_declared(&zone.name);
         self.data.unindexed().deleted_serials.remove(&zone.name);
         let digest = stored::hash(&*zone, self.data.logic_version).to_string();
         work.say(None, Event::ZoneApplied { zone: zone.name.clone(), digest });
@@ -92,6 +93,7 @@ impl State {
         if stored.is_some_and(|stored| *stored.zone == *zone) {
             return Ok((Declared { revision, changed: false }, changes));
         }
+        self.check_declares(&zone.name)?;
         if zone.dnssec.is_none() && stored.is_some_and(|stored| !stored.signing.keys.is_empty()) {
             return Err(Rejection::Signing {
                 problem: alloc::format!(
