@@ -145,6 +145,8 @@ pub(crate) fn service(id: &str, pools: Vec<pb::Pool>, check: pb::Check) -> pb::S
         }),
         failover: Some(pb::FailoverRules {
             exclusive: None,
+            prevent_cross_region: false,
+            reroute: None,
             mode: pb::Mode::Enforce as i32,
             failback: pb::Failback::Auto as i32,
             hold_down_ms: 500,

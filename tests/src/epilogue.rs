@@ -272,6 +272,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
             .map(Arc::new),
         blocked: None,
         moves: Vec::new(),
+        rerouting: Default::default(),
         endpoints: Vec::new(),
         ttl: Ttl::from_proto(ttl)?,
         convergence: None,

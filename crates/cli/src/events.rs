@@ -4,6 +4,7 @@ pub(crate) mod backups;
 mod convergence;
 pub(crate) mod custody;
 pub(crate) mod retention;
+mod regional;
 mod sentence;
 
 use holdfast_core::call::CallResult;
@@ -111,6 +112,8 @@ fn detail(event: &Event) -> String {
         Event::EndpointRegistered(e) => format!("{} at {}", e.endpoint, e.address),
         Event::EndpointDeregistered(e) => e.endpoint.clone(),
         Event::VerdictChanged(e) => verdict_changed(e),
+        Event::ReachChanged(e) => regional::reach_changed(e),
+        Event::Rerouted(e) => regional::rerouted(e),
         Event::SelectionChanged(e) => selection_changed(e),
         Event::DecisionUnsettled(_) => {
             "the rules do not settle: report it with this log".to_owned()
@@ -297,6 +300,9 @@ fn settings(event: &pb::SettingsChanged) -> String {
             ("max_moves", moves(settings.max_moves)),
             ("window", words::seconds(settings.window_ms)),
             ("upgrade_after", upgrade_after(&settings)),
+            ("max_removed_percent", moves(settings.max_removed_percent)),
+            ("panic_percent", moves(settings.panic_percent)),
+            ("evacuate_by_others", settings.evacuate_by_others.to_string()),
         ]
     };
     let changed = of(before).into_iter().zip(of(after)).filter(|(before, after)| before != after);

@@ -506,9 +506,9 @@ fn the_logs_reach_what_they_are_for() {
     }
     let all = [Cause::Declared, Cause::Ordered, Cause::Failed, Cause::Recovered, Cause::Judged];
     assert!(all.iter().all(|cause| causes.contains_key(cause)), "{causes:?}");
-    // The logs have no maintenance windows and no declared holds; scenarios reach these brakes.
-    let is_reached =
-        |reason: &&BlockReason| **reason != BlockReason::Maintenance && !reason.is_declared_hold();
+    // The logs have no maintenance windows, no declared holds and few mass failures; scenarios reach these brakes.
+    let rare = [BlockReason::Maintenance, BlockReason::RemovalBudget, BlockReason::Panic];
+    let is_reached = |reason: &&BlockReason| !rare.contains(reason) && !reason.is_declared_hold();
     let mut brakes = BlockReason::ALL.iter().filter(is_reached);
     assert!(brakes.all(|reason| reasons.contains_key(reason)), "{reasons:?}");
     assert_eq!(copies.len(), 4, "{copies:?}");

@@ -640,6 +640,8 @@ pub(super) fn service(name: &str) -> pb::Service {
         }),
         failover: Some(pb::FailoverRules {
             exclusive: None,
+            prevent_cross_region: false,
+            reroute: None,
             mode: pb::Mode::Enforce as i32,
             failback: pb::Failback::Auto as i32,
             hold_down_ms: 1000,

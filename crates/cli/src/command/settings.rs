@@ -44,6 +44,15 @@ pub(crate) struct SetArgs {
     /// Until then you can undo an upgrade; `holdfast cluster finalize-upgrade` ends the wait at once.
     #[arg(long, value_parser = parse_duration, value_name = "DURATION")]
     upgrade_after: Option<Duration>,
+    /// Largest share of all endpoints that leaves answers within the window: 1 to 100, or `none`.
+    #[arg(long, value_parser = parse_percent, value_name = "PERCENT")]
+    max_removed_percent: Option<pb::PercentChange>,
+    /// Share of dead endpoints that pages people and keeps them in their answers: 1 to 100, or `none`.
+    #[arg(long, value_parser = parse_percent, value_name = "PERCENT")]
+    panic_percent: Option<pb::PercentChange>,
+    /// Start the plan of a region by itself only when most other regions see it down.
+    #[arg(long, value_name = "BOOL")]
+    evacuate_by_others: Option<bool>,
 }
 
 fn parse_moves(text: &str) -> Result<Moves, String> {
@@ -53,6 +62,14 @@ fn parse_moves(text: &str) -> Result<Moves, String> {
             .parse()
             .map(Moves::MaxMoves)
             .map_err(|_| format!("{number:?} is neither a number nor `none`")),
+    }
+}
+
+fn parse_percent(text: &str) -> Result<pb::PercentChange, String> {
+    match text.strip_suffix('%').unwrap_or(text).parse() {
+        Ok(percent @ 1..=100) => Ok(pb::PercentChange { percent: Some(percent) }),
+        _ if text == "none" => Ok(pb::PercentChange { percent: None }),
+        _ => Err(format!("{text:?} is neither a whole number from 1 to 100 nor `none`")),
     }
 }
 
@@ -72,13 +89,16 @@ async fn show(session: &Session) -> Outcome {
 
 fn page(settings: &pb::Settings) -> Page {
     let mut table = Table::new([Column::new("SETTING"), Column::new("VALUE")]);
-    let moves = settings.max_moves.map_or("none".to_owned(), |most| most.to_string());
+    let bound = |most: Option<u32>| most.map_or("none".to_owned(), |most| most.to_string());
     for (name, value) in [
         ("ttl_floor", words::seconds(settings.ttl_floor_ms)),
         ("warm_up", words::seconds(settings.warm_up_ms)),
-        ("max_moves", moves),
+        ("max_moves", bound(settings.max_moves)),
         ("window", words::seconds(settings.window_ms)),
         ("upgrade_after", upgrade_after(settings)),
+        ("max_removed_percent", bound(settings.max_removed_percent)),
+        ("panic_percent", bound(settings.panic_percent)),
+        ("evacuate_by_others", settings.evacuate_by_others.to_string()),
     ] {
         table.row([Cell::new(name), Cell::new(value)]);
     }
@@ -87,7 +107,9 @@ fn page(settings: &pb::Settings) -> Page {
 
 async fn set(args: SetArgs, session: &Session) -> Outcome {
     let mut client = session.client()?;
-    if args.upgrade_after.is_some() {
+    if args.max_removed_percent.or(args.panic_percent).is_some() || args.evacuate_by_others.is_some() {
+        client = knowing(&client, 15).await?;
+    } else if args.upgrade_after.is_some() {
         client = knowing(&client, 2).await?;
     }
     let change = pb::SettingsChange {
@@ -96,6 +118,9 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         window_ms: args.window.map(millis),
         ttl_floor_ms: args.ttl_floor.map(millis),
         upgrade_after_ms: args.upgrade_after.map(millis),
+        max_removed: args.max_removed_percent,
+        panic: args.panic_percent,
+        evacuate_by_others: args.evacuate_by_others,
     };
     let message =
         pb::ChangeSettingsRequest { request_id: client.request_id(), change: Some(change) };
@@ -122,6 +147,15 @@ mod tests {
     }
 
     #[test]
+    fn a_share_is_a_whole_percent_or_none() {
+        let percent = |text| parse_percent(text).map(|change| change.percent);
+        assert_eq!([percent("7"), percent("100%"), percent("none")], [Some(7), Some(100), None].map(Ok));
+        for wrong in ["0", "101", "0.5", "-1", ""] {
+            assert!(percent(wrong).is_err_and(|why| why.contains("1 to 100")), "{wrong}");
+        }
+    }
+
+    #[test]
     fn every_setting_is_shown() {
         let settings = pb::Settings {
             warm_up_ms: 1000,
@@ -129,10 +163,13 @@ mod tests {
             window_ms: 60_000,
             ttl_floor_ms: 5000,
             upgrade_after_ms: None,
+            max_removed_percent: None,
+            panic_percent: Some(50),
+            evacuate_by_others: false,
         };
         let text = page(&settings).render(Format::Csv, false).expect("it has rows");
         let expected = "setting,value\nttl_floor,5s\nwarm_up,1s\nmax_moves,none\nwindow,60s\n\
-            upgrade_after,1d00h\n";
+            upgrade_after,1d00h\nmax_removed_percent,none\npanic_percent,50\nevacuate_by_others,false\n";
         assert_eq!(text, expected);
     }
 }

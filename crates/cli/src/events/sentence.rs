@@ -147,6 +147,9 @@ fn brake(reason: pb::BlockReason) -> &'static str {
         B::ManualMode => "only people move it",
         B::AwaitsPlan => "only its plan moves it",
         B::SafetyRule => "a safety rule refuses the move",
+        B::CrossRegion => "a move to another region waits for an approval",
+        B::RemovalBudget => "the cluster has removed as many endpoints as its window allows",
+        B::Panic => "so many endpoints are down that the verdicts are in doubt",
         B::Unspecified => "of a brake that this version does not know",
     }
 }

@@ -80,7 +80,7 @@ pub(super) struct NearestForm {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RegionForm {
+pub(super) struct RegionForm {
     region: RegionName,
     #[serde(default, rename = "match", skip_serializing_if = "MatchForm::is_empty")]
     matches: MatchForm,
@@ -184,12 +184,7 @@ impl PolicyForm {
     /// What may stand below geo.
     fn into_rest(self, field: &str) -> Result<(Option<Vec<ClientRegion>>, Spread), SpecError> {
         let Self::Nearest(form) = self else { return Ok((None, self.into_spread(field)?)) };
-        let region = |form: RegionForm| {
-            let field = format!("{field}.nearest.regions[{}]", form.region);
-            let at = form.at.map(|at| hundredths(at, &field)).transpose()?;
-            let matches = form.matches.into_matches(&field)?;
-            Ok(ClientRegion { region: form.region, matches, at })
-        };
+        let region = |form: RegionForm| form.into_region(&format!("{field}.nearest"));
         let regions = form.regions.into_iter().map(region).collect::<Result<_, SpecError>>()?;
         Ok((Some(regions), form.then.into_spread(&format!("{field}.nearest.then"))?))
     }
@@ -205,6 +200,25 @@ impl PolicyForm {
                 return Err(SpecError { field: field.into(), problem });
             }
         })
+    }
+}
+
+impl RegionForm {
+    pub(super) fn of(region: &ClientRegion) -> Self {
+        let degrees = |hundredths: i16| f64::from(hundredths) / 100.0;
+        Self {
+            region: region.region.clone(),
+            matches: MatchForm::of(&region.matches),
+            at: region.at.map(|(north, east)| (degrees(north), degrees(east))),
+        }
+    }
+
+    /// The region, which stands among the `regions` of this field.
+    pub(super) fn into_region(self, field: &str) -> Result<ClientRegion, SpecError> {
+        let field = format!("{field}.regions[{}]", self.region);
+        let at = self.at.map(|at| hundredths(at, &field)).transpose()?;
+        let matches = self.matches.into_matches(&field)?;
+        Ok(ClientRegion { region: self.region, matches, at })
     }
 }
 
@@ -234,13 +248,7 @@ impl From<&Policy> for PolicyForm {
         let Policy::Steered(steered) = policy else { return policy.spread().into() };
         let mut form = Self::from(steered.then);
         if let Some(regions) = &steered.nearest {
-            let degrees = |hundredths: i16| f64::from(hundredths) / 100.0;
-            let region = |region: &ClientRegion| RegionForm {
-                region: region.region.clone(),
-                matches: MatchForm::of(&region.matches),
-                at: region.at.map(|(north, east)| (degrees(north), degrees(east))),
-            };
-            let regions = regions.iter().map(region).collect();
+            let regions = regions.iter().map(RegionForm::of).collect();
             form = Self::Nearest(Box::new(NearestForm { regions, then: form }));
         }
         if steered.geo.is_empty() {

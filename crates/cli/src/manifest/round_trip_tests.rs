@@ -317,6 +317,8 @@ fn failover() -> impl Strategy<Value = FailoverRules> {
             window,
             all_down,
             exclusive: None,
+            prevent_cross_region: false,
+            reroute: None,
         },
     )
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use holdfast_core::spec::{
-    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Service,
+    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Reroute, Service,
     ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
 };
 use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
@@ -13,7 +13,7 @@ use super::Manifest;
 use super::check::CheckForm;
 use super::context::{self, DependencyForm, OwnerForm};
 use super::duration::Span;
-use super::policy::PolicyForm;
+use super::policy::{PolicyForm, RegionForm};
 use super::resilience::{self, ObjectivesForm, RedundancyForm};
 use super::slos::{self, SloForm};
 use super::text::EndpointAddress;
@@ -143,11 +143,41 @@ struct FailoverForm {
     all_down: AllDownForm,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     exclusive: Option<ExclusiveForm>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    prevent_cross_region: bool,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    reroute: Option<RerouteForm>,
 }
 
-/// Reads a key that is there, so that one without a value does not leave the service shared.
-fn present<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<ExclusiveForm>, D::Error> {
-    ExclusiveForm::deserialize(from).map(Some)
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct RerouteForm {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    regions: Vec<RegionForm>,
+    after: Span,
+}
+
+impl Default for RerouteForm {
+    fn default() -> Self {
+        Self { regions: Vec::new(), after: Span(Reroute::AFTER) }
+    }
+}
+
+impl RerouteForm {
+    fn of(reroute: &Reroute) -> Self {
+        let regions = reroute.regions.iter().map(RegionForm::of).collect();
+        Self { regions, after: Span(reroute.after) }
+    }
+
+    fn into_reroute(self) -> Result<Box<Reroute>, SpecError> {
+        let regions = self.regions.into_iter().map(|form| form.into_region("failover.reroute"));
+        Ok(Box::new(Reroute { regions: regions.collect::<Result<_, _>>()?, after: self.after.0 }))
+    }
+}
+
+/// Reads a key that is there, so that one without a value does not count as absent.
+fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(from).map(Some)
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -238,7 +268,7 @@ impl ServiceForm {
                 .collect(),
             checks: checks?,
             quorum: self.quorum.into(),
-            failover: self.failover.into(),
+            failover: self.failover.try_into()?,
             context: ServiceContext {
                 objectives: self.objectives.into(),
                 redundancy: self.redundancy.into(),
@@ -291,9 +321,13 @@ impl From<QuorumForm> for Quorum {
     }
 }
 
-impl From<FailoverForm> for FailoverRules {
-    fn from(form: FailoverForm) -> Self {
-        Self {
+impl TryFrom<FailoverForm> for FailoverRules {
+    type Error = SpecError;
+
+    fn try_from(form: FailoverForm) -> Result<Self, SpecError> {
+        Ok(Self {
+            prevent_cross_region: form.prevent_cross_region,
+            reroute: form.reroute.map(RerouteForm::into_reroute).transpose()?,
             mode: match form.mode {
                 ModeWord::Enforce => Mode::Enforce,
                 ModeWord::Observe => Mode::Observe,
@@ -316,7 +350,7 @@ impl From<FailoverForm> for FailoverRules {
                 AllDownForm::FailClosed => AllDown::FailClosed,
                 AllDownForm::Fallback(pool) => AllDown::Fallback(pool),
             },
-        }
+        })
     }
 }
 
@@ -391,6 +425,8 @@ impl From<&FailoverRules> for FailoverForm {
                 Failback::Manual => FailbackWord::Manual,
             }),
             exclusive: rules.exclusive.clone().map(ExclusiveForm::from),
+            prevent_cross_region: rules.prevent_cross_region,
+            reroute: rules.reroute.as_deref().map(RerouteForm::of),
             hold_down: Span(rules.hold_down),
             cooldown: Span(rules.cooldown),
             max_moves: rules.max_moves,

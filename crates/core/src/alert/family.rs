@@ -77,6 +77,8 @@ pub enum AlertFamily {
     ObserverSilent,
     /// An override that lasted for long ends soon.
     OverrideEnds,
+    /// So many endpoints are down that they stay in their answers.
+    PanicThreshold,
     /// A pause that lasted for long ends soon.
     PauseEnds,
     /// A recovery plan would not work now.
@@ -119,7 +121,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 44] = [
+    pub const ALL: [Self; 45] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditAltered,
@@ -145,6 +147,7 @@ impl AlertFamily {
         Self::ObjectiveUnmeasured,
         Self::ObserverSilent,
         Self::OverrideEnds,
+        Self::PanicThreshold,
         Self::PauseEnds,
         Self::PlanNotReady,
         Self::PoolDown,
@@ -232,6 +235,7 @@ impl AlertFamily {
             Self::ObjectiveUnmeasured => "ObjectiveUnmeasured",
             Self::ObserverSilent => "ObserverSilent",
             Self::OverrideEnds => "OverrideEnds",
+            Self::PanicThreshold => "PanicThreshold",
             Self::PauseEnds => "PauseEnds",
             Self::PlanNotReady => "PlanNotReady",
             Self::PoolDown => "PoolDown",
@@ -280,6 +284,7 @@ impl AlertFamily {
             Self::ObjectiveUnmeasured => "docs/runbooks/objective-unmeasured.md",
             Self::ObserverSilent => "docs/runbooks/observer-silent.md",
             Self::OverrideEnds => "docs/runbooks/override-ends.md",
+            Self::PanicThreshold => "docs/runbooks/panic-threshold.md",
             Self::PauseEnds => "docs/runbooks/pause-ends.md",
             Self::PlanNotReady => "docs/runbooks/plan-not-ready.md",
             Self::PoolDown => "docs/runbooks/pool-down.md",
@@ -348,6 +353,7 @@ impl AlertFamily {
             | Self::DrillFailed
             | Self::DrillRunning
             | Self::ObserverSilent
+            | Self::PanicThreshold
             | Self::PauseEnds
             | Self::QuorumAtRisk
             | Self::ReceiverFails
@@ -376,7 +382,7 @@ impl AlertFamily {
             | Self::RunWaits
             | Self::ServiceDown => outage,
             Self::RunNotice => Severity::Info,
-            Self::BreakglassUsed => Severity::Critical,
+            Self::BreakglassUsed | Self::PanicThreshold => Severity::Critical,
             Self::DrillRunning => Severity::Info,
             Self::CheckUnjudged
             | Self::FailedOver

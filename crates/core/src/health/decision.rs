@@ -153,11 +153,17 @@ pub enum BlockReason {
     AwaitsPlan,
     /// A safety rule refuses the move.
     SafetyRule,
+    /// The move would leave the region, which `prevent_cross_region` forbids.
+    CrossRegion,
+    /// The group has removed as many endpoints from answers as its window allows.
+    RemovalBudget,
+    /// So many endpoints are down that the verdicts are in doubt.
+    Panic,
 }
 
 impl BlockReason {
     /// All brakes.
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 16] = [
         Self::Paused,
         Self::WarmUp,
         Self::Cooldown,
@@ -171,6 +177,9 @@ impl BlockReason {
         Self::ManualMode,
         Self::AwaitsPlan,
         Self::SafetyRule,
+        Self::CrossRegion,
+        Self::RemovalBudget,
+        Self::Panic,
     ];
 
     /// Name of the brake in metrics and in the CLI's output.
@@ -189,12 +198,15 @@ impl BlockReason {
             Self::ManualMode => "manual_mode",
             Self::AwaitsPlan => "awaits_plan",
             Self::SafetyRule => "safety_rule",
+            Self::CrossRegion => "cross_region",
+            Self::RemovalBudget => "removal_budget",
+            Self::Panic => "panic",
         }
     }
 
-    /// Returns `true` if a mode, a plan or a safety rule sets the brake.
+    /// Returns `true` if the declaration, a plan or a safety rule sets the brake.
     pub fn is_declared_hold(self) -> bool {
-        matches!(self, Self::Approval | Self::ManualMode | Self::AwaitsPlan | Self::SafetyRule)
+        matches!(self, Self::Approval | Self::ManualMode | Self::AwaitsPlan | Self::SafetyRule | Self::CrossRegion)
     }
 
     /// Returns what an operator can do about the brake.
@@ -212,8 +224,12 @@ impl BlockReason {
             }
             Self::ObserveMode => "set failover.mode: enforce in the manifest",
             Self::Maintenance => "holdfast maintenance list, then holdfast maintenance end NAME",
-            Self::Approval => "holdfast service approve SERVICE --to POOL --reason …",
+            Self::Approval | Self::CrossRegion => "holdfast service approve SERVICE --to POOL --reason …",
             Self::ManualMode => "holdfast override set SERVICE --pin POOL --for 5m --reason …",
+            Self::RemovalBudget => "wait, or holdfast override set SERVICE --drain ENDPOINT …",
+            Self::Panic => {
+                "holdfast status --by-region, then holdfast settings set --panic-percent none"
+            }
             Self::AwaitsPlan => "holdfast plan status",
             Self::SafetyRule => {
                 "holdfast service approve SERVICE --to POOL --override-rule RULE --reason …"

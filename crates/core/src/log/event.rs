@@ -598,6 +598,30 @@ pub enum Event {
         /// Reason for the end; may be empty.
         reason: String,
     },
+    /// One region alone cannot reach an endpoint that is up, or it can again.
+    ReachChanged {
+        /// Name of the region.
+        region: crate::id::RegionName,
+        /// Name of the endpoint.
+        endpoint: EndpointName,
+        /// Name of the check that shows it.
+        check: CheckName,
+        /// `true` if the region has seen the endpoint up for the hold-down.
+        reachable: bool,
+        /// Opinions of all observers on that check.
+        evidence: Vec<Evidence>,
+    },
+    /// The clients of a region get other endpoints, or a brake holds that back.
+    Rerouted {
+        /// Epoch of the service's answer.
+        epoch: Epoch,
+        /// Name of the region.
+        region: crate::id::RegionName,
+        /// Endpoints of the route; empty if the clients get the selection again.
+        to: Vec<crate::decision::Served>,
+        /// Brake that holds the change back, if one does.
+        held_by: Option<BlockReason>,
+    },
 }
 
 impl Event {
@@ -639,6 +663,9 @@ impl Event {
             Self::CheckJudged { .. } => "check.judged",
             Self::SelectionChanged { .. } => "selection.changed",
             Self::AuthorizationChanged { .. } => "authorization.changed",
+            Self::ReachChanged { .. } => "reach.changed",
+            Self::Rerouted { held_by: None, .. } => "route.changed",
+            Self::Rerouted { .. } => "route.blocked",
             Self::DecisionUnsettled => "decision.unsettled",
             Self::MoveBlocked { .. } => "move.blocked",
             Self::MoveWithheld { .. } => "move.withheld",

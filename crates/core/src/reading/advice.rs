@@ -144,6 +144,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ObjectiveUnmeasured) => format!("objective {part} of {service} gets no data"),
         Some(F::ObserverSilent) => format!("the group does not hear agent {subject}"),
         Some(F::OverrideEnds) => format!("override {part} of {service} ends soon"),
+        Some(F::PanicThreshold) => "so many endpoints are down that none leaves its answer".into(),
         Some(F::PauseEnds) => match subject.split_once(':') {
             Some((kind, name)) => format!("the pause of {kind} {name} ends soon"),
             None => "the pause of automatic moves ends soon".into(),
@@ -266,6 +267,7 @@ fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
         }
         (BlockReason::Approval, _) => "the move waits for an approval".into(),
         (BlockReason::ManualMode, _) => "only people move it".into(),
+        (BlockReason::CrossRegion, _) => "a move to another region waits for an approval".into(),
         (BlockReason::AwaitsPlan, _) => "only its plan moves it".into(),
         (BlockReason::SafetyRule, _) => match rule_against_move(view, id) {
             Some(refusal) => {
@@ -308,6 +310,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
         (Some(F::DrillFailed | F::DrillRunning), _) => format!("holdfast drill report {subject}"),
         (Some(F::DrillOverdue), _) => "holdfast drill overdue".into(),
         (Some(F::OverrideEnds), _) => "holdfast override list".into(),
+        (Some(F::PanicThreshold), _) => "holdfast status --by-region".into(),
         (Some(F::PauseEnds), _) => match subject.split_once(':') {
             Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),
             None => "holdfast pause --for 1h --reason …".into(),

@@ -13,6 +13,7 @@ mod convergence;
 mod guidance;
 mod orders;
 mod recovery;
+mod reroutes;
 mod steering;
 mod windows;
 
@@ -94,6 +95,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(orders::reasons(view, id, now))
         .with(windows::reasons(view, status, now))
         .with(guidance::reasons(view, status, now))
+        .with(reroutes::reasons(status, now))
         .with(acknowledged::reasons(view, id, now))
         .with(changes::reasons(view, id))
         .with(status.steps.iter().map(|step| step_reason((view, status), step, now)))

@@ -356,6 +356,7 @@ fn set(settings: &Settings) -> Command {
         max_moves: Some(settings.max_moves),
         window: Some(settings.window),
         ttl_floor: Some(settings.ttl_floor),
-        upgrade_after: None,
+        // The brakes on removals count the endpoints of all services, and a replay has one.
+        ..SettingsChange::default()
     })
 }

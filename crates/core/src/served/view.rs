@@ -37,15 +37,17 @@ use crate::propagation::Convergence;
 use crate::quorum::{Evidence, Tally, Verdict};
 use crate::readiness::PlanChecks;
 use crate::regions::{Ownership, RegionGroup, ZoneOwner};
+use crate::reroute::Rerouting;
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
 use crate::safety::{RuleBook, Shift, Situation};
 use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
+use crate::sight::{RegionSight, sights};
 use crate::signing::Signing;
-use crate::spec::{Record, RecordData, Service, Settings, Zone};
-use crate::steer::{Ring, Shares, Steering};
+use crate::spec::{CheckKind, Record, RecordData, Service, Settings, Zone};
+use crate::steer::{RegionRoutes, Ring, Shares, Steering};
 use crate::time::Timestamp;
 use crate::tsig::TsigKey;
 use crate::ttl::Ttl;
@@ -139,6 +141,8 @@ pub enum Pick {
     Sticky(Ring),
     /// Records by the client's place or by measured latency.
     Steered(Arc<Steering>),
+    /// Other records for the clients of regions that cannot reach the usual ones.
+    Rerouted(Arc<RegionRoutes>),
 }
 
 /// Records of one type at one name.
@@ -232,6 +236,20 @@ pub struct ServiceStatus {
     pub convergence: Option<Convergence>,
     /// What plans, drills and safety rules keep of the service.
     pub guidance: Guidance,
+    /// Blind spots of regions, and the routes around them.
+    pub rerouting: Rerouting,
+}
+
+impl ServiceStatus {
+    /// Returns how each region sees an endpoint; nothing if it has only heartbeats.
+    pub fn sights(&self, endpoint: &EndpointStatus) -> Vec<RegionSight> {
+        let is_probed = |status: &&CheckStatus| {
+            let mut declared = self.spec.checks.iter().filter(|it| it.name == status.check);
+            declared.any(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
+        };
+        let probed = endpoint.checks.iter().filter(is_probed);
+        sights(probed.map(|check| (&check.tally, &check.opinions[..])))
+    }
 }
 
 /// An agent that the group has admitted.

@@ -1,12 +1,13 @@
 //! Rules of a service: the choice of its answer, the agreement of observers, and the limits of
 //! failover.
 
+use alloc::boxed::Box;
 use core::fmt;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Exclusive, Spread, Steered};
+use super::{Exclusive, Reroute, Spread, Steered};
 use crate::id::PoolName;
 
 /// Rule by which a service's answer is chosen from the endpoints that are up.
@@ -142,6 +143,10 @@ pub struct FailoverRules {
     pub all_down: AllDown,
     /// Present if only one endpoint at a time may write.
     pub exclusive: Option<Exclusive>,
+    /// `true` if automatic moves stay in the region of the pool that serves.
+    pub prevent_cross_region: bool,
+    /// Present if clients of a region that alone cannot reach an endpoint get another one.
+    pub reroute: Option<Box<Reroute>>,
 }
 
 impl FailoverRules {
@@ -161,6 +166,8 @@ impl Default for FailoverRules {
             window: Duration::from_secs(3600),
             all_down: AllDown::FailOpen,
             exclusive: None,
+            prevent_cross_region: false,
+            reroute: None,
         }
     }
 }

@@ -218,6 +218,8 @@ impl Service {
             return Err(spec_error("failover.mode", problem));
         }
         rules.exclusive.iter().try_for_each(|exclusive| exclusive.validate(self))?;
+        self.validate_staying()?;
+        self.validate_reroute()?;
         self.validate_policy()
     }
 

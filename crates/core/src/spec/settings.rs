@@ -23,6 +23,12 @@ pub struct Settings {
     ///
     /// At most a year; `None` is [`Settings::UPGRADE_AFTER`].
     pub upgrade_after: Option<Duration>,
+    /// Largest share of all endpoints that leaves answers per `window`, 1–100 %; `None` for no limit.
+    pub max_removed_percent: Option<u8>,
+    /// Share of all endpoints from which on dead ones stay in their answers, 1–100 %; `None` for never.
+    pub panic_percent: Option<u8>,
+    /// `true` if the plan of a region starts by itself only when most other regions see it down.
+    pub evacuate_by_others: bool,
 }
 
 impl Settings {
@@ -60,6 +66,13 @@ impl Settings {
             let problem = "must be 1 to 10000; to stop all automatic moves, pause";
             return Err(spec_error("max_moves", problem));
         }
+        for (field, share) in
+            [("max_removed_percent", self.max_removed_percent), ("panic_percent", self.panic_percent)]
+        {
+            if share.is_some_and(|share| !(1..=100).contains(&share)) {
+                return Err(spec_error(field, "must be 1 to 100, or none"));
+            }
+        }
         Ok(())
     }
 }
@@ -72,6 +85,9 @@ impl Default for Settings {
             window: Duration::from_secs(60),
             ttl_floor: FLOOR,
             upgrade_after: None,
+            max_removed_percent: None,
+            panic_percent: None,
+            evacuate_by_others: false,
         }
     }
 }
@@ -89,6 +105,12 @@ pub struct SettingsChange {
     pub ttl_floor: Option<Duration>,
     /// New [`Settings::upgrade_after`].
     pub upgrade_after: Option<Duration>,
+    /// New [`Settings::max_removed_percent`]; `Some(None)` removes the limit.
+    pub max_removed_percent: Option<Option<u8>>,
+    /// New [`Settings::panic_percent`]; `Some(None)` removes the threshold.
+    pub panic_percent: Option<Option<u8>>,
+    /// New [`Settings::evacuate_by_others`].
+    pub evacuate_by_others: Option<bool>,
 }
 
 impl SettingsChange {
@@ -100,6 +122,9 @@ impl SettingsChange {
             window: self.window.unwrap_or(settings.window),
             ttl_floor: self.ttl_floor.unwrap_or(settings.ttl_floor),
             upgrade_after: self.upgrade_after.or(settings.upgrade_after),
+            max_removed_percent: self.max_removed_percent.unwrap_or(settings.max_removed_percent),
+            panic_percent: self.panic_percent.unwrap_or(settings.panic_percent),
+            evacuate_by_others: self.evacuate_by_others.unwrap_or(settings.evacuate_by_others),
         }
     }
 }

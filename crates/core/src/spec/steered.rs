@@ -146,7 +146,7 @@ impl Steered {
             return Err(spec_error("policy.geo.rules", "at least one rule is needed"));
         }
         self.validate_geo(pools)?;
-        self.validate_nearest()?;
+        validate_regions("policy.nearest.regions", self.nearest.as_deref().unwrap_or_default())?;
         self.then.validate()
     }
 
@@ -175,28 +175,27 @@ impl Steered {
         }
         validate_matches(field, self.geo.iter().flat_map(|rule| &rule.matches))
     }
+}
 
-    fn validate_nearest(&self) -> Result<(), SpecError> {
-        let Some(regions) = &self.nearest else { return Ok(()) };
-        let field = "policy.nearest.regions";
-        if regions.len() > Self::MAX_REGIONS {
-            return Err(spec_error(field, format!("at most {}", Self::MAX_REGIONS)));
-        }
-        let mut named = BTreeSet::new();
-        for region in regions {
-            let field = || format!("{field}[{}]", region.region);
-            if !named.insert(&region.region) {
-                return Err(spec_error(field(), "this region is named twice"));
-            }
-            if region.matches.is_empty() && region.at.is_none() {
-                return Err(spec_error(field(), "needs `match`, or `at` with its coordinates"));
-            }
-            if region.at.is_some_and(|(north, east)| north.abs() > 9000 || east.abs() > 18_000) {
-                return Err(spec_error(format!("{}.at", field()), "is not on earth"));
-            }
-        }
-        validate_matches(field, regions.iter().flat_map(|region| &region.matches))
+/// Checks regions of clients. Errors: the first invalid one.
+pub(super) fn validate_regions(field: &str, regions: &[ClientRegion]) -> Result<(), SpecError> {
+    if regions.len() > Steered::MAX_REGIONS {
+        return Err(spec_error(field, format!("at most {}", Steered::MAX_REGIONS)));
     }
+    let mut named = BTreeSet::new();
+    for region in regions {
+        let field = || format!("{field}[{}]", region.region);
+        if !named.insert(&region.region) {
+            return Err(spec_error(field(), "this region is named twice"));
+        }
+        if region.matches.is_empty() && region.at.is_none() {
+            return Err(spec_error(field(), "needs `match`, or `at` with its coordinates"));
+        }
+        if region.at.is_some_and(|(north, east)| north.abs() > 9000 || east.abs() > 18_000) {
+            return Err(spec_error(format!("{}.at", field()), "is not on earth"));
+        }
+    }
+    validate_matches(field, regions.iter().flat_map(|region| &region.matches))
 }
 
 fn validate_matches<'a>(

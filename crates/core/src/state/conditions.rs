@@ -380,6 +380,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     for (family, holds) in [
         (AlertFamily::AlertsDropped, is_full),
         (AlertFamily::AutomationPaused, pause.is_some_and(is_reminded)),
+        (AlertFamily::PanicThreshold, data.removals.panic_since.is_some()),
         (AlertFamily::PauseEnds, pause_ends.is_some_and(|near| near <= data.at)),
         (AlertFamily::QuorumAtRisk, is_quorum_at_risk(data)),
     ] {

@@ -6,6 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use super::guidance::GUIDES;
+use super::reroutes::Surroundings;
 use super::{EndpointState, OpinionState, ServiceState, State, Touch, Work};
 use crate::decision::{Basis, BlockReason, Cause, Footing, Selection};
 use crate::event::Event;
@@ -31,9 +32,10 @@ fn all_down(service: &ServiceState) -> Option<AllDown> {
 
 impl State {
     pub(super) fn evaluate_touched(&mut self, work: &mut Work<'_>) {
+        let mut judged = self.judge_ahead(work);
         let touched = core::mem::take(&mut work.touched);
         for (id, touch) in &touched {
-            let stale = self.judge(work, id);
+            let stale = judged.remove(id).unwrap_or_else(|| self.judge(work, id));
             self.note_unjudged(work, id);
             if self.is_frozen(id) {
                 self.published.mark(id);
@@ -72,6 +74,7 @@ impl State {
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
+        let room = self.removal_room();
         let decision = self.change_service(id, |service, data| {
             forget_old_moves(service, at);
             let mut footings = footings_of(service, &orders, stale);
@@ -83,7 +86,10 @@ impl State {
             if paused_until.is_none() {
                 service.lead_to_placed_pool(&footings);
             }
-            decide(&Inputs {
+            let held = service.blocked.as_ref().filter(|_| touch == Touch::Approved);
+            let approved = held.and_then(|blocked| blocked.wanted.active.as_ref());
+            let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
+            let decision = decide(&Inputs {
                 spec: &service.spec,
                 declared: touch == Touch::Declared,
                 automatic: &service.automatic,
@@ -102,14 +108,14 @@ impl State {
                     group_full_until,
                     held_pools: &covered.held,
                 },
-                guide: Guide { hold, stays: leader.is_some(), ..service.guide() },
-            })
+                guide: Guide { hold, stays, approved, room, ..service.guide() },
+            });
+            (decision, footings)
         });
-        if let Some(mut decision) = decision {
-            decision.recheck =
-                [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
-            self.take(work, id, touch, decision);
-        }
+        let Some((mut decision, footings)) = decision else { return };
+        decision.recheck = [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
+        self.take(work, id, touch, decision);
+        self.settle_routes(work, id, &Surroundings { footings, held_pools: covered.held });
     }
 
     /// Applies a decision: stores it, raises the epoch if the answer changed, and records the
@@ -117,7 +123,8 @@ impl State {
     fn take(&mut self, work: &mut Work<'_>, id: &ServiceId, touch: Touch, decision: Decision) {
         let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
         let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
-        let Decision { automatic, selection, cause, blocked, steps, recheck, settled } = decision;
+        let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } = decision;
+        self.count_removals(removed);
         let cause = cause.unwrap_or(match touch {
             Touch::Declared => Cause::Declared,
             // Without a cause of its own the answer follows only an order, even one that had to wait for a verdict.
@@ -188,7 +195,7 @@ impl State {
 
 /// Counts an automatic move against the group's budget, which remembers no more moves than its
 /// size.
-fn count_move(moves: &mut VecDeque<Timestamp>, at: Timestamp) {
+pub(super) fn count_move(moves: &mut VecDeque<Timestamp>, at: Timestamp) {
     moves.push_back(at);
     if moves.len() > Settings::MOST_MOVES {
         moves.pop_front();
@@ -347,6 +354,7 @@ mod tests {
             steps: Vec::new(),
             recheck: None,
             settled,
+            removed: 0,
         };
         let (index, entry) = (state.index() + 1, entry(Command::AdvanceTime));
         let mut work = Work::new(index, &entry);

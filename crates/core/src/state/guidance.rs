@@ -190,7 +190,9 @@ impl State {
     /// Returns `true` if a pool is up without these endpoints, and nothing takes it out.
     fn has_spare(&self, id: &ServiceId, failed: &BTreeSet<EndpointName>) -> bool {
         let Some(service) = self.data.services.get(id) else { return false };
-        service.spec.pools.iter().any(|pool| {
+        let active = service.selection.active.as_ref();
+        let is_open = |pool: &&Pool| !service.spec.forbids_move(active, Some(&pool.name));
+        service.spec.pools.iter().filter(is_open).any(|pool| {
             suffice(pool, |one| {
                 service.verdict_of(&one.name) == Verdict::Up
                     && !failed.contains(&one.name)

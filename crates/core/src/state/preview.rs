@@ -21,8 +21,8 @@ use crate::name::DnsName;
 use crate::overrides::Order;
 use crate::regions::Ownership;
 use crate::resource::ResourceKind;
-use crate::spec::{Mode, RecordData};
-use crate::view::{Dynamic, NameAnswers, View};
+use crate::spec::{Mode, RecordData, Settings};
+use crate::view::{Dynamic, NameAnswers, RecordSet, View};
 
 /// Answers of one name before and after a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl AnswerChange {
     /// There are none if clients get SERVFAIL.
     pub fn ways(answers: &NameAnswers) -> Vec<String> {
         let sets = answers.sets.iter().filter(|_| !answers.refused);
-        let records = sets.flat_map(|set| &set.records).map(|(data, _)| data);
+        let records = sets.flat_map(RecordSet::usual_records).map(|(data, _)| data);
         let ways = records.filter(|data| {
             matches!(data, RecordData::A(_) | RecordData::Aaaa(_) | RecordData::Cname(_))
         });
@@ -116,11 +116,15 @@ impl State {
         {
             Arc::make_mut(&mut Arc::make_mut(&mut service).spec).failover.mode = Mode::Manual;
         }
+        // The copy cannot count the endpoints of other services; a threshold of 0 holds the same.
+        let brake = service.blocked.as_ref().map(|blocked| blocked.reason);
+        let is_kept = matches!(brake, Some(BlockReason::Panic | BlockReason::RemovalBudget));
+        let panic_percent = is_kept.then_some(0);
         Ok(Snapshot {
             index: data.index,
             at: data.at,
             logic_version: data.logic_version,
-            settings: data.settings.clone(),
+            settings: Settings { max_removed_percent: None, panic_percent, ..data.settings.clone() },
             term: data.term,
             warm_up_until: data.warm_up_until,
             pause: data.pause.clone(),

@@ -478,6 +478,7 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         ttl: state.ttl.clone(),
         convergence: state.convergence.clone(),
         guidance: state.guidance.clone(),
+        rerouting: state.rerouting.clone(),
     }
 }
 

@@ -68,6 +68,7 @@ impl State {
         let mut turned = BTreeSet::new();
         for id in changed.iter() {
             turned.extend(self.count_regions(id));
+            self.count_endpoints(id);
         }
         if self.data.logic_version < WARNS_EARLY {
             return;

@@ -24,6 +24,7 @@ mod tasks;
 #[cfg(test)]
 mod tests;
 mod triggers;
+mod witnesses;
 
 use alloc::collections::BTreeMap;
 use alloc::format;

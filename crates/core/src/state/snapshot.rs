@@ -39,6 +39,8 @@ use crate::plan::Plans;
 use crate::propagation::Convergence;
 use crate::quorum::Verdict;
 use crate::readiness::PlanChecks;
+use crate::removals::Removals;
+use crate::reroute::Rerouting;
 use crate::resource::Resources;
 use crate::retention::Retention;
 use crate::revision::{Pending, Revisions};
@@ -172,6 +174,8 @@ pub struct Snapshot {
     pub ownership: Arc<crate::regions::Ownership>,
     /// What this region group has from the global group; `None` before its first heritage.
     pub inheritance: Option<Arc<crate::heritage::Inheritance>>,
+    /// What the brakes on removals remember.
+    pub removals: Removals,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -331,6 +335,8 @@ pub struct ServiceState {
     pub unjudged: BTreeSet<CheckName>,
     /// What plans, drills and safety rules keep of the service.
     pub guidance: Guidance,
+    /// Blind spots of regions, and the routes around them.
+    pub rerouting: Rerouting,
 }
 
 /// Replicated data of one endpoint.
@@ -406,6 +412,7 @@ impl Snapshot {
             services: SharedMap::new(),
             overrides: BTreeMap::new(),
             moves: VecDeque::new(),
+            removals: Removals::default(),
             replies: SharedMap::new(),
             reply_order: VecDeque::new(),
             update_order: VecDeque::new(),

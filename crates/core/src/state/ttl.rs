@@ -81,7 +81,8 @@ fn suspicion(service: &ServiceState, agents: &BTreeMap<AgentId, AgentState>) -> 
         return Some(TtlCause::AllDown);
     }
     let doubted = |one: &Served| is_doubted(service, agents, one);
-    service.selection.served.iter().any(doubted).then_some(TtlCause::Doubted)
+    let routes = service.rerouting.routes.values().flatten();
+    service.selection.served.iter().chain(routes).any(doubted).then_some(TtlCause::Doubted)
 }
 
 /// Returns `true` if an observer that counts sees the endpoint down, under any check.

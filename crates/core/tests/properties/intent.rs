@@ -371,7 +371,12 @@ prop_compose! {
         window in prop::option::of(short()),
         ttl_floor in prop::option::of(short()),
         upgrade_after in prop::option::of(short()),
+        max_removed_percent in prop::option::of(prop::option::of(1u8..60)),
+        panic_percent in prop::option::of(prop::option::of(1u8..100)),
     ) -> SettingsChange {
-        SettingsChange { warm_up, max_moves, window, ttl_floor, upgrade_after }
+        SettingsChange {
+            warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent,
+            evacuate_by_others: None,
+        }
     }
 }

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use holdfast_core::spec::{
-    Address, AllDown, Check, CheckKind, Dependency, Endpoint, Failback, FailoverRules,
+    Address, AllDown, Check, CheckKind, ClientRegion, Exclusive, Match, Reroute, Dependency, Endpoint, Failback, FailoverRules,
     HeartbeatCheck, Mode, NameServer, Policy, Pool, Quorum, Redundancy, RedundancyPolicy,
     RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
@@ -191,7 +191,9 @@ fn region_rule(text: &str) -> RegionRule {
 
 fn rules(words: &Words) -> FailoverRules {
     FailoverRules {
-        exclusive: None,
+        exclusive: words.key("exclusive").map(|_| Exclusive::default()),
+        prevent_cross_region: words.key("prevent_cross_region").is_some_and(parse),
+        reroute: words.key("reroute").map(reroute),
         mode: match words.key("mode") {
             None | Some("enforce") => Mode::Enforce,
             Some("observe") => Mode::Observe,
@@ -218,6 +220,17 @@ fn rules(words: &Words) -> FailoverRules {
             },
         },
     }
+}
+
+/// `reroute="eu:10.1.0.0/16 us:10.2.0.0/16"`: the network of each region's clients.
+fn reroute(text: &str) -> Box<Reroute> {
+    let region = |word: &str| {
+        let (region, network) = word.split_once(':').expect("a region and its network");
+        let matches = vec![Match::Network(parse(network))];
+        ClientRegion { region: parse(region), matches, at: None }
+    };
+    let regions = text.split_whitespace().map(region).collect();
+    Box::new(Reroute { regions, after: Reroute::AFTER })
 }
 
 /// `tcp`, another name for one more TCP check, or `NAME:TTL` for one with heartbeats.

@@ -106,6 +106,15 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             let by = all_down.as_ref().map_or(String::new(), |policy| format!(" by {policy}"));
             format!("answer {service} {from} -> {to} cause={}{by} epoch={epoch}", cause.label())
         }
+        Event::ReachChanged { region, endpoint, reachable, evidence: opinions, .. } => {
+            let how = if *reachable { "reaches" } else { "is blind to" };
+            format!("{region} {how} {service}/{endpoint} ({})", evidence(view, opinions))
+        }
+        Event::Rerouted { epoch, region, to, held_by } => {
+            let to: Vec<&str> = to.iter().map(|one| one.endpoint.as_str()).collect();
+            let end = held_by.map_or(format!("epoch={epoch}"), |by| format!("held by {}", by.label()));
+            format!("route {service} of {region} -> [{}] {end}", to.join(" "))
+        }
         Event::DecisionUnsettled => format!("{service}: the rules do not settle"),
         Event::MoveBlocked { reason, wanted } => {
             format!("blocked {service} by {}, wants {}", reason.label(), selection(wanted))
@@ -220,6 +229,18 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         | Event::NoticeDropped { .. }
         | Event::CommandRefused { .. } => return None,
     })
+}
+
+/// A line for each endpoint of a service, with what each region says of it.
+pub(crate) fn sights(view: &View, service: &str) -> Vec<String> {
+    let id: holdfast_core::ServiceId = crate::parse::parse(service);
+    let status = view.services.get(&id).expect("it is declared");
+    let lines = status.endpoints.iter().map(|endpoint| {
+        let all = status.sights(endpoint).into_iter();
+        let said: Vec<String> = all.map(|it| format!("{}={}", it.region, it.sight.label())).collect();
+        format!("{} {}", endpoint.endpoint, said.join(" "))
+    });
+    lines.collect()
 }
 
 /// The line that an outcome makes; `None` for "done".

@@ -146,7 +146,7 @@ impl World {
             "declare" | "forget" => self.apply_as_person(resources::command(words)),
             "note" => self.note = revisions::note(words),
             "confirm" | "undo" => self.apply_as_person(revisions::settle(words)),
-            "history" | "alerts" | "incidents" | "advice" | "outages" | "outbox" | "calls" => {
+            "history" | "sights" | "alerts" | "incidents" | "advice" | "outages" | "outbox" | "calls" => {
                 self.show(words)
             }
             "acknowledge" | "withdraw" => self.apply_as_person(alerts::acknowledge(words)),
@@ -211,6 +211,7 @@ impl World {
         let lines = match words.verb.as_str() {
             "history" => revisions::shown(&view, words.nth(0)),
             "alerts" => alerts::shown(&view),
+            "sights" => trace::sights(&view, words.nth(0)),
             "incidents" => incidents::shown(&view),
             "advice" => alerts::advised(&view, words),
             "outages" => alerts::outages(&view, words, self.now),
@@ -258,12 +259,16 @@ impl World {
             "plan" => plans::command(&self.state, words),
             "settings" => {
                 let most = |word| Some(parse::parse(word)).filter(|_| word != "none");
+                let share = |word: &str| (word != "none").then(|| parse::parse::<u8>(word));
                 Command::ChangeSettings(SettingsChange {
                     warm_up: words.duration("warm_up"),
                     max_moves: words.key("max_moves").map(most),
                     window: words.duration("window"),
                     ttl_floor: words.duration("ttl_floor"),
                     upgrade_after: words.duration("upgrade_after"),
+                    max_removed_percent: words.key("max_removed").map(share),
+                    panic_percent: words.key("panic").map(share),
+                    evacuate_by_others: None,
                 })
             }
             "logic" => Command::RaiseLogicVersion { version: parse::parse(words.nth(0)) },
@@ -609,12 +614,9 @@ impl World {
                 };
                 let turn = words.number("turn").unwrap_or(0);
                 let turn = u32::try_from(turn).expect("a small number");
-                let given = answer(
-                    &view.answers,
-                    &parse::parse(words.nth(0)),
-                    kind,
-                    &Client::anybody(turn),
-                );
+                let client = words.key("client").map(|at| Client::at(parse::parse(at), turn));
+                let client = client.unwrap_or(Client::anybody(turn));
+                let given = answer(&view.answers, &parse::parse(words.nth(0)), kind, &client);
                 self.trace.extend(trace::answer(&given));
             }
             "explain" => {

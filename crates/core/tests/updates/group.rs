@@ -91,6 +91,8 @@ pub(crate) fn service(at: &str) -> Service {
         quorum: Quorum { regions: RegionRule::Majority, veto_percent: 33 },
         failover: FailoverRules {
             exclusive: None,
+            prevent_cross_region: false,
+            reroute: None,
             mode: Mode::Enforce,
             failback: Failback::Auto,
             hold_down: 300 * second,

@@ -278,6 +278,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             ttl: Ttl::declared(spec.dns.ttl),
             convergence: None,
             guidance: Default::default(),
+            rerouting: Default::default(),
         })
     };
     let services = services.iter().map(|spec| (spec.id.clone(), status(spec))).collect();

@@ -143,6 +143,21 @@ fn to_kind(event: &Event) -> Kind {
                 all_down: all_down.as_ref().map(Convert::to_proto),
             })
         }
+        Event::ReachChanged { region, endpoint, check, reachable, evidence } => {
+            Kind::ReachChanged(pb::ReachChanged {
+                region: region.to_string(),
+                endpoint: endpoint.to_string(),
+                check: check.to_string(),
+                reachable: *reachable,
+                evidence: list(evidence),
+            })
+        }
+        Event::Rerouted { epoch, region, to, held_by } => Kind::Rerouted(pb::Rerouted {
+            epoch: epoch.0,
+            region: region.to_string(),
+            to: list(to),
+            held_by: held_by.as_ref().map(Convert::to_proto),
+        }),
         Event::DecisionUnsettled => Kind::DecisionUnsettled(pb::DecisionUnsettled {}),
         Event::ChangeExplained { reason, ticket } => Kind::ChangeExplained(pb::ChangeExplained {
             reason: reason.clone(),
@@ -439,6 +454,8 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             trouble_since: e.trouble_since_ms.map(Timestamp),
             all_down: e.all_down.map(Convert::from_proto).transpose()?,
         }),
+        Kind::ReachChanged(e) => super::reroute::from_reach_changed(e),
+        Kind::Rerouted(e) => super::reroute::from_rerouted(e),
         Kind::DecisionUnsettled(pb::DecisionUnsettled {}) => Ok(Event::DecisionUnsettled),
         Kind::ChangeExplained(pb::ChangeExplained { reason, ticket }) => {
             Ok(Event::ChangeExplained { reason, ticket })

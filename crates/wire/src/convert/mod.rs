@@ -37,6 +37,7 @@ mod primitive;
 mod readiness;
 mod reason;
 mod record;
+mod reroute;
 mod resilience;
 mod resource;
 mod restoration;

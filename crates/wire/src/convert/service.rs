@@ -216,6 +216,8 @@ impl Convert for FailoverRules {
             window_ms: ms(self.window),
             all_down: Some(self.all_down.to_proto()),
             exclusive: self.exclusive.as_ref().map(Convert::to_proto),
+            prevent_cross_region: self.prevent_cross_region,
+            reroute: self.reroute.as_deref().map(Convert::to_proto),
         }
     }
 
@@ -229,6 +231,8 @@ impl Convert for FailoverRules {
             window: from_ms(proto.window_ms),
             all_down: required("all_down", proto.all_down)?,
             exclusive: optional("exclusive", proto.exclusive)?,
+            prevent_cross_region: proto.prevent_cross_region,
+            reroute: optional("reroute", proto.reroute)?.map(Box::new),
         })
     }
 }

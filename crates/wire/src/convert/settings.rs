@@ -3,7 +3,7 @@
 use holdfast_core::spec::{Settings, SettingsChange};
 
 use super::Convert;
-use super::primitive::{from_ms, ms};
+use super::primitive::{from_ms, ms, narrow_option};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 use crate::pb::v1::settings_change::Moves;
@@ -18,6 +18,9 @@ impl Convert for Settings {
             window_ms: ms(self.window),
             ttl_floor_ms: ms(self.ttl_floor),
             upgrade_after_ms: self.upgrade_after.map(ms),
+            max_removed_percent: self.max_removed_percent.map(u32::from),
+            panic_percent: self.panic_percent.map(u32::from),
+            evacuate_by_others: self.evacuate_by_others,
         }
     }
 
@@ -28,6 +31,9 @@ impl Convert for Settings {
             window: from_ms(proto.window_ms),
             ttl_floor: from_ms(proto.ttl_floor_ms),
             upgrade_after: proto.upgrade_after_ms.map(from_ms),
+            max_removed_percent: narrow_option("max_removed_percent", proto.max_removed_percent)?,
+            panic_percent: narrow_option("panic_percent", proto.panic_percent)?,
+            evacuate_by_others: proto.evacuate_by_others,
         })
     }
 }
@@ -44,6 +50,9 @@ impl Convert for SettingsChange {
             window_ms: self.window.map(ms),
             ttl_floor_ms: self.ttl_floor.map(ms),
             upgrade_after_ms: self.upgrade_after.map(ms),
+            max_removed: self.max_removed_percent.map(share),
+            panic: self.panic_percent.map(share),
+            evacuate_by_others: self.evacuate_by_others,
         }
     }
 
@@ -58,6 +67,17 @@ impl Convert for SettingsChange {
             window: proto.window_ms.map(from_ms),
             ttl_floor: proto.ttl_floor_ms.map(from_ms),
             upgrade_after: proto.upgrade_after_ms.map(from_ms),
+            max_removed_percent: from_share("max_removed_percent", proto.max_removed)?,
+            panic_percent: from_share("panic_percent", proto.panic)?,
+            evacuate_by_others: proto.evacuate_by_others,
         })
     }
+}
+
+fn share(percent: Option<u8>) -> pb::PercentChange {
+    pb::PercentChange { percent: percent.map(u32::from) }
+}
+
+fn from_share(field: &str, change: Option<pb::PercentChange>) -> Result<Option<Option<u8>>, DecodeError> {
+    change.map(|change| narrow_option(field, change.percent)).transpose()
 }

@@ -13,6 +13,7 @@ use holdfast_core::guidance::Guidance;
 use holdfast_core::observation::Target;
 use holdfast_core::offline::OfflineMarks;
 use holdfast_core::readiness::PlanChecks;
+use holdfast_core::removals::Removals;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
 use holdfast_core::retention::Retention;
 use holdfast_core::revision::Revisions;
@@ -72,6 +73,8 @@ impl Convert for Snapshot {
             services: self.services.values().map(|state| service(state)).collect(),
             overrides: self.overrides.values().map(Convert::to_proto).collect(),
             moves_ms: self.moves.iter().map(|at| at.0).collect(),
+            removals_ms: self.removals.times.iter().map(|at| at.0).collect(),
+            panic_since_ms: self.removals.panic_since.map(|at| at.0),
             replies: self.replies.iter().map(reply).collect(),
             reply_order: self.reply_order.iter().map(order).collect(),
             update_order: self.update_order.iter().map(order).collect(),
@@ -141,6 +144,10 @@ impl Convert for Snapshot {
             services: each("services", proto.services, from_service)?,
             overrides: overrides.into_iter().map(|order| (order.id, order)).collect(),
             moves: proto.moves_ms.into_iter().map(Timestamp).collect(),
+            removals: Removals {
+                times: proto.removals_ms.into_iter().map(Timestamp).collect(),
+                panic_since: proto.panic_since_ms.map(Timestamp),
+            },
             replies: each("replies", proto.replies, reply)?,
             reply_order: each("reply_order", proto.reply_order, order)?,
             update_order: each("update_order", proto.update_order, order)?,
@@ -347,6 +354,7 @@ fn service(state: &ServiceState) -> pb::ServiceState {
         recheck_ms: state.recheck.map(|at| at.0),
         unjudged: state.unjudged.iter().map(ToString::to_string).collect(),
         guidance: (state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
+        rerouting: super::reroute::rerouting(&state.rerouting),
     }
 }
 
@@ -375,6 +383,7 @@ fn from_service(
         recheck: proto.recheck_ms.map(Timestamp),
         unjudged: each("unjudged", proto.unjudged, |check: String| parse("check", &check))?,
         guidance: optional("guidance", proto.guidance)?.unwrap_or_default(),
+        rerouting: optional("rerouting", proto.rerouting)?.unwrap_or_default(),
         spec: Arc::new(spec),
     };
     Ok((state.spec.id.clone(), Arc::new(state)))

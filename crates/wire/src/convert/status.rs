@@ -35,6 +35,9 @@ enumeration!(
         ManualMode,
         AwaitsPlan,
         SafetyRule,
+        CrossRegion,
+        RemovalBudget,
+        Panic,
     }
 );
 
@@ -241,7 +244,7 @@ fn check_status(status: &CheckStatus) -> pb::CheckStatus {
     }
 }
 
-fn endpoint_status(status: &EndpointStatus) -> pb::EndpointStatus {
+fn endpoint_status(service: &ServiceStatus, status: &EndpointStatus) -> pb::EndpointStatus {
     pb::EndpointStatus {
         endpoint: status.endpoint.to_string(),
         verdict: status.verdict.to_proto(),
@@ -249,6 +252,7 @@ fn endpoint_status(status: &EndpointStatus) -> pb::EndpointStatus {
         partial: status.partial,
         since_ms: status.since.0,
         checks: status.checks.iter().map(check_status).collect(),
+        regions: service.sights(status).iter().map(super::reroute::region_sight).collect(),
     }
 }
 
@@ -262,7 +266,8 @@ pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
         steps: list(&status.steps),
         decided_at_ms: status.decided_at.0,
         moves_ms: stamps(&status.moves),
-        endpoints: status.endpoints.iter().map(endpoint_status).collect(),
+        endpoints: status.endpoints.iter().map(|one| endpoint_status(status, one)).collect(),
+        rerouting: super::reroute::rerouting(&status.rerouting),
         blocked: status.blocked.as_ref().map(Convert::to_proto),
         ttl: Some(status.ttl.to_proto()),
     }

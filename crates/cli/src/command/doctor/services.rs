@@ -154,12 +154,13 @@ fn finding(
 /// Whether a move does not come by itself, or not soon. A pause is told of all services at once.
 fn waits_for_people(blocked: pb::BlockReason) -> bool {
     use pb::BlockReason::{
-        Approval, AwaitsPlan, Cooldown, GroupBudget, HoldDown, Maintenance, ManualFailback,
+        Approval, AwaitsPlan, Cooldown, CrossRegion, Panic, RemovalBudget, GroupBudget, HoldDown, Maintenance, ManualFailback,
         ManualMode, ObserveMode, Paused, SafetyRule, ServiceBudget, Unspecified, WarmUp,
     };
     match blocked {
         Cooldown | GroupBudget | ManualFailback | ObserveMode | ServiceBudget => true,
         Approval | AwaitsPlan | ManualMode | SafetyRule => true,
+        CrossRegion | Panic | RemovalBudget => true,
         HoldDown | Maintenance | Paused | Unspecified | WarmUp => false,
     }
 }

@@ -177,8 +177,10 @@ const SHAPES: &[Shape] = shapes! {
     BackupWork [ Take Rehearse ]
     Basis [ Unjudged Healthy Ordered AllDown Split @13 ]
     Binding { priority target params }
+    BlindSpot { region endpoint phase since }
     BlockReason [ Paused WarmUp Cooldown HoldDown ManualFailback ServiceBudget GroupBudget ObserveMode
-        Maintenance @9 Approval @13 ManualMode @13 AwaitsPlan @13 SafetyRule @13 ]
+        Maintenance @9 Approval @13 ManualMode @13 AwaitsPlan @13 SafetyRule @13
+        CrossRegion @15 RemovalBudget @15 Panic @15 ]
     Blocked { reason until wanted }
     BodyExpectation [ Contains Matches Pointer { pointer equals } ]
     BudgetMethod [ occurrences timeslices ratio_timeslices ]
@@ -304,7 +306,8 @@ const SHAPES: &[Shape] = shapes! {
         GroupRestored @14
         CertificateRevoked @14 JoinChanged @14 { agent name step note }
         Backup @14
-        Ownership @15 ]
+        Ownership @15
+        ReachChanged @15 { region endpoint check reachable evidence } Rerouted @15 { epoch region to held_by } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -315,7 +318,8 @@ const SHAPES: &[Shape] = shapes! {
     Extent [ Changes Page { after last } ]
     Failback [ Auto Manual ]
     FailingReceiver { since confirmed }
-    FailoverRules { mode failback hold_down cooldown max_moves window all_down exclusive @13 }
+    FailoverRules { mode failback hold_down cooldown max_moves window all_down exclusive @13
+        prevent_cross_region @15 reroute @15 }
     Failure { phase kind detail }
     FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent ]
     Fault [ Silent Lame Stale SerialSkew LongTtl KeptTooLong RefusedByResolver NotAtParent NotInZone GlueMissing
@@ -427,7 +431,7 @@ const SHAPES: &[Shape] = shapes! {
     PausedPart [ Region Service ]
     Pending { until actor changes }
     Phase [ Resolve Connect Tls Send FirstByte Body Assert Heartbeat ]
-    Pick [ All Rotate Weighted Sticky Steered ]
+    Pick [ All Rotate Weighted Sticky Steered Rerouted @15 ]
     Plan { declared rules until spans }
     PlanCheck { index at due services tier owner urgent unknown findings omitted predicted rto lag inquiries }
     PlanChecks { plans changed due rests_until }
@@ -466,6 +470,7 @@ const SHAPES: &[Shape] = shapes! {
     RedundancyPolicy [ OneSpare Double ]
     RegionChange [ Add { region } Remove { region } Refound { region } NoteVoters { region founding voters } ]
     RegionGroup { id region founders founding since first_voters }
+    RegionRoutes { regions usual routes }
     RegionRule [ Any Majority All AtLeast Percent ]
     Registers { pool port }
     Rejection [ InvalidSpec NotFound { kind name } StaleRevision { name expected stored } NameInUse { name owner
@@ -475,9 +480,12 @@ const SHAPES: &[Shape] = shapes! {
         Run @13 { problem next_step }
         Ownership @15 { problem next_step } ]
     ReleaseProof { from generation index apex to epoch parcel }
+    Removals { times panic_since }
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
     Report { agent boot sequence extent observations }
     Requested { index request_id change }
+    Reroute { regions after }
+    Rerouting { spots routes held }
     Resealed { name texts }
     Resource { name spec }
     ResourceKey { kind name }
@@ -499,6 +507,7 @@ const SHAPES: &[Shape] = shapes! {
     Risk [ low medium high ]
     Role { allow }
     RoleBinding { role subjects on until }
+    RoutedRecords { places pick }
     Rules { v4 v6 places sites }
     RunChange [ Approve Pause Resume Abort Rollback Override ]
     RunOf [ Plan Region { region to back wave_size } ]
@@ -522,9 +531,12 @@ const SHAPES: &[Shape] = shapes! {
     ServiceOwner { team escalation runbook chat steward runbook_reviewed @10 }
     ServicePlacement { plan run layout set_at from reached had_all }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at
-        endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13 }
-    Settings { warm_up max_moves window ttl_floor upgrade_after @2 }
-    SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2 }
+        endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13
+        rerouting @15 }
+    Settings { warm_up max_moves window ttl_floor upgrade_after @2
+        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
+    SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2
+        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
     Severity [ Info Warning Error Critical ]
     Signing { keys cached_until ready parent }
     SigningChange [ Enable StartRollover NoteParent { records ttl } FinishRollover { forced } AbandonRollover {
@@ -549,13 +561,15 @@ const SHAPES: &[Shape] = shapes! {
         backups @14
         audit_base @14
         inheritance @15
-        ownership @15 }
+        ownership @15
+        removals @15 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
     SpoolMark { sequence index }
     SpoolReplay { origin events standing }
     SpooledEvent { sequence at actor deed }
+    SpotPhase [ Rising Blind Healing ]
     Spread [ All Weighted Multivalue { max } Sticky ]
     Standing [ Up Unsure Down ]
     StandingOrder { order key by taken_at left }

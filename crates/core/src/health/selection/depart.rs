@@ -32,7 +32,19 @@ impl Selector<'_> {
         let wanted = self.project(&next);
         if wanted.basis != Basis::AllDown && !course.selection.changes_pool(&wanted) {
             self.attempt(course, next, cause, |reach| self.departure_gate(reach, 0));
+            self.use_room(course, cause);
         }
+    }
+
+    /// Removes as many dead endpoints as the group's budget has room for, if not all of them fit.
+    fn use_room(&self, course: &mut Course, cause: Option<Cause>) {
+        let Some(room) = self.inputs.guide.room else { return };
+        let used = self.removed(self.inputs.current, &course.selection);
+        let served = course.selection.served.iter().map(|one| &one.endpoint);
+        let dead = served.filter(|name| is_out(self.footing(name), self.footing(name).known()));
+        let leaving: BTreeSet<&EndpointName> = dead.take(room.endpoints.saturating_sub(used)).collect();
+        let next = self.without(course, |name, _| leaving.contains(name));
+        self.attempt(course, next, cause, |reach| self.departure_gate(reach, 0));
     }
 
     /// Returns the automatic state without the endpoints that are down.

@@ -146,6 +146,7 @@ impl Selector<'_> {
         }
         if course.automatic.active.is_some()
             && let Some(up) = self.first_up(&course.automatic)
+            && !self.is_abroad(up)
         {
             course.automatic.active = Some(up.name.clone());
             course.selection = self.project(&course.automatic);

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::selector::Selector;
 use super::{Held, Reach};
-use crate::decision::BlockReason;
+use crate::decision::{Basis, BlockReason, Selection, Served};
 use crate::id::EndpointName;
 use crate::spec::{Mode, Pool};
 use crate::time::Timestamp;
@@ -42,6 +42,35 @@ impl Selector<'_> {
             return Some((BlockReason::ServiceBudget, Some(until)));
         }
         brakes.group_full_until.map(|until| (BlockReason::GroupBudget, Some(until)))
+    }
+
+    /// Checks that a move stays in its region, if the service asks for that and nobody approved it.
+    pub(super) fn region_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
+        let (from, to) = (from.active.as_ref(), to.active.as_ref());
+        let is_held = self.inputs.spec.forbids_move(from, to) && self.inputs.guide.approved != to;
+        is_held.then_some((BlockReason::CrossRegion, None))
+    }
+
+    /// Checks the group's brakes on removals, for a step of this decision.
+    pub(super) fn removal_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
+        let room = self.inputs.guide.room?;
+        let is_exempt = self.removed(from, to) == 0
+            || from.served.iter().all(|one| self.is_found_down(one))
+            || self.removed(self.inputs.current, to) <= room.endpoints;
+        (!is_exempt).then_some((room.brake, room.until))
+    }
+
+    /// Returns the number of dead endpoints that a change removes from an answer that goes on.
+    pub(super) fn removed(&self, from: &Selection, to: &Selection) -> usize {
+        if from.active != to.active || [from.basis, to.basis].contains(&Basis::AllDown) {
+            return 0;
+        }
+        let is_ordered_out = |one: &Served| {
+            self.inputs.spec.endpoint(&one.endpoint).is_none_or(|(_, it)| self.taken_out(it))
+        };
+        let stays = |one: &Served| to.served.iter().any(|it| it.endpoint == one.endpoint);
+        let leaves = |one: &&Served| self.is_found_down(one) && !stays(one) && !is_ordered_out(one);
+        from.served.iter().filter(leaves).count()
     }
 
     /// Checks the brakes for an endpoint that returns to the answer of its own pool.

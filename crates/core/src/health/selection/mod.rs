@@ -24,6 +24,8 @@
 //!
 //! A plan can prefer another pool, or give one a share of the answers ([`Guide`]). A mode, a plan
 //! or a safety rule can hold every move between pools, after all other brakes have let it pass.
+//! `prevent_cross_region` then holds moves to another region, and the group's brakes on removals
+//! ([`crate::removals`]) hold departures within the answer.
 //!
 //! A stale verdict moves nothing by itself, in neither direction. Only a departure may choose a
 //! pool whose last verdict was up, rather than treat everything as down. It also removes endpoints
@@ -48,6 +50,7 @@ use alloc::vec::Vec;
 use crate::decision::{BlockReason, Cause, Footing, Selection, Served, Step};
 use crate::id::{EndpointName, OverrideId, PoolName};
 use crate::quorum::Verdict;
+use crate::removals::RemovalRoom;
 use crate::spec::Service;
 use crate::time::Timestamp;
 pub use departures::Departures;
@@ -122,6 +125,10 @@ pub struct Guide<'a> {
     pub hold: Option<(BlockReason, Option<Timestamp>)>,
     /// `true` if `fail_open` serves only the pool in charge, because others choose the next one.
     pub stays: bool,
+    /// Pool to which an operator has approved a move.
+    pub approved: Option<&'a PoolName>,
+    /// Room that the brakes on removals leave; `None` if they set no limit.
+    pub room: Option<RemovalRoom>,
 }
 
 /// Brakes for automatic moves at one moment.
@@ -169,6 +176,8 @@ pub struct Decision {
     pub recheck: Option<Timestamp>,
     /// `true` if another evaluation of the same verdicts would change nothing.
     pub settled: bool,
+    /// Number of dead endpoints that left the answer, if the brakes on removals count them.
+    pub removed: usize,
 }
 
 /// Decides which endpoints of a service are served.
@@ -198,9 +207,10 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
             break;
         }
     }
+    let removed = inputs.guide.room.map_or(0, |_| selector.removed(inputs.current, &course.selection));
     let steps = selector.without_share().reasoning(&course);
     let Course { automatic, selection, cause, blocked, recheck, .. } = course;
-    Decision { automatic, selection, cause, blocked, steps, recheck, settled }
+    Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed }
 }
 
 /// Most evaluations of the verdicts in one decision.
@@ -259,7 +269,8 @@ impl Selector<'_> {
         });
         // After an outage too, which `reach` does not count as a move.
         let hold = self.inputs.guide.hold.filter(|_| course.selection.active != wanted.active);
-        match gate(reach).or(hold) {
+        let held = gate(reach).or(hold).or_else(|| self.region_gate(&course.selection, &wanted));
+        match held.or_else(|| self.removal_gate(&course.selection, &wanted)) {
             Some((reason, until)) => {
                 if self.inputs.departures.is_some() {
                     course.recheck = course.recheck.into_iter().chain(until).min();
@@ -313,6 +324,11 @@ impl Selector<'_> {
         let wanted = self.project(&next);
         if !wanted.same_answer(&course.selection) {
             return Some((next, wanted));
+        }
+        // Behind a pin, the move would show when the pin ends.
+        let leaves = |from: Option<&PoolName>| self.inputs.spec.forbids_move(from, next.active.as_ref());
+        if leaves(course.automatic.active.as_ref()) && leaves(course.selection.active.as_ref()) {
+            return None;
         }
         course.automatic = next;
         course.selection = wanted;

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 
 use super::selector::{Lens, Selector};
 use super::{Admission, Course, Reach};
-use crate::decision::{Basis, BlockReason, Cause};
+use crate::decision::{Basis, BlockReason, Cause, Standing};
 use crate::quorum::Verdict;
 use crate::spec::{Endpoint, Failback, Policy, Pool};
 use crate::time::Timestamp;
@@ -96,8 +96,9 @@ impl Selector<'_> {
             return;
         }
         let present = detour.unwrap_or(active);
-        let better = self.first_up(&course.automatic);
-        let Some(better) = better.filter(|pool| self.is_better(pool, present)) else { return };
+        let is_up = |pool: &Pool| self.standing(pool, &course.automatic, Lens::Ordered) == Standing::Up;
+        let better = self.candidates().find(|pool| self.is_better(pool, present) && is_up(pool));
+        let Some(better) = better else { return };
         let mut next = course.automatic.clone();
         if self.is_better(better, active) {
             (next.active, next.detour) = (Some(better.name.clone()), None);

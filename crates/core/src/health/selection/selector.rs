@@ -159,16 +159,26 @@ impl<'a> Selector<'a> {
             && self.standing(pool, automatic, Lens::Ordered) == Standing::Down
     }
 
+    /// Returns `true` if `prevent_cross_region` keeps the service from a pool.
+    pub(super) fn is_abroad(&self, pool: &Pool) -> bool {
+        self.inputs.spec.forbids_move(self.inputs.current.active.as_ref(), Some(&pool.name))
+    }
+
+    /// Returns the pools by rank, those abroad last.
+    pub(super) fn candidates(&self) -> impl Iterator<Item = &'a Pool> {
+        let at_home = self.pools.iter().filter(move |pool| !self.is_abroad(pool));
+        at_home.chain(self.pools.iter().filter(move |pool| self.is_abroad(pool))).copied()
+    }
+
     /// Returns the first pool, by priority, to which a service can move.
     pub(super) fn first_up(&self, automatic: &Automatic) -> Option<&'a Pool> {
-        let up = |pool: &&&Pool| self.standing(pool, automatic, Lens::Ordered) == Standing::Up;
-        self.pools.iter().find(up).copied()
+        self.candidates().find(|pool| self.standing(pool, automatic, Lens::Ordered) == Standing::Up)
     }
 
     /// Returns the pool that replaces a dead one: the first that is up, else the first whose last
     /// verdict was up.
     pub(super) fn refuge(&self, automatic: &Automatic) -> Option<&'a Pool> {
-        let last_up = || self.pools.iter().find(|pool| self.was_up(pool, automatic)).copied();
+        let last_up = || self.candidates().find(|pool| self.was_up(pool, automatic));
         self.first_up(automatic).or_else(last_up)
     }
 

@@ -58,6 +58,7 @@ impl RetentionClass {
             | E::GroupRecovered { .. } => return None,
             E::SelectionChanged { .. }
             | E::DecisionUnsettled
+            | E::Rerouted { .. }
             | E::MoveBlocked { .. }
             | E::MoveWithheld { .. }
             | E::TtlChanged { .. }
@@ -82,6 +83,7 @@ impl RetentionClass {
             E::VerdictChanged { .. }
             | E::CheckUnjudged { .. }
             | E::CheckJudged { .. }
+            | E::ReachChanged { .. }
             | E::ObserverSilenced { .. }
             | E::ObserverHeard { .. } => Self::Probe,
             E::NoticeDelivered { .. } | E::NoticeRefused { .. } | E::NoticeDropped { .. } => {

@@ -11,7 +11,7 @@ use crate::decision::Basis;
 use crate::id::ServiceId;
 use crate::spec::{Kind, Policy, Service, Spread};
 use crate::steer::{self, Client};
-use crate::view::{RecordSet, View};
+use crate::view::{RecordSet, ServiceStatus, View};
 
 /// Most candidates or answers that a text names; further ones are counted.
 const MOST_NAMED: usize = 16;
@@ -21,7 +21,7 @@ const MOST_NAMED: usize = 16;
 /// `None` means that there is no such service.
 pub fn steering(view: &View, id: &ServiceId, client: Option<&Client>) -> Option<Reason> {
     let status = view.services.get(id)?;
-    let (service, is_split) = (&status.spec, status.selection.basis == Basis::Split);
+    let service = &status.spec;
     let here = view.answers.names.get(&service.dns.name);
     let sets = here.filter(|here| !here.refused).map_or(&[][..], |here| &here.sets);
     let of_set = |set| candidates(service, set, client);
@@ -29,7 +29,7 @@ pub fn steering(view: &View, id: &ServiceId, client: Option<&Client>) -> Option<
         Reason::new(
             "steering",
             service.policy.label(),
-            headline(&service.policy, client, is_split),
+            headline(status, client),
         )
         .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),
     )
@@ -41,7 +41,8 @@ fn steers(set: &RecordSet) -> bool {
     matches!(kind, Some(Kind::A | Kind::AAAA | Kind::CNAME))
 }
 
-fn headline(policy: &Policy, client: Option<&Client>, is_split: bool) -> String {
+fn headline(status: &ServiceStatus, client: Option<&Client>) -> String {
+    let (policy, is_split) = (&status.spec.policy, status.selection.basis == Basis::Split);
     let then = match policy {
         Policy::Steered(steered) => format!(", then {}", way(steered.then)),
         _ => String::new(),
@@ -50,7 +51,7 @@ fn headline(policy: &Policy, client: Option<&Client>, is_split: bool) -> String 
         (Some(Client { length: 0, .. }), _) => ", for nobody in particular".into(),
         (Some(client), _) => format!(", for {}/{}", client.address, client.length),
         (None, _) if is_split => ": each answer has one endpoint, by the shares of a plan".into(),
-        (None, Policy::Failover) => ": every client gets the same".into(),
+        (None, Policy::Failover) if status.rerouting.routes.is_empty() => ": every client gets the same".into(),
         (None, _) => "; --client ADDRESS tells what one client gets".into(),
     };
     format!("policy {}{then}{whose}", policy.label())

@@ -34,7 +34,8 @@ pub struct Observed {
 /// Committed selections, and the epoch that each server's answers have reached.
 #[derive(Debug, Default)]
 pub struct Served {
-    committed: BTreeMap<ServiceId, BTreeMap<Epoch, Selection>>,
+    /// The selection of each epoch, and after it the routes of regions.
+    committed: BTreeMap<ServiceId, BTreeMap<Epoch, Vec<Selection>>>,
     applied: BTreeMap<(AgentId, ServiceId), Epoch>,
     answered: BTreeMap<(AgentId, ServiceId), Epoch>,
 }
@@ -44,7 +45,12 @@ impl Served {
     pub fn commit(&mut self, node: AgentId, view: &View) {
         for (id, status) in view.services.iter() {
             let epochs = self.committed.entry(id.clone()).or_default();
-            epochs.entry(status.epoch).or_insert_with(|| status.selection.clone());
+            epochs.entry(status.epoch).or_insert_with(|| {
+                let usual = &status.selection;
+                let routes = status.rerouting.routes.values();
+                let routes = routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
+                core::iter::once(usual.clone()).chain(routes).collect()
+            });
             self.applied.insert((node, id.clone()), status.epoch);
         }
     }
@@ -56,7 +62,7 @@ impl Served {
         let to = self.applied.get(&key).copied().unwrap_or(Epoch(u64::MAX));
         let epochs = self.committed.get(&observed.service);
         let mut open = epochs.into_iter().flat_map(|epochs| epochs.range(from..=to.max(from)));
-        match open.find(|(_, selection)| stems_from(observed, selection)) {
+        match open.find(|(_, all)| all.iter().any(|selection| stems_from(observed, selection))) {
             Some((epoch, _)) => {
                 self.answered.insert(key, *epoch);
                 Ok(())

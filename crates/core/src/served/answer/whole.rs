@@ -4,7 +4,7 @@
 //! A set that rotates, weighs or steers gives all its records. Of several CNAMEs the heaviest
 //! remains, because a name can have only one. An ALIAS gives the addresses with which it is
 //! answered, and their TTL. A name that is answered with a failure gives nothing, and neither does
-//! one that needs a lease.
+//! one that needs a lease. Records that only rerouted regions get are left out.
 
 use alloc::vec::Vec;
 
@@ -43,9 +43,9 @@ pub(crate) fn flattened(view: &Answers, owner: &DnsName) -> Vec<AnswerRecord> {
 
 /// Returns the records of a set that a secondary gives.
 pub(super) fn all_of(set: &RecordSet) -> Vec<&RecordData> {
-    let aliases = set.records.iter().filter(|(data, _)| data.kind() == Kind::CNAME);
+    let aliases = set.usual_records().iter().filter(|(data, _)| data.kind() == Kind::CNAME);
     match aliases.max_by_key(|(_, weight)| *weight) {
         Some((alias, _)) => [alias].into(),
-        None => set.records.iter().map(|(data, _)| data).collect(),
+        None => set.usual_records().iter().map(|(data, _)| data).collect(),
     }
 }

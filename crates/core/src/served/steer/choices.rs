@@ -11,7 +11,18 @@ use crate::view::{Pick, RecordSet};
 /// records, for each group of a steered set.
 pub fn choices(set: &RecordSet) -> Vec<Vec<usize>> {
     let count = set.records.len();
-    let Pick::Steered(steering) = &set.pick else { return of_pick(&set.pick, count) };
+    let Pick::Rerouted(routes) = &set.pick else { return of_policy(&set.pick, count) };
+    let mut all = Vec::new();
+    for route in routes.all() {
+        let within = |place: &usize| usize::from(route.places[*place]).min(count - 1);
+        let of_route = of_policy(&route.pick, route.places.len());
+        all.extend(of_route.iter().map(|places| places.iter().map(within).collect::<Vec<_>>()));
+    }
+    all
+}
+
+fn of_policy(pick: &Pick, count: usize) -> Vec<Vec<usize>> {
+    let Pick::Steered(steering) = pick else { return of_pick(pick, count) };
     if count == 1 {
         return of_pick(&Pick::All, count);
     }
@@ -30,7 +41,7 @@ fn of_pick(pick: &Pick, count: usize) -> Vec<Vec<usize>> {
             let most = usize::from((*most).max(1));
             (0..count).map(|first| (0..most).map(|at| (first + at) % count).collect()).collect()
         }
-        Pick::All | Pick::Rotate(_) | Pick::Steered(_) => Vec::from([(0..count).collect()]),
+        Pick::All | Pick::Rotate(_) | Pick::Steered(_) | Pick::Rerouted(_) => Vec::from([(0..count).collect()]),
         Pick::Weighted(_) | Pick::Sticky(_) => (0..count).map(|place| Vec::from([place])).collect(),
     }
 }

@@ -1,5 +1,6 @@
 //! Chooses the records of a published set that a client gets.
 
+use super::rerouted::RoutedRecords;
 use crate::steer::Client;
 use crate::view::{Pick, RecordSet};
 
@@ -11,13 +12,25 @@ use crate::view::{Pick, RecordSet};
 /// everybody. The set has at least one record.
 pub fn choose(set: &RecordSet, client: &Client, mut take: impl FnMut(usize)) -> u8 {
     let count = set.records.len();
+    let routes = match &set.pick {
+        Pick::Rerouted(routes) if count > 1 => routes,
+        pick => return steer(pick, count, client, take),
+    };
+    let (region, route) = routes.find(client);
+    let RoutedRecords { places, pick } = route.unwrap_or(routes.usual());
+    let within = steer(pick, places.len(), client, |place| {
+        take(usize::from(places[place]).min(count - 1));
+    });
+    within.max(region.scope)
+}
+
+/// Chooses among `count` places, by the service's policy.
+fn steer(pick: &Pick, count: usize, client: &Client, mut take: impl FnMut(usize)) -> u8 {
     if count == 1 {
         take(0);
         return 0;
     }
-    let Pick::Steered(steering) = &set.pick else {
-        return spread(&set.pick, count, client, take);
-    };
+    let Pick::Steered(steering) = pick else { return spread(pick, count, client, take) };
     let route = steering.route(client);
     let records = &route.group.records;
     let within = spread(&route.group.pick, records.len(), client, |place| {
@@ -29,7 +42,7 @@ pub fn choose(set: &RecordSet, client: &Client, mut take: impl FnMut(usize)) -> 
 /// Chooses among `count` places.
 fn spread(pick: &Pick, count: usize, client: &Client, mut take: impl FnMut(usize)) -> u8 {
     match pick {
-        Pick::All | Pick::Steered(_) => (0..count).for_each(take),
+        Pick::All | Pick::Steered(_) | Pick::Rerouted(_) => (0..count).for_each(take),
         Pick::Rotate(most) => {
             let first = client.turn as usize % count;
             let places = (first..count).chain(0..first);
@@ -52,5 +65,9 @@ pub fn varies(set: &RecordSet) -> bool {
 
 /// Returns `true` if the choice depends on the client's place, not only on its network.
 pub fn asks_for_place(set: &RecordSet) -> bool {
-    matches!(&set.pick, Pick::Steered(steering) if steering.by_place)
+    match &set.pick {
+        Pick::Steered(steering) => steering.by_place,
+        Pick::Rerouted(routes) => routes.by_place(),
+        _ => false,
+    }
 }

@@ -14,7 +14,17 @@ use crate::view::{Pick, RecordSet};
 /// Explains step by step how a client's records of a set are chosen.
 pub fn explain(service: &Service, set: &RecordSet, client: &Client) -> Vec<String> {
     let mut steps = Vec::new();
-    if let (Pick::Steered(steering), Policy::Steered(spec)) = (&set.pick, &service.policy) {
+    let mut pick = &set.pick;
+    if let Pick::Rerouted(routes) = pick {
+        let (found, route) = routes.find(client);
+        let region = found.rule.and_then(|rule| service.rerouted_regions().get(rule));
+        steps.push(match region.filter(|_| route.is_some()) {
+            Some(one) => format!("reroute: {}: the route of region {}", ground(&found), one.region),
+            None => format!("reroute: {}: the usual endpoints", ground(&found)),
+        });
+        pick = &route.unwrap_or(routes.usual()).pick;
+    }
+    if let (Pick::Steered(steering), Policy::Steered(spec)) = (pick, &service.policy) {
         let route = steering.route(client);
         if !spec.geo.is_empty() {
             let rule = route.geo.rule.and_then(|rule| spec.geo.get(rule));

@@ -30,6 +30,7 @@ impl State {
         }
         work.say(None, Event::SettingsChanged { from, to });
         self.touch_held(work, BlockReason::GroupBudget);
+        self.touch_unremoved(work);
         Ok(Reply::Done)
     }
 }

@@ -14,6 +14,7 @@ use crate::event::Event;
 use crate::guidance::Guidance;
 use crate::id::{EndpointName, Epoch};
 use crate::observation::fingerprint;
+use crate::reroute::Rerouting;
 use crate::revision::{Declaration, DeclarationKey};
 use crate::selection::Automatic;
 use crate::spec::{Check, Endpoint, Service};
@@ -114,6 +115,7 @@ impl State {
                 recheck: None,
                 unjudged: BTreeSet::new(),
                 guidance: Guidance::default(),
+                rerouting: Rerouting::default(),
             });
         }
         let mark = (self.data.logic_version >= MARKS_BY_INDEX).then_some(work.index);

@@ -9,6 +9,7 @@
 //! change costs only what it touches.
 
 mod alerts;
+mod census;
 mod groups;
 mod journeys;
 mod led_away;
@@ -35,6 +36,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
 use self::alerts::AlertIndex;
+use self::census::Census;
 use self::groups::GroupIndex;
 use self::led_away::LedAway;
 use self::objectives::{ObjectiveIndex, indexed_objective};
@@ -94,6 +96,8 @@ pub(super) struct Index {
     pub(super) journeys: JourneyIndex,
     /// Regions by what services have there, as of the last comparison of alerts.
     pub(super) regions: RegionIndex,
+    /// Number of all endpoints and of the dead ones, likewise.
+    pub(super) census: Census,
     /// Objectives by service and by deadline.
     pub(super) objectives: ObjectiveIndex,
     /// Safety rules with their matchers.
@@ -111,6 +115,7 @@ impl Index {
         }
         for state in data.services.values() {
             index.service_changed(data, None, Some(&IndexedService::of(state)));
+            index.census.count(&state.spec.id, Some(state));
         }
         for order in data.overrides.values() {
             index.orders.changed(None, Some(order));

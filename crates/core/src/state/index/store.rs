@@ -99,6 +99,7 @@ split_snapshot! {
     deleted_zones: BTreeMap<DnsName, Timestamp>,
     tsig_keys: Arc<BTreeMap<DnsName, TsigKey>>,
     moves: VecDeque<Timestamp>,
+    removals: crate::removals::Removals,
     replies: SharedMap<RequestId, Outcome>,
     reply_order: VecDeque<(Timestamp, RequestId)>,
     update_order: VecDeque<(Timestamp, RequestId)>,
@@ -224,6 +225,12 @@ impl State {
     pub(in crate::state) fn count_regions(&mut self, id: &ServiceId) -> Vec<RegionName> {
         let service = self.data.0.services.get(id);
         self.index.0.regions.count(id, service.map(|service| &**service))
+    }
+
+    /// Counts the endpoints of a changed service again.
+    pub(in crate::state) fn count_endpoints(&mut self, id: &ServiceId) {
+        let service = self.data.0.services.get(id);
+        self.index.0.census.count(id, service.map(|service| &**service));
     }
 
     /// Stores a whole zone.

@@ -68,8 +68,9 @@ pub(in crate::state) fn records_of_service(
     let Some(state) = data.services.get(id) else { return Vec::new() };
     let own = &state.spec.dns.name;
     if name == own {
-        let records = own_sets(data, state).into_iter().flat_map(|set| set.records);
-        return records.map(|(data, _)| data).collect();
+        let sets = own_sets(data, state);
+        let records = sets.iter().flat_map(RecordSet::usual_records);
+        return records.map(|(data, _)| data.clone()).collect();
     }
     let label = name.as_str().strip_suffix(own.as_str()).and_then(|rest| rest.strip_suffix('.'));
     let here = state.spec.endpoints().filter(|(_, endpoint)| label == Some(endpoint.name.as_str()));
@@ -97,7 +98,17 @@ fn own_sets(data: &Snapshot, state: &ServiceState) -> Vec<RecordSet> {
         Policy::Failover | Policy::Multivalue { .. } if is_split => &Policy::Weighted,
         declared => declared,
     };
-    sets_under(data.logic_version, (&state.spec, policy), served, (state.ttl.served, &latencies))
+    let sets_of = |served: &[Served]| {
+        sets_under(data.logic_version, (&state.spec, policy), served, (state.ttl.served, &latencies))
+    };
+    let (mut sets, routes) = (sets_of(served), &state.rerouting.routes);
+    if !routes.is_empty() {
+        let regions = state.spec.rerouted_regions();
+        let routes = regions.iter().map(|one| routes.get(&one.region));
+        let routes = routes.map(|route| route.map(|served| sets_of(served)).unwrap_or_default());
+        steer::reroute(&mut sets, regions, &routes.collect::<Vec<_>>());
+    }
+    sets
 }
 
 /// Returns the latencies of the endpoints, if the service's policy needs them.

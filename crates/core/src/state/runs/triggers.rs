@@ -141,8 +141,11 @@ impl State {
             let is_down = self.index.regions.is_down(region);
             let is_paused =
                 || is_held || data.pauses.contains_key(&PausedPart::Region(region.clone()));
-            let changes =
-                if data.fired.contains(name) { !is_down } else { is_down && !is_paused() };
+            let is_confirmed = || !data.settings.evacuate_by_others || self.others_see_down(region);
+            let changes = match data.fired.contains(name) {
+                true => !is_down,
+                false => is_down && !is_paused() && is_confirmed(),
+            };
             changes.then(|| (name.clone(), is_down))
         });
         for (name, is_down) in changed.collect::<Vec<_>>() {

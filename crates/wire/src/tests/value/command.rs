@@ -221,18 +221,24 @@ prop_compose! {
 prop_compose! {
     pub(in crate::tests) fn settings()(
         warm_up in ms(), max_moves: Option<u32>, window in ms(), ttl_floor in ms(),
-        upgrade_after in of(ms()),
+        upgrade_after in of(ms()), max_removed_percent: Option<u8>, panic_percent: Option<u8>,
+        evacuate_by_others: bool,
     ) -> Settings {
-        Settings { warm_up, max_moves, window, ttl_floor, upgrade_after }
+        Settings {
+            warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent, evacuate_by_others,
+        }
     }
 }
 
 prop_compose! {
     pub(in crate::tests) fn settings_change()(
         warm_up in of(ms()), max_moves: Option<Option<u32>>, window in of(ms()),
-        ttl_floor in of(ms()), upgrade_after in of(ms()),
+        ttl_floor in of(ms()), upgrade_after in of(ms()), max_removed_percent: Option<Option<u8>>,
+        panic_percent: Option<Option<u8>>, evacuate_by_others: Option<bool>,
     ) -> SettingsChange {
-        SettingsChange { warm_up, max_moves, window, ttl_floor, upgrade_after }
+        SettingsChange {
+            warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent, evacuate_by_others,
+        }
     }
 }
 

@@ -162,6 +162,7 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
             }
         ),
         check_name().prop_map(|check| Event::CheckJudged { check }),
+        regional_event().boxed(),
         any::<u64>().prop_map(|agent| Event::AgentRemoved { agent: AgentId(agent) }),
         any::<u64>().prop_map(|agent| Event::ObserverSilenced { agent: AgentId(agent) }),
         any::<u64>().prop_map(|agent| Event::ObserverHeard { agent: AgentId(agent) }),
@@ -213,6 +214,21 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
             command,
             reason,
             message
+        }),
+    ]
+}
+
+fn regional_event() -> impl Strategy<Value = Event> {
+    let opinions = vec(evidence().boxed(), 0..3);
+    let brake = of(select(BlockReason::ALL.to_vec()));
+    prop_oneof![
+        (region(), endpoint_name(), check_name(), any::<bool>(), opinions).prop_map(
+            |(region, endpoint, check, reachable, evidence)| {
+                Event::ReachChanged { region, endpoint, check, reachable, evidence }
+            }
+        ),
+        (any::<u64>(), region(), selection().boxed(), brake).prop_map(|(epoch, region, to, held_by)| {
+            Event::Rerouted { epoch: Epoch(epoch), region, to: to.served, held_by }
         }),
     ]
 }

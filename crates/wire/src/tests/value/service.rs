@@ -100,9 +100,16 @@ prop_compose! {
         failback in select(vec![Failback::Auto, Failback::Manual]),
         hold_down in ms(), cooldown in ms(), max_moves: u16, window in ms(), all_down in all_down().boxed(),
         exclusive in of((ms(), any::<bool>(), of(resource_name())).boxed()),
+        prevent_cross_region: bool, reroute in of((region(), matches(), ms()).boxed()),
     ) -> FailoverRules {
         let exclusive = exclusive.map(|(lease, guarded, fence)| Exclusive { lease, guarded, fence });
-        FailoverRules { mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive }
+        let reroute = reroute.map(|(region, matches, after)| {
+            let regions = vec![ClientRegion { region, matches, at: None }];
+            Box::new(holdfast_core::spec::Reroute { regions, after })
+        });
+        FailoverRules {
+            mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive, prevent_cross_region, reroute,
+        }
     }
 }
 

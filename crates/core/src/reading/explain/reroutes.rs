@@ -1,0 +1,49 @@
+//! Explains the blind spots of regions, and the routes around them, from their stored state.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::{Reason, ago, remaining};
+use crate::reroute::{BlindSpot, SpotPhase};
+use crate::time::Timestamp;
+use crate::view::ServiceStatus;
+
+/// Explains each route, each brake that holds one back, and each blind spot.
+pub(super) fn reasons(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
+    let (id, rerouting) = (&status.spec.id, &status.rerouting);
+    let routes = rerouting.routes.iter().map(|(region, route)| {
+        let names: Vec<&str> = route.iter().map(|one| one.endpoint.as_str()).collect();
+        let text = format!("clients of region {region} get {} instead", names.join(", "));
+        Reason::new("reroute", "in_force", text).fact("region", region)
+    });
+    let held = rerouting.held.iter().map(|(region, brake)| {
+        let text = format!("a change for region {region} is held back by {}", brake.label());
+        let next_step = format!("holdfast override set {id} --pin POOL --for 1h --reason …");
+        Reason::new("reroute", "blocked", text)
+            .fact("region", region)
+            .fact("brake", brake.label())
+            .fact("next_step", next_step)
+    });
+    routes.chain(held).chain(rerouting.spots.iter().map(|one| spot(status, one, now))).collect()
+}
+
+fn spot(status: &ServiceStatus, spot: &BlindSpot, now: Timestamp) -> Reason {
+    let BlindSpot { region, endpoint, phase, since } = spot;
+    let rules = &status.spec.failover;
+    let (outcome, text): (&str, String) = match phase {
+        SpotPhase::Rising => {
+            let after = rules.reroute.as_ref().map(|reroute| reroute.after).unwrap_or_default();
+            let left = remaining(now, *since + after);
+            ("rising", format!("region {region} alone sees {endpoint} down; it counts in {left}"))
+        }
+        SpotPhase::Blind => {
+            ("blind", format!("region {region} has not reached {endpoint} {}", ago(now, *since)))
+        }
+        SpotPhase::Healing => {
+            let left = remaining(now, *since + rules.hold_down);
+            ("healing", format!("region {region} reaches {endpoint} again; it counts in {left}"))
+        }
+    };
+    Reason::new("blind_spot", outcome, text).fact("region", region).fact("since", since)
+}
