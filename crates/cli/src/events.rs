@@ -3,8 +3,8 @@
 pub(crate) mod backups;
 mod convergence;
 pub(crate) mod custody;
-pub(crate) mod retention;
 mod regional;
+pub(crate) mod retention;
 mod sentence;
 
 use holdfast_core::call::CallResult;

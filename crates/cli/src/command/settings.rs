@@ -66,7 +66,7 @@ fn parse_moves(text: &str) -> Result<Moves, String> {
 }
 
 fn parse_percent(text: &str) -> Result<pb::PercentChange, String> {
-    match text.strip_suffix('%').unwrap_or(text).parse() {
+    match text.strip_suffix('%').unwrap_or(text).parse::<u32>() {
         Ok(percent @ 1..=100) => Ok(pb::PercentChange { percent: Some(percent) }),
         _ if text == "none" => Ok(pb::PercentChange { percent: None }),
         _ => Err(format!("{text:?} is neither a whole number from 1 to 100 nor `none`")),
@@ -107,7 +107,9 @@ fn page(settings: &pb::Settings) -> Page {
 
 async fn set(args: SetArgs, session: &Session) -> Outcome {
     let mut client = session.client()?;
-    if args.max_removed_percent.or(args.panic_percent).is_some() || args.evacuate_by_others.is_some() {
+    if args.max_removed_percent.or(args.panic_percent).is_some()
+        || args.evacuate_by_others.is_some()
+    {
         client = knowing(&client, 15).await?;
     } else if args.upgrade_after.is_some() {
         client = knowing(&client, 2).await?;
@@ -149,7 +151,10 @@ mod tests {
     #[test]
     fn a_share_is_a_whole_percent_or_none() {
         let percent = |text| parse_percent(text).map(|change| change.percent);
-        assert_eq!([percent("7"), percent("100%"), percent("none")], [Some(7), Some(100), None].map(Ok));
+        assert_eq!(
+            [percent("7"), percent("100%"), percent("none")],
+            [Some(7), Some(100), None].map(Ok)
+        );
         for wrong in ["0", "101", "0.5", "-1", ""] {
             assert!(percent(wrong).is_err_and(|why| why.contains("1 to 100")), "{wrong}");
         }

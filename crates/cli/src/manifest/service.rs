@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use holdfast_core::spec::{
-    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Reroute, Service,
-    ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
+    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Reroute,
+    Service, ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
 };
 use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
 use serde::{Deserialize, Serialize};
@@ -176,7 +176,9 @@ impl RerouteForm {
 }
 
 /// Reads a key that is there, so that one without a value does not count as absent.
-fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<Option<T>, D::Error> {
+fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<Option<T>, D::Error> {
     T::deserialize(from).map(Some)
 }
 

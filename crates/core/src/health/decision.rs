@@ -206,7 +206,14 @@ impl BlockReason {
 
     /// Returns `true` if the declaration, a plan or a safety rule sets the brake.
     pub fn is_declared_hold(self) -> bool {
-        matches!(self, Self::Approval | Self::ManualMode | Self::AwaitsPlan | Self::SafetyRule | Self::CrossRegion)
+        matches!(
+            self,
+            Self::Approval
+                | Self::ManualMode
+                | Self::AwaitsPlan
+                | Self::SafetyRule
+                | Self::CrossRegion
+        )
     }
 
     /// Returns what an operator can do about the brake.
@@ -224,7 +231,9 @@ impl BlockReason {
             }
             Self::ObserveMode => "set failover.mode: enforce in the manifest",
             Self::Maintenance => "holdfast maintenance list, then holdfast maintenance end NAME",
-            Self::Approval | Self::CrossRegion => "holdfast service approve SERVICE --to POOL --reason …",
+            Self::Approval | Self::CrossRegion => {
+                "holdfast service approve SERVICE --to POOL --reason …"
+            }
             Self::ManualMode => "holdfast override set SERVICE --pin POOL --for 5m --reason …",
             Self::RemovalBudget => "wait, or holdfast override set SERVICE --drain ENDPOINT …",
             Self::Panic => {

@@ -54,7 +54,12 @@ impl Removals {
     /// Returns the room in a group with `all` endpoints; `None` if nothing limits it.
     ///
     /// A budget has room for one endpoint at least.
-    pub(crate) fn room(&self, settings: &Settings, all: usize, at: Timestamp) -> Option<RemovalRoom> {
+    pub(crate) fn room(
+        &self,
+        settings: &Settings,
+        all: usize,
+        at: Timestamp,
+    ) -> Option<RemovalRoom> {
         if self.panic_since.is_some() {
             return Some(RemovalRoom { endpoints: 0, brake: BlockReason::Panic, until: None });
         }

@@ -66,9 +66,10 @@ impl Settings {
             let problem = "must be 1 to 10000; to stop all automatic moves, pause";
             return Err(spec_error("max_moves", problem));
         }
-        for (field, share) in
-            [("max_removed_percent", self.max_removed_percent), ("panic_percent", self.panic_percent)]
-        {
+        for (field, share) in [
+            ("max_removed_percent", self.max_removed_percent),
+            ("panic_percent", self.panic_percent),
+        ] {
             if share.is_some_and(|share| !(1..=100).contains(&share)) {
                 return Err(spec_error(field, "must be 1 to 100, or none"));
             }

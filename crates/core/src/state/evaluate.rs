@@ -123,7 +123,8 @@ impl State {
     fn take(&mut self, work: &mut Work<'_>, id: &ServiceId, touch: Touch, decision: Decision) {
         let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
         let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
-        let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } = decision;
+        let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } =
+            decision;
         self.count_removals(removed);
         let cause = cause.unwrap_or(match touch {
             Touch::Declared => Cause::Declared,

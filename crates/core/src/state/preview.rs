@@ -124,7 +124,11 @@ impl State {
             index: data.index,
             at: data.at,
             logic_version: data.logic_version,
-            settings: Settings { max_removed_percent: None, panic_percent, ..data.settings.clone() },
+            settings: Settings {
+                max_removed_percent: None,
+                panic_percent,
+                ..data.settings.clone()
+            },
             term: data.term,
             warm_up_until: data.warm_up_until,
             pause: data.pause.clone(),

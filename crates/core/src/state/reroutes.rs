@@ -15,7 +15,9 @@ use crate::event::Event;
 use crate::id::{EndpointName, Epoch, PoolName, RegionName, ServiceId};
 use crate::observation::ObserverState;
 use crate::quorum::{Evidence, Tally, Verdict};
-use crate::reroute::{BlindSpot, Reachability, Rerouting, RouteChoice, Router, SpotPhase, SpotTimes};
+use crate::reroute::{
+    BlindSpot, Reachability, Rerouting, RouteChoice, Router, SpotPhase, SpotTimes,
+};
 use crate::sight::{RegionSight, Sight, sights};
 use crate::spec::{Mode, Service};
 use crate::time::Timestamp;
@@ -43,21 +45,33 @@ struct Update<'a> {
 }
 
 /// Returns how each region sees an endpoint of a service.
-pub(super) fn sights_on(data: &Snapshot, spec: &Service, endpoint: &EndpointState) -> Vec<RegionSight> {
+pub(super) fn sights_on(
+    data: &Snapshot,
+    spec: &Service,
+    endpoint: &EndpointState,
+) -> Vec<RegionSight> {
     let probed = endpoint.checks.iter().filter(|(name, _)| !is_heartbeat(spec, name));
-    let counted = probed
-        .map(|(_, check)| (Observers::of(data).tally(spec, check), evidence_of(check, &data.agents)));
+    let counted = probed.map(|(_, check)| {
+        (Observers::of(data).tally(spec, check), evidence_of(check, &data.agents))
+    });
     let counted: Vec<(Tally, Vec<Evidence>)> = counted.collect();
     sights(counted.iter().map(|(tally, opinions)| (tally, &opinions[..])))
 }
 
 impl State {
     /// Updates the rerouting of a service that was just decided.
-    pub(super) fn settle_routes(&mut self, work: &mut Work<'_>, id: &ServiceId, around: &Surroundings) {
+    pub(super) fn settle_routes(
+        &mut self,
+        work: &mut Work<'_>,
+        id: &ServiceId,
+        around: &Surroundings,
+    ) {
         let is_concerned = |it: &&Arc<ServiceState>| {
             it.spec.failover.reroute.is_some() || it.rerouting != Rerouting::default()
         };
-        let Some(service) = self.data.services.get(id).filter(is_concerned).cloned() else { return };
+        let Some(service) = self.data.services.get(id).filter(is_concerned).cloned() else {
+            return;
+        };
         let brakes = self.route_brakes(&service);
         let (next, events, due, changes_pool) = {
             let mut update = Update::new(&self.data, &service, around);
@@ -129,7 +143,8 @@ impl<'a> Update<'a> {
         let judged = || service.endpoints.iter().filter(|(_, one)| one.verdict != Verdict::Unknown);
         for region in service.spec.rerouted_regions().iter().map(|one| &one.region) {
             for (name, endpoint) in judged() {
-                let is_up = self.around.footings.get(name).is_some_and(|it| it.known() == Verdict::Up);
+                let is_up =
+                    self.around.footings.get(name).is_some_and(|it| it.known() == Verdict::Up);
                 let sights = self.sights.get(name).map_or(&[][..], Vec::as_slice);
                 let Some(now) = Reachability::of(region, sights, is_up) else { continue };
                 let before = service.rerouting.spot(region, name).map(|it| (it.phase, it.since));

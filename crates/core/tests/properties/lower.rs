@@ -407,8 +407,8 @@ fn region_rule(number: u8) -> RegionRule {
 fn rules(declared: &Declared) -> FailoverRules {
     FailoverRules {
         exclusive: None,
-            prevent_cross_region: false,
-            reroute: None,
+        prevent_cross_region: false,
+        reroute: None,
         mode: if declared.observe { Mode::Observe } else { Mode::Enforce },
         failback: if declared.manual { Failback::Manual } else { Failback::Auto },
         hold_down: declared.hold_down,

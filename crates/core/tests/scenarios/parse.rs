@@ -6,9 +6,10 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use holdfast_core::spec::{
-    Address, AllDown, Check, CheckKind, ClientRegion, Exclusive, Match, Reroute, Dependency, Endpoint, Failback, FailoverRules,
-    HeartbeatCheck, Mode, NameServer, Policy, Pool, Quorum, Redundancy, RedundancyPolicy,
-    RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
+    Address, AllDown, Check, CheckKind, ClientRegion, Dependency, Endpoint, Exclusive, Failback,
+    FailoverRules, HeartbeatCheck, Match, Mode, NameServer, Policy, Pool, Quorum, Redundancy,
+    RedundancyPolicy, RegionRule, Reroute, Service, ServiceContext, ServiceDns, Soa, TcpCheck,
+    Zone,
 };
 use holdfast_core::{DnsName, ServiceId};
 

@@ -112,7 +112,8 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         }
         Event::Rerouted { epoch, region, to, held_by } => {
             let to: Vec<&str> = to.iter().map(|one| one.endpoint.as_str()).collect();
-            let end = held_by.map_or(format!("epoch={epoch}"), |by| format!("held by {}", by.label()));
+            let end =
+                held_by.map_or(format!("epoch={epoch}"), |by| format!("held by {}", by.label()));
             format!("route {service} of {region} -> [{}] {end}", to.join(" "))
         }
         Event::DecisionUnsettled => format!("{service}: the rules do not settle"),
@@ -237,7 +238,8 @@ pub(crate) fn sights(view: &View, service: &str) -> Vec<String> {
     let status = view.services.get(&id).expect("it is declared");
     let lines = status.endpoints.iter().map(|endpoint| {
         let all = status.sights(endpoint).into_iter();
-        let said: Vec<String> = all.map(|it| format!("{}={}", it.region, it.sight.label())).collect();
+        let said: Vec<String> =
+            all.map(|it| format!("{}={}", it.region, it.sight.label())).collect();
         format!("{} {}", endpoint.endpoint, said.join(" "))
     });
     lines.collect()

@@ -146,9 +146,8 @@ impl World {
             "declare" | "forget" => self.apply_as_person(resources::command(words)),
             "note" => self.note = revisions::note(words),
             "confirm" | "undo" => self.apply_as_person(revisions::settle(words)),
-            "history" | "sights" | "alerts" | "incidents" | "advice" | "outages" | "outbox" | "calls" => {
-                self.show(words)
-            }
+            "history" | "sights" | "alerts" | "incidents" | "advice" | "outages" | "outbox"
+            | "calls" => self.show(words),
             "acknowledge" | "withdraw" => self.apply_as_person(alerts::acknowledge(words)),
             "outside" => self.apply_as_person(alerts::outside(words, self.now)),
             "incident" | "remark" | "approve" | "begins" | "ends" => {

@@ -77,7 +77,8 @@ impl Convert for Rerouting {
     fn from_proto(proto: pb::Rerouting) -> Result<Self, DecodeError> {
         let mut all = Self { spots: from_list("spots", proto.spots)?, ..Self::default() };
         for pb::RegionRoute { region, served } in proto.routes {
-            all.routes.insert(parse("routes.region", &region)?, from_list("routes.served", served)?);
+            all.routes
+                .insert(parse("routes.region", &region)?, from_list("routes.served", served)?);
         }
         for pb::HeldRoute { region, reason } in proto.held {
             all.held.insert(parse("held.region", &region)?, enumerated("held.reason", reason)?);

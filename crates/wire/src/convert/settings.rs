@@ -78,6 +78,9 @@ fn share(percent: Option<u8>) -> pb::PercentChange {
     pb::PercentChange { percent: percent.map(u32::from) }
 }
 
-fn from_share(field: &str, change: Option<pb::PercentChange>) -> Result<Option<Option<u8>>, DecodeError> {
+fn from_share(
+    field: &str,
+    change: Option<pb::PercentChange>,
+) -> Result<Option<Option<u8>>, DecodeError> {
     change.map(|change| narrow_option(field, change.percent)).transpose()
 }

@@ -43,6 +43,7 @@ use crate::pb::v1 as holdfast_v1;
 impl Convert for Snapshot {
     type Proto = pb::Snapshot;
 
+    #[expect(clippy::too_many_lines, reason = "one field each: the compiler finds a missing one")]
     fn to_proto(&self) -> pb::Snapshot {
         let reply = |(id, outcome): (&RequestId, &Outcome)| pb::ReplyState {
             request_id: request_id_bytes(Some(*id)),
@@ -118,6 +119,7 @@ impl Convert for Snapshot {
         }
     }
 
+    #[expect(clippy::too_many_lines, reason = "one field each: the compiler finds a missing one")]
     fn from_proto(proto: pb::Snapshot) -> Result<Self, DecodeError> {
         let overrides: Vec<holdfast_core::overrides::Override> =
             from_list("overrides", proto.overrides)?;

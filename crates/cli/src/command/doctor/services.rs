@@ -154,8 +154,9 @@ fn finding(
 /// Whether a move does not come by itself, or not soon. A pause is told of all services at once.
 fn waits_for_people(blocked: pb::BlockReason) -> bool {
     use pb::BlockReason::{
-        Approval, AwaitsPlan, Cooldown, CrossRegion, Panic, RemovalBudget, GroupBudget, HoldDown, Maintenance, ManualFailback,
-        ManualMode, ObserveMode, Paused, SafetyRule, ServiceBudget, Unspecified, WarmUp,
+        Approval, AwaitsPlan, Cooldown, CrossRegion, GroupBudget, HoldDown, Maintenance,
+        ManualFailback, ManualMode, ObserveMode, Panic, Paused, RemovalBudget, SafetyRule,
+        ServiceBudget, Unspecified, WarmUp,
     };
     match blocked {
         Cooldown | GroupBudget | ManualFailback | ObserveMode | ServiceBudget => true,

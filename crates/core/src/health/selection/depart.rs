@@ -42,7 +42,8 @@ impl Selector<'_> {
         let used = self.removed(self.inputs.current, &course.selection);
         let served = course.selection.served.iter().map(|one| &one.endpoint);
         let dead = served.filter(|name| is_out(self.footing(name), self.footing(name).known()));
-        let leaving: BTreeSet<&EndpointName> = dead.take(room.endpoints.saturating_sub(used)).collect();
+        let leaving: BTreeSet<&EndpointName> =
+            dead.take(room.endpoints.saturating_sub(used)).collect();
         let next = self.without(course, |name, _| leaving.contains(name));
         self.attempt(course, next, cause, |reach| self.departure_gate(reach, 0));
     }

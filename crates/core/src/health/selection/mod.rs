@@ -207,7 +207,8 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
             break;
         }
     }
-    let removed = inputs.guide.room.map_or(0, |_| selector.removed(inputs.current, &course.selection));
+    let removed =
+        inputs.guide.room.map_or(0, |_| selector.removed(inputs.current, &course.selection));
     let steps = selector.without_share().reasoning(&course);
     let Course { automatic, selection, cause, blocked, recheck, .. } = course;
     Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed }
@@ -326,7 +327,8 @@ impl Selector<'_> {
             return Some((next, wanted));
         }
         // Behind a pin, the move would show when the pin ends.
-        let leaves = |from: Option<&PoolName>| self.inputs.spec.forbids_move(from, next.active.as_ref());
+        let leaves =
+            |from: Option<&PoolName>| self.inputs.spec.forbids_move(from, next.active.as_ref());
         if leaves(course.automatic.active.as_ref()) && leaves(course.selection.active.as_ref()) {
             return None;
         }

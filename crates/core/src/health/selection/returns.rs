@@ -96,7 +96,8 @@ impl Selector<'_> {
             return;
         }
         let present = detour.unwrap_or(active);
-        let is_up = |pool: &Pool| self.standing(pool, &course.automatic, Lens::Ordered) == Standing::Up;
+        let is_up =
+            |pool: &Pool| self.standing(pool, &course.automatic, Lens::Ordered) == Standing::Up;
         let better = self.candidates().find(|pool| self.is_better(pool, present) && is_up(pool));
         let Some(better) = better else { return };
         let mut next = course.automatic.clone();

@@ -26,12 +26,8 @@ pub fn steering(view: &View, id: &ServiceId, client: Option<&Client>) -> Option<
     let sets = here.filter(|here| !here.refused).map_or(&[][..], |here| &here.sets);
     let of_set = |set| candidates(service, set, client);
     Some(
-        Reason::new(
-            "steering",
-            service.policy.label(),
-            headline(status, client),
-        )
-        .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),
+        Reason::new("steering", service.policy.label(), headline(status, client))
+            .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),
     )
 }
 
@@ -51,7 +47,9 @@ fn headline(status: &ServiceStatus, client: Option<&Client>) -> String {
         (Some(Client { length: 0, .. }), _) => ", for nobody in particular".into(),
         (Some(client), _) => format!(", for {}/{}", client.address, client.length),
         (None, _) if is_split => ": each answer has one endpoint, by the shares of a plan".into(),
-        (None, Policy::Failover) if status.rerouting.routes.is_empty() => ": every client gets the same".into(),
+        (None, Policy::Failover) if status.rerouting.routes.is_empty() => {
+            ": every client gets the same".into()
+        }
         (None, _) => "; --client ADDRESS tells what one client gets".into(),
     };
     format!("policy {}{then}{whose}", policy.label())

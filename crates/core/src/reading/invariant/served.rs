@@ -48,7 +48,8 @@ impl Served {
             epochs.entry(status.epoch).or_insert_with(|| {
                 let usual = &status.selection;
                 let routes = status.rerouting.routes.values();
-                let routes = routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
+                let routes =
+                    routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
                 core::iter::once(usual.clone()).chain(routes).collect()
             });
             self.applied.insert((node, id.clone()), status.epoch);

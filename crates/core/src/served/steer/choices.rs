@@ -41,7 +41,9 @@ fn of_pick(pick: &Pick, count: usize) -> Vec<Vec<usize>> {
             let most = usize::from((*most).max(1));
             (0..count).map(|first| (0..most).map(|at| (first + at) % count).collect()).collect()
         }
-        Pick::All | Pick::Rotate(_) | Pick::Steered(_) | Pick::Rerouted(_) => Vec::from([(0..count).collect()]),
+        Pick::All | Pick::Rotate(_) | Pick::Steered(_) | Pick::Rerouted(_) => {
+            Vec::from([(0..count).collect()])
+        }
         Pick::Weighted(_) | Pick::Sticky(_) => (0..count).map(|place| Vec::from([place])).collect(),
     }
 }

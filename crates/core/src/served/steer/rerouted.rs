@@ -51,7 +51,8 @@ pub(crate) fn reroute(sets: &mut [RecordSet], regions: &[ClientRegion], routes: 
         let routes: Vec<Option<RoutedRecords>> = routes.iter().map(&mut of_region).collect();
         if routes.iter().any(Option::is_some) {
             let usual = RoutedRecords { places: (0u16..).take(count).collect(), pick: own.pick };
-            set.pick = Pick::Rerouted(Arc::new(RegionRoutes { regions: rules.clone(), usual, routes }));
+            set.pick =
+                Pick::Rerouted(Arc::new(RegionRoutes { regions: rules.clone(), usual, routes }));
         }
     }
 }

@@ -75,7 +75,8 @@ impl State {
     /// Marks every service whose move this brake blocks for a new decision.
     pub(super) fn touch_held(&self, work: &mut Work<'_>, by: BlockReason) {
         let held = |state: &ServiceState| {
-            state.blocked.as_ref().is_some_and(|b| b.reason == by) || state.rerouting.held.values().any(|brake| *brake == by)
+            state.blocked.as_ref().is_some_and(|b| b.reason == by)
+                || state.rerouting.held.values().any(|brake| *brake == by)
         };
         for (id, state) in &self.data.services {
             // A pause also ends faults, and hides failed pools from the triggers of plans.

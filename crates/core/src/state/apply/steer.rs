@@ -66,7 +66,10 @@ impl State {
         let Some(blocked) = &self.service(id)?.blocked else {
             return refused(format!("no move of service {id} is held"));
         };
-        if !matches!(blocked.reason, BlockReason::Approval | BlockReason::SafetyRule | BlockReason::CrossRegion) {
+        if !matches!(
+            blocked.reason,
+            BlockReason::Approval | BlockReason::SafetyRule | BlockReason::CrossRegion
+        ) {
             let brake = blocked.reason.label();
             return refused(format!("no approval lifts the brake {brake} of service {id}"));
         }

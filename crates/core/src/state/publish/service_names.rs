@@ -99,7 +99,12 @@ fn own_sets(data: &Snapshot, state: &ServiceState) -> Vec<RecordSet> {
         declared => declared,
     };
     let sets_of = |served: &[Served]| {
-        sets_under(data.logic_version, (&state.spec, policy), served, (state.ttl.served, &latencies))
+        sets_under(
+            data.logic_version,
+            (&state.spec, policy),
+            served,
+            (state.ttl.served, &latencies),
+        )
     };
     let (mut sets, routes) = (sets_of(served), &state.rerouting.routes);
     if !routes.is_empty() {

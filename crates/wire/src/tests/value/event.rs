@@ -227,9 +227,11 @@ fn regional_event() -> impl Strategy<Value = Event> {
                 Event::ReachChanged { region, endpoint, check, reachable, evidence }
             }
         ),
-        (any::<u64>(), region(), selection().boxed(), brake).prop_map(|(epoch, region, to, held_by)| {
-            Event::Rerouted { epoch: Epoch(epoch), region, to: to.served, held_by }
-        }),
+        (any::<u64>(), region(), selection().boxed(), brake).prop_map(
+            |(epoch, region, to, held_by)| {
+                Event::Rerouted { epoch: Epoch(epoch), region, to: to.served, held_by }
+            }
+        ),
     ]
 }
 
