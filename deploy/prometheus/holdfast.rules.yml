@@ -57,6 +57,13 @@ groups:
         annotations:
           summary: "the disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
           runbook: docs/runbooks/disk-full.md
+      - alert: HoldfastClockOff
+        expr: max without (group) (abs(holdfast_clock_offset_seconds)) > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off those of the other agents"
+          runbook: docs/runbooks/clock-off.md
       - alert: HoldfastCertificateEnds
         expr: holdfast_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }

@@ -16,6 +16,7 @@ tests:
       - { series: 'holdfast_data_disk_free_bytes{job="holdfast", instance="a1"}', values: "2147483648x80" }
       - { series: 'holdfast_data_disk_size_bytes{job="holdfast", instance="a1"}', values: "1099511627776x80" }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="a1"}', values: "1814400x80" }
+      - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "-5x80" }
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x20 0x20 1x20 0x20" }
       - { series: 'holdfast_state_divergent_peers{job="holdfast", instance="a1"}', values: "0x80" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "0x80" }
@@ -80,6 +81,7 @@ tests:
           - { labels: '{alertname="HoldfastAgentGone"}', value: 1 }
           - { labels: '{alertname="HoldfastAllAgentsGone"}', value: 1 }
           - { labels: '{alertname="HoldfastDiskFull"}', value: 1 }
+          - { labels: '{alertname="HoldfastClockOff"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateEnds"}', value: 1 }
           - { labels: '{alertname="HoldfastZoneNotCopied"}', value: 1 }
           - { labels: '{alertname="HoldfastReplicasDiffer"}', value: 1 }

@@ -299,7 +299,7 @@ impl RunningAgent {
     }
 
     fn begin_duties(&self, cast: Cast, id: AgentId) {
-        let Cast { hub, heartbeats, .. } = cast;
+        let Cast { hub, heartbeats, probing, .. } = cast;
         let token = self.tasks.cancel_token();
         self.tasks.supervise("silence", move || hub.clone().watch_silence(token.clone()));
         let token = self.tasks.cancel_token();
@@ -310,6 +310,7 @@ impl RunningAgent {
         let (gate, token) = (self.gate.clone(), self.tasks.cancel_token());
         self.tasks.supervise("gate", move || gate.clone().run(token.clone()));
         let replicas = self.gate.replicas.clone();
+        crate::residence::begin(&self.tasks, replicas.clone(), probing);
         let succession = Arc::new(Succession { replicas: replicas.clone() });
         let token = self.tasks.cancel_token();
         self.tasks.supervise("succession", move || succession.clone().run(token.clone()));

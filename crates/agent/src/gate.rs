@@ -194,6 +194,7 @@ pub(crate) mod tests {
     fn seen(in_force: u32, others: &[(u64, u32, u64)]) -> Option<Upgrade> {
         let standing = |(id, logic_version, since): &(u64, u32, u64)| {
             let standing = ReplicaStatus {
+                doubts: false,
                 index: 9,
                 audit: Head::EMPTY,
                 stored: 0,

@@ -60,6 +60,7 @@ mod released_keys;
 mod renewal;
 mod replacing;
 mod replicas;
+mod residence;
 mod restoring;
 mod retention;
 mod revocations;

@@ -177,6 +177,11 @@ impl Outlook {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether there are anchors, and none of them answers.
+    pub(crate) fn lacks_anchors(&self) -> bool {
+        !self.anchors.is_empty() && self.seen().silent.len() == self.anchors.len()
+    }
+
     /// The anchors that do not answer; `None` where all do.
     pub(crate) fn problem(&self) -> Option<String> {
         let seen = self.seen();

@@ -45,6 +45,11 @@ impl Probing {
         self.digest.clone()
     }
 
+    /// Whether this agent doubts its own way to the world.
+    pub(crate) fn doubts_itself(&self) -> bool {
+        self.outlook.lacks_anchors() || self.digest.is_mostly_cut_off()
+    }
+
     /// Looks at these targets at once.
     pub(crate) fn confirm(&self, targets: &[Target]) {
         let handle = self.confirm.lock().unwrap_or_else(PoisonError::into_inner).clone();

@@ -10,7 +10,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -78,6 +78,8 @@ pub(crate) struct Replicas {
     pub(crate) sums: Sums,
     /// Whether this replica keeps up with the others.
     pub(crate) lag: Lag,
+    /// Whether this agent doubts its own way to the world.
+    pub(crate) doubts: AtomicBool,
     /// The first missing record for which stores that were set aside were looked into; 0 for none.
     looked_aside: AtomicU64,
 }
@@ -87,7 +89,17 @@ impl Replicas {
     pub(crate) fn new(group: Group, audit: AuditLog, bridge: AuditBridge, peers: Peers) -> Self {
         let (standings, sums) = (Mutex::default(), Sums::default());
         let (lag, looked_aside) = (Lag::default(), AtomicU64::new(0));
-        Self { group, audit, bridge, peers, standings, sums, lag, looked_aside }
+        Self {
+            group,
+            audit,
+            bridge,
+            peers,
+            standings,
+            sums,
+            lag,
+            doubts: AtomicBool::new(false),
+            looked_aside,
+        }
     }
 
     /// This agent.
@@ -107,6 +119,7 @@ impl Replicas {
             logic_version: known,
             logic_version_since: since,
             sum: self.sums.newest(),
+            doubts: self.doubts.load(Ordering::Relaxed),
         }
     }
 
@@ -339,6 +352,7 @@ mod tests {
 
     fn standing(stored: u64) -> ReplicaStatus {
         ReplicaStatus {
+            doubts: false,
             index: 9,
             audit: Head::EMPTY,
             stored,

@@ -167,7 +167,10 @@ impl Succession {
 
     /// Why a leader that has its quorum cannot decide a failover: most voters that observe are silent to it.
     fn deafness(&self, status: &GroupStatus, now: Instant, memory: &mut Memory) -> Option<String> {
-        let agents = self.replicas.group.view().borrow().agents.clone();
+        let view = self.replicas.group.view().borrow().clone();
+        let mut agents = BTreeMap::clone(&view.agents);
+        // Those that do not probe report all the same.
+        agents.values_mut().for_each(|one| one.observer |= !view.roles_of(one.id).prober);
         let voters = status.members.iter().filter(|member| member.voter);
         let voters: Vec<AgentId> = voters.map(|member| member.id).collect();
         let deaf = status.role == RaftRole::Leader && status.quorum_ok && is_deaf(&voters, &agents);

@@ -1,5 +1,7 @@
 //! Which losses leave a group unable to decide, told to whoever places its agents.
 
+use std::collections::BTreeSet;
+
 use holdfast_core::placement::{self, Loss, Placed};
 use holdfast_core::roles::AgentRoles;
 use holdfast_core::spec::Quorum;
@@ -26,6 +28,39 @@ pub(crate) fn roles_of(member: &pb::Member) -> AgentRoles {
     AgentRoles::from_names(&member.roles).unwrap_or_default()
 }
 
+/// Whether a member is a witness.
+pub(crate) fn is_witness(member: &pb::Member, members: &[pb::Member]) -> bool {
+    let all = members.iter().map(|one| (one.region.as_str(), roles_of(one)));
+    member.voter && roles_of(member).is_witness(&member.region, all)
+}
+
+/// What a member does, in a word or a list.
+pub(crate) fn duties(member: &pb::Member, members: &[pb::Member]) -> String {
+    if is_witness(member, members) { "witness".to_owned() } else { roles_of(member).to_string() }
+}
+
+/// Whether any member lacks a role, so that roles are worth a column.
+pub(crate) fn has_roles(members: &[pb::Member]) -> bool {
+    members.iter().any(|member| !member.roles.is_empty())
+}
+
+/// Which loss ends decisions in a group of several regions or roles, and what mends that.
+pub(crate) fn weakness(cluster: &pb::GetClusterResponse) -> Option<String> {
+    let members = &cluster.members;
+    let voters = members.iter().filter(|member| member.voter);
+    let regions: BTreeSet<&str> = voters.map(|member| member.region.as_str()).collect();
+    let losses = blind_after(members, State::LOGIC_VERSION);
+    let is_probed_by_all = members.iter().all(|member| roles_of(member).prober);
+    let next = match regions.len() {
+        _ if losses.is_empty() => return None,
+        2 => "a witness in a third region mends that: holdfast cluster token --roles voter,prober",
+        _ if !is_probed_by_all => "let more agents probe: holdfast cluster token --roles prober",
+        0 | 1 => return None,
+        _ => "give agents of other regions a vote: holdfast cluster promote MEMBER",
+    };
+    Some(format!("{}; {next}", warning(&losses)))
+}
+
 /// Says so: `after the loss of region eu no failure can be decided`.
 pub(crate) fn warning(losses: &[Loss]) -> String {
     let losses: Vec<String> = losses.iter().map(ToString::to_string).collect();
@@ -35,6 +70,31 @@ pub(crate) fn warning(losses: &[Loss]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn two_regions_are_told_of_a_witness_and_a_witness_is_named() {
+        let member = |word: &str| pb::Member {
+            region: word[..2].to_owned(),
+            voter: true,
+            roles: if word.ends_with('w') { vec!["voter".into(), "prober".into()] } else { vec![] },
+            ..Default::default()
+        };
+        let cluster = |agents: &str| pb::GetClusterResponse {
+            members: agents.split(' ').map(member).collect(),
+            logic_version: State::LOGIC_VERSION,
+            ..Default::default()
+        };
+        let told = weakness(&cluster("eu eu us us")).expect("two regions");
+        assert!(
+            told.contains("of region eu, or of region us") && told.contains("a witness"),
+            "{told}"
+        );
+        assert_eq!(weakness(&cluster("eu eu eu")), None);
+        let mended = cluster("eu euw us us apw");
+        assert_eq!(weakness(&mended), None);
+        let shown = [0, 1, 4].map(|place| duties(&mended.members[place], &mended.members));
+        assert_eq!(shown, ["voter,prober,dns", "voter,prober", "witness"]);
+    }
 
     #[test]
     fn losses_are_told_in_a_sentence() {

@@ -58,6 +58,15 @@ impl Digest {
         self.news.notified().await;
     }
 
+    /// Whether most targets cannot be judged because this observer has no way to them.
+    pub fn is_mostly_cut_off(&self) -> bool {
+        let latest = self.lock();
+        let has_no_way = |one: &&Observation| {
+            matches!(reason(one), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
+        };
+        latest.opinions.values().filter(has_no_way).count() * 2 > latest.opinions.len()
+    }
+
     /// How many opinions there are.
     pub fn len(&self) -> usize {
         self.lock().opinions.len()

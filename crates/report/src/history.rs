@@ -49,6 +49,8 @@ pub(crate) struct ServiceHistory {
     up_since: Timestamp,
     /// What is over, in the present period and in the previous one.
     lifetimes: [Lifetime; 2],
+    /// Outages that are over, as far as they lie in the present period.
+    outages: Vec<(Timestamp, Timestamp)>,
     pub(crate) failures: Vec<Failure>,
     pub(crate) failovers: Vec<Failover>,
 }
@@ -127,6 +129,15 @@ impl ServiceHistory {
         lifetimes
     }
 
+    /// Returns the begin and end of each outage in the present period, cut to that period.
+    pub(crate) fn outages(
+        &self,
+        periods: &Periods,
+    ) -> impl Iterator<Item = (Timestamp, Timestamp)> {
+        let lasting = self.down_since.and_then(|at| within(periods, at, periods.present.until));
+        self.outages.iter().copied().chain(lasting)
+    }
+
     /// Returns all that a report shows of the service.
     pub(crate) fn shown(
         &self,
@@ -138,9 +149,9 @@ impl ServiceHistory {
         (self.lifetimes(periods), failures.chain(failovers).collect())
     }
 
-    /// Returns the number of failures and failovers that it keeps.
+    /// Returns the number of failures, failovers and outages that it keeps.
     pub(crate) fn kept(&self) -> usize {
-        self.failures.len() + self.failovers.len()
+        self.failures.len() + self.failovers.len() + self.outages.len()
     }
 
     fn is_down(&self) -> bool {
@@ -232,6 +243,7 @@ impl ServiceHistory {
         let Some(since) = self.down_since.take() else { return };
         let at = at.max(since);
         self.up_since = at;
+        self.outages.extend(within(periods, since, at));
         for (lifetime, span) in self.lifetimes.iter_mut().zip(periods.each()) {
             lifetime.down += span.overlap(since, at);
         }
@@ -277,6 +289,12 @@ impl ServiceHistory {
             failover.followed = Some(Followed { ending: *ending, servers, resolvers });
         }
     }
+}
+
+/// Returns the part of an outage in the present period, if the formulas list such parts.
+fn within(periods: &Periods, from: Timestamp, until: Timestamp) -> Option<(Timestamp, Timestamp)> {
+    let (from, until) = (from.max(periods.present.from), until.min(periods.present.until));
+    (from < until && periods.formulas == Formulas::Third).then_some((from, until))
 }
 
 /// Returns the endpoint of an alert that one is down.

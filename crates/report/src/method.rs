@@ -148,7 +148,7 @@ impl Method<'_> {
         ];
         let more: &[(&str, &str)] = match periods.formulas {
             Formulas::First => &OF_FIRST,
-            Formulas::Second => &OF_SECOND,
+            Formulas::Second | Formulas::Third => &OF_SECOND,
         };
         let definitions = DEFINITIONS.iter().chain(more);
         let definitions = definitions.map(|&(subject, text)| (subject, Figure::text(text)));

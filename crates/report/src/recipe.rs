@@ -21,9 +21,11 @@ const MARK: &str = "holdfast-report:";
 pub(crate) enum Formulas {
     /// Only to verify. Every scope lists what has no single service, and a lost verdict is a recovery.
     First = 1,
+    /// Only to verify. They lack the intervals of downtime.
+    Second = 2,
     /// Those of new reports.
     #[default]
-    Second = 2,
+    Third = 3,
 }
 
 /// How to compute a report again from the audit log.
@@ -50,6 +52,7 @@ impl ReportRecipe {
         let formulas = match formulas.parse::<u32>().map_err(|_| ReportError::NoRecipe)? {
             1 => Formulas::First,
             2 => Formulas::Second,
+            3 => Formulas::Third,
             number => return Err(ReportError::OtherFormulas(number)),
         };
         let word = rest.split(|one: char| !one.is_ascii_alphanumeric()).next().unwrap_or_default();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::ServiceId;
+use holdfast_core::time::millis;
 
 use crate::failover::{self, Failover};
 use crate::failure::{self, Failure};
@@ -26,6 +27,13 @@ const SERVICES: Layout = Layout {
         ("previous_failures", "failures before"),
         ("previous_down_ms", "down before"),
     ],
+};
+
+const DOWNTIME: Layout = Layout {
+    key: "downtime",
+    title: "Downtime",
+    if_empty: "No service was down.",
+    columns: &[("service", "service"), ("from", "from"), ("until", "until"), ("down_ms", "down")],
 };
 
 const TIMES: Layout = Layout {
@@ -121,6 +129,20 @@ impl Reliability<'_> {
         }
         rows.sort_by_key(|(at, _)| *at);
         Sheet::new(&failure::LAYOUT, rows.into_iter().map(|(_, row)| row))
+    }
+
+    /// Each outage from its first millisecond until the first one after it.
+    pub(crate) fn downtime(&self) -> Sheet {
+        let mut all = Vec::new();
+        for (service, history) in self.services {
+            all.extend(history.outages(self.periods).map(|(from, until)| (from, service, until)));
+        }
+        all.sort_unstable();
+        let rows = all.into_iter().map(|(from, service, until)| {
+            let down = Figure::Downtime(millis(until.since(from)));
+            vec![Figure::text(service), Figure::At(from), Figure::At(until), down]
+        });
+        Sheet::new(&DOWNTIME, rows)
     }
 
     pub(crate) fn failovers(&self) -> Sheet {

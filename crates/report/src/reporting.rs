@@ -161,6 +161,9 @@ impl Reporting {
             reliability.failures(),
             reliability.failovers(),
         ];
+        sheets.extend(
+            (periods.formulas == crate::recipe::Formulas::Third).then(|| reliability.downtime()),
+        );
         sheets.extend(self.recoveries.sheets());
         sheets.extend([
             incidents.sheet(periods.present),

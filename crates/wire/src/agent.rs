@@ -66,6 +66,8 @@ pub struct ReplicaStatus {
     pub logic_version_since: Timestamp,
     /// The newest hash of the replica's state.
     pub sum: Option<StateSum>,
+    /// True if the agent doubts its own way to the world.
+    pub doubts: bool,
 }
 
 impl StateSum {
@@ -145,6 +147,7 @@ impl ReplicaStatus {
             state_hash: Hash::GENESIS.0.to_vec(),
             stored_index: self.stored,
             writable: self.writable,
+            doubts: self.doubts,
             logic_version: self.logic_version,
             logic_version_since_ms: self.logic_version_since.0,
             state_sum: self.sum.map(|StateSum { format, index, sum }| pb::StateSum {
@@ -165,6 +168,7 @@ impl ReplicaStatus {
             audit: Head { length: proto.audit_length, hash },
             stored: proto.stored_index,
             writable: proto.writable,
+            doubts: proto.doubts,
             // A program that does not tell knows version 1.
             logic_version: proto.logic_version.max(1),
             logic_version_since: Timestamp(proto.logic_version_since_ms),
@@ -246,6 +250,7 @@ mod tests {
         let reply = BulletinReply { recorded: 7, need_full: true };
         assert_eq!(BulletinReply::decode(&reply.encode()), Ok(reply));
         let standing = ReplicaStatus {
+            doubts: false,
             index: 5,
             audit: Head { length: 4, hash: Hash([1; 32]) },
             stored: 3,

@@ -3,7 +3,7 @@
 mod change;
 mod members;
 mod status;
-mod token;
+pub(crate) mod token;
 
 use futures_util::FutureExt as _;
 

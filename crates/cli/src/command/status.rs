@@ -204,6 +204,9 @@ fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterRespo
         if let Some(spare) = margin.spare() {
             parts.push(format!("quorum margin {spare}"));
         }
+        let members = &cluster.members;
+        let witnesses = members.iter().filter(|one| crate::placement::is_witness(one, members));
+        parts.extend(witnesses.map(|one| format!("witness {}", one.name)));
     }
     let automation = match (&answer.pause, answer.pauses.is_empty()) {
         (Some(_), _) => "PAUSED",
@@ -236,6 +239,7 @@ fn warnings(
     }
     warnings.extend(answer.lockdown.iter().map(super::access::elevation::warning));
     warnings.extend(super::overrides::held::warnings(&answer.node, &answer.offline_orders));
+    warnings.extend(cluster.and_then(crate::placement::weakness));
     warnings.extend(refused(answer));
     warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {

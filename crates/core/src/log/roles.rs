@@ -55,6 +55,17 @@ impl AgentRoles {
         Ok(roles)
     }
 
+    /// Returns `true` if a voter with these roles is a witness among the members, which come with
+    /// their regions: it also probes, and DNS is answered in other regions only.
+    pub fn is_witness<'a>(
+        self,
+        region: &str,
+        members: impl Iterator<Item = (&'a str, Self)>,
+    ) -> bool {
+        let answering: Vec<&str> = members.filter(|(_, it)| it.dns).map(|(at, _)| at).collect();
+        self == Self::WITNESS && !answering.is_empty() && !answering.contains(&region)
+    }
+
     /// Returns the names of the roles.
     pub fn names(self) -> Vec<&'static str> {
         let all = [(self.voter, "voter"), (self.prober, "prober"), (self.dns, "dns")];

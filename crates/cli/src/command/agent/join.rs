@@ -12,6 +12,7 @@ use std::time::Duration;
 use holdfast_agent::AgentConfig;
 use holdfast_core::credentials::Invitation;
 use holdfast_core::hash::Hash;
+use holdfast_core::roles::AgentRoles;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::internal::v1::JoinGrant;
 use holdfast_wire::tls::{TlsMaterial, redeem_token};
@@ -23,6 +24,7 @@ use toml::{Table, Value};
 use crate::command::ca::renew::facts_of;
 use crate::command::ca::store::{Store, put};
 use crate::command::ca::{CERT_MODE, KEY_MODE};
+use crate::command::cluster::token::{ROLES, roles};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
@@ -195,8 +197,8 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
     let key = pair.find("-----BEGIN PRIVATE KEY").map_or("", |start| &pair[start..]);
     TlsMaterial::from_pem(&cert, key, &grant.authorities, clock::now())
         .map_err(|error| wrong(error.to_string()))?;
-    let (file, text) =
-        (args.dir.join(CONFIG), configuration(args, grant, &invitation).map_err(wrong)?);
+    let file = args.dir.join(CONFIG);
+    let text = configuration(args, grant, &invitation, &pair).map_err(wrong)?;
     let config = AgentConfig::parse(&text, &file).map_err(|error| wrong(error.to_string()))?;
 
     let name = config.node.name.as_str();
@@ -221,6 +223,18 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
     files.iter().try_for_each(|(name, text, mode)| put(&[(&args.dir.join(name), *text, *mode)]))?;
     put(&[(&file, &text, CERT_MODE)])?;
 
+    let warnings = warnings(grant, &config);
+    let shown = file.display().to_string();
+    let text = format!(
+        "{name} is agent {} of cluster {}: {shown}\nnext: start it within a day, and the leader lets it in: holdfast agent --config {shown}",
+        grant.id, grant.cluster
+    );
+    let data = json!({ "cluster": grant.cluster, "id": grant.id, "name": name, "config": shown, "warnings": warnings });
+    Ok(Page::line(data, text).warnings(warnings))
+}
+
+/// What the operator must know before the start.
+fn warnings(grant: &JoinGrant, config: &AgentConfig) -> Vec<String> {
     let mut warnings = Vec::new();
     if !grant.notes.is_empty() {
         let keys = grant.notes.join(", ");
@@ -232,13 +246,10 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
             config.listen.peer
         ));
     }
-    let shown = file.display().to_string();
-    let text = format!(
-        "{name} is agent {} of cluster {}: {shown}\nnext: start it within a day, and the leader lets it in: holdfast agent --config {shown}",
-        grant.id, grant.cluster
-    );
-    let data = json!({ "cluster": grant.cluster, "id": grant.id, "name": name, "config": shown, "warnings": warnings });
-    Ok(Page::line(data, text).warnings(warnings))
+    if config.node.roles.dns && config.listen.dns.is_empty() {
+        warnings.push("it has no address for DNS; to let it answer, add listen.dns".to_owned());
+    }
+    warnings
 }
 
 /// The text of the configuration. Errors: why there is none.
@@ -246,6 +257,7 @@ fn configuration(
     args: &Args,
     grant: &JoinGrant,
     invitation: &Invitation,
+    parcel: &str,
 ) -> Result<String, String> {
     let mut table: Table = grant.settings.parse().map_err(|_| "its settings are no TOML")?;
     let data_dir = std::path::absolute(&args.data_dir).map_err(|error| error.to_string())?;
@@ -262,6 +274,19 @@ fn configuration(
         ("tls", "key", format!("{}.key", member.name).into()),
         ("tls", "ca", "ca.pem".into()),
     ];
+    let named = parcel.lines().next().and_then(|line| line.strip_prefix(ROLES));
+    let roles = named.map(roles).transpose()?.unwrap_or_default();
+    if roles != AgentRoles::ALL {
+        values.push(("node", "roles", roles.names().into()));
+    }
+    if !roles.dns {
+        if !args.dns.is_empty() {
+            return Err(format!(
+                "the token is for an agent that is {roles} alone; leave out --dns"
+            ));
+        }
+        values.push(("listen", "dns", Value::Array(Vec::new())));
+    }
     if !args.dns.is_empty() {
         let all: Vec<String> = args.dns.iter().map(ToString::to_string).collect();
         values.push(("listen", "dns", all.into()));

@@ -6,6 +6,7 @@ use crate::client::Client;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json as told};
+use crate::placement::{duties, has_roles, roles_of};
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
 use crate::words;
@@ -29,6 +30,7 @@ fn page(answer: &pb::GetClusterResponse) -> Page {
         Column::wide("MATCHED"),
         Column::wide("HEARD"),
         Column::wide("OBSERVES"),
+        if has_roles(&answer.members) { Column::new("ROLES") } else { Column::wide("ROLES") },
     ]);
     let yes = |on: bool| Cell::new(if on { "yes" } else { "-" });
     let number = |number: Option<u64>| number.map_or_else(|| Cell::new("-"), Cell::new);
@@ -43,7 +45,8 @@ fn page(answer: &pb::GetClusterResponse) -> Page {
             member.api_address.as_str().into(),
             number(member.matched_index),
             member.last_heard_ms.map_or_else(|| "-".to_owned(), words::duration).into(),
-            yes(member.observing),
+            yes(member.observing && roles_of(member).prober),
+            duties(member, &answer.members).into(),
         ]);
     }
     Page::new(told::of(answer)).table(table)

@@ -1,6 +1,9 @@
 //! `holdfast cluster status`: how each member sees itself, and what is wrong with the cluster.
 
+use std::time::Duration;
+
 use holdfast_core::Generation;
+use holdfast_core::time::spelled;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
@@ -10,6 +13,7 @@ use crate::events::membership;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, Tone, json as told};
+use crate::placement::{duties, has_roles, weakness};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, Member, Survey, dismissal, survey};
 use crate::words;
@@ -40,6 +44,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
 }
 
 fn page(survey: &Survey, now: u64) -> Page {
+    let listed = &survey.cluster.members;
     let mut table = Table::new([
         Column::new("MEMBER"),
         Column::new("ROLE"),
@@ -54,10 +59,12 @@ fn page(survey: &Survey, now: u64) -> Page {
         Column::wide("DNS AT"),
         Column::wide("TASKS"),
         Column::wide("REGION"),
+        if has_roles(listed) { Column::new("ROLES") } else { Column::wide("ROLES") },
     ]);
     let newest = committed(survey);
     for member in &survey.members {
-        table.row(row(member, newest, now));
+        let roles = Cell::new(duties(&member.listed, listed));
+        table.row(row(member, newest, now).into_iter().chain([roles]));
     }
     let data = json!({
         "cluster": told::of(&survey.cluster),
@@ -72,7 +79,30 @@ fn page(survey: &Survey, now: u64) -> Page {
         cluster.term,
         cluster.logic_version
     );
-    Page::new(data).text(head).warnings(warnings(survey)).table(table)
+    let page = Page::new(data).text(head).warnings(warnings(survey)).table(table);
+    pace(cluster).into_iter().fold(page, Page::text)
+}
+
+/// The timers of the agent that told of the cluster, and its round trips to the others.
+fn pace(cluster: &pb::GetClusterResponse) -> Vec<String> {
+    let (Some(timers), Some(node)) = (&cluster.timers, &cluster.node) else { return Vec::new() };
+    let spell = |ms| spelled(Duration::from_millis(ms));
+    let mut lines = vec![format!(
+        "timers of {}: heartbeat {}, election {} to {}, {}",
+        node.name,
+        spell(timers.heartbeat_ms),
+        spell(timers.election_min_ms),
+        spell(timers.election_max_ms),
+        if timers.measured { "by the round trip" } else { "as [raft] sets them" }
+    )];
+    let trip = |one: &pb::Member| {
+        Some(format!("{} {}", one.name, spell(one.round_trip_us?.div_ceil(1000))))
+    };
+    let trips: Vec<String> = cluster.members.iter().filter_map(trip).collect();
+    if !trips.is_empty() {
+        lines.push(format!("round trips: {}", trips.join(", ")));
+    }
+    lines
 }
 
 /// The highest index that any member knows to be committed.
@@ -157,6 +187,7 @@ fn warnings(survey: &Survey) -> Vec<String> {
     } else if Margin::surveyed(survey).spare().is_some_and(|spare| spare <= 0) {
         warnings.push("losing one more member stops changes".to_owned());
     }
+    warnings.extend(weakness(&survey.cluster));
     warnings.extend(unfinished(&survey.cluster).map(|(text, next)| format!("{text}; {next}")));
     let rules = left_behind(survey).into_iter().chain(pending(survey));
     warnings.extend(rules.map(|(text, next)| format!("{text}; {next}")));

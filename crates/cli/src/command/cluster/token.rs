@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_core::credentials::{Credentials, Invitation};
 use holdfast_core::membership::Member;
+use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentName, RegionName};
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{CertificateRole, Subject};
@@ -49,6 +50,9 @@ pub(crate) struct Args {
     /// Give the member no vote.
     #[arg(long)]
     learner: bool,
+    /// What the member does; without voter it gets no vote.
+    #[arg(long, value_name = "ROLE,..", value_parser = roles, default_value = "voter,prober,dns")]
+    roles: AgentRoles,
     /// Directory with ca.pem and ca.key.
     #[arg(long, default_value = ".", value_name = "DIR")]
     dir: PathBuf,
@@ -59,12 +63,21 @@ pub(crate) struct Args {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     /// End the open token of this name instead, and revoke a certificate that it has given out.
-    #[arg(long, conflicts_with_all = ["region", "peer", "api", "learner", "out"])]
+    #[arg(long, conflicts_with_all = ["region", "peer", "api", "learner", "roles", "out"])]
     cancel: bool,
 }
 
+/// Beginning of the line that names the roles in a token's parcel, before the certificate.
+pub(crate) const ROLES: &str = "roles: ";
+
+/// Reads roles with commas between them.
+pub(crate) fn roles(text: &str) -> Result<AgentRoles, String> {
+    AgentRoles::from_names(&text.split(',').map(str::trim).collect::<Vec<_>>())
+}
+
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let client = knowing(&session.client()?, Credentials::FROM).await?;
+    let needed = if args.roles == AgentRoles::ALL { Credentials::FROM } else { AgentRoles::FROM };
+    let client = knowing(&session.client()?, needed).await?;
     let (Some(region), Some(peer), Some(api)) = (&args.region, args.peer, args.api) else {
         return cancel(args, &client, session).await;
     };
@@ -135,6 +148,7 @@ fn tell(args: &Args, session: &Session, (token, id): (&JoinSecret, u64), address
     let data = json!({
         "name": args.name.as_str(),
         "id": id,
+        "roles": args.roles.names(),
         "expires_at_ms": until.0,
         "token": args.out.is_none().then(|| token.reveal()),
         "file": args.out.as_ref().map(|out| out.display().to_string()),
@@ -167,10 +181,10 @@ fn invite(
         JoinSecret::new(authority.facts().map_err(failed)?.fingerprint).ok_or_else(unlucky)?;
     let invitation = Invitation {
         member,
-        voter: !args.learner,
+        voter: args.roles.voter && !args.learner,
         digest: token.digest(),
         parcel: token
-            .pack(&format!("{}{}", issued.cert_pem, issued.key_pem))
+            .pack(&format!("{ROLES}{}\n{}{}", args.roles, issued.cert_pem, issued.key_pem))
             .ok_or_else(unlucky)?,
         serial: certificate.serial.clone(),
         certificate_ends: certificate.ends,

@@ -146,7 +146,8 @@ impl State {
         region: &RegionName,
         founders: &BTreeSet<AgentId>,
     ) -> Result<BTreeMap<AgentId, Member>, Rejection> {
-        let may_vote = |id: &AgentId| founders.contains(id);
+        let roles = |id: &AgentId| self.data.agents.get(id).and_then(|state| state.roles);
+        let may_vote = |id: &AgentId| founders.contains(id) && roles(id).is_none_or(|it| it.voter);
         let members = || self.data.membership.members.iter().filter(|(id, _)| may_vote(id));
         let votes = RegionGroup::votes_among(members().count());
         if votes == 0 {
