@@ -125,6 +125,7 @@ impl Copies {
             let leader = leader.filter(|leader| !self.peers.is_self(*leader));
             let heard = work.passing.is_empty() && (term.is_some() || leader.is_some());
             let wake = work.queue.wake().filter(|_| work.attempts.len() < AT_ONCE);
+            let of_primaries = self.transfers.notices_of(self.group.id());
             tokio::select! {
                 biased;
                 () = cancel.cancelled() => return,
@@ -138,7 +139,7 @@ impl Copies {
                 }
                 Some(_) = work.passing.join_next(), if !work.passing.is_empty() => {}
                 zone = self.notices.next() => work.queue.hint(&zone, Instant::now()),
-                zone = self.transfers.notices().next(), if heard => match (term, leader) {
+                zone = of_primaries.next(), if heard => match (term, leader) {
                     (None, Some(leader)) => self.pass_on(&mut work, leader, zone),
                     _ => work.queue.hint(&zone, Instant::now()),
                 },

@@ -7,6 +7,8 @@
 //!   LkgWriter ─▶ last-known-good file ─▶ (next start) served until the first publication
 //! ```
 //!
+//! Each group has such a lane, and queries get one view that joins them (`view/publish/lanes.rs`).
+//!
 //! The pure `holdfast_core::answer` decides the answers.
 //!
 //! - Plain questions (addresses, no data, no such name) are answered from a compiled table, without

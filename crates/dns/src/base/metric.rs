@@ -178,9 +178,9 @@ impl QueryCounters {
     }
 
     /// The counters while there is no view.
-    pub(crate) fn without_view() -> &'static Self {
-        static WITHOUT_VIEW: OnceLock<QueryCounters> = OnceLock::new();
-        WITHOUT_VIEW.get_or_init(|| Self::of(&Answers::default()))
+    pub(crate) fn without_view() -> &'static Arc<Self> {
+        static WITHOUT_VIEW: OnceLock<Arc<QueryCounters>> = OnceLock::new();
+        WITHOUT_VIEW.get_or_init(|| Arc::new(Self::of(&Answers::default())))
     }
 
     /// Whether these are the counters of that view's zones too.

@@ -35,6 +35,7 @@ use crate::names::is_status;
 use crate::opt::Subnet;
 use crate::peer::{Peer, Transport};
 use crate::publish::Published;
+use crate::question::question_end;
 use crate::record::{Records, core_name, room_of};
 use crate::reply_opt::{ExtendedError, Remarks};
 use crate::streams::{Messages, Streams};
@@ -204,7 +205,16 @@ impl Handler {
     /// The reply of [`Streams`] to a message over a stream. `None` if the message is for this
     /// handler.
     pub(crate) fn stream(&self, message: &[u8], peer: Peer) -> Option<Messages> {
-        self.settings.streams.as_ref()?.reply(message, peer, self.published.as_ref())
+        self.settings.streams.as_ref()?.reply(message, peer, self.lane_of(message))
+    }
+
+    /// The view of the lane that has the zone of a message's question, with its keys and history.
+    pub(crate) fn lane_of(&self, message: &[u8]) -> Option<&Arc<Published>> {
+        let published = self.published.as_ref()?;
+        match published.is_joined().then(|| question_end(message)).flatten() {
+            Some(end) => published.lane_of(&message[HEADER..end - 4]),
+            None => published.global(),
+        }
     }
 
     /// Counts a reply that belongs to no zone.
@@ -215,7 +225,7 @@ impl Handler {
     fn counters_of(&self, zone: Option<&DnsName>) -> &Arc<Counters> {
         let counters = match &self.published {
             Some(published) => published.counters(),
-            None => QueryCounters::without_view(),
+            None => &**QueryCounters::without_view(),
         };
         counters.at(zone)
     }
@@ -269,14 +279,18 @@ impl Handler {
     }
 
     fn decide_in(&self, metadata: Metadata, query: &LowerQuery, request: &Request) -> Decision {
-        let Some(published) = &self.published else {
+        let asked = core_name(query.name());
+        // The question as it was sent: its name, then type and class.
+        let question = request.queries.as_bytes();
+        let wire = &question[..question.len().saturating_sub(4).min(MAX_NAME)];
+        let lane = self.published.as_ref().and_then(|whole| whole.lane_of(wire));
+        let (Some(published), Some(lane)) = (&self.published, lane) else {
             return Decision::bare(metadata, ResponseCode::ServFail)
                 .because(ExtendedError::NotReady);
         };
-        let asked = core_name(query.name());
         let zone = answer::zone_of(published.answers(), &asked);
         if let Some(zone) = zone.filter(|zone| is_status(&asked, &zone.zone.name)) {
-            return status::decide(metadata, query, published, zone);
+            return status::decide(metadata, query, lane, zone);
         }
         if let Some(zone) = zone.filter(|zone| status::is_above(published, zone, &asked)) {
             self.next_turn();
@@ -287,7 +301,7 @@ impl Handler {
         let client = asker.client(self.next_turn(), need);
         let mut decided =
             answer::answer(published.answers(), &asked, Kind(query.query_type().into()), &client);
-        if !published.holds(decided.lease) {
+        if !decided.leased.iter().all(|name| published.holds_at(&name.to_wire(), decided.lease)) {
             let refusal = Decision::bare(metadata, ResponseCode::ServFail);
             let zone = zone.map(|zone| zone.zone.name.clone());
             return Decision { zone, ..refusal.because(ExtendedError::NoLease) };

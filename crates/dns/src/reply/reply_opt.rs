@@ -47,6 +47,8 @@ pub(crate) enum ExtendedError {
     NotAuthoritative,
     /// This server does not support the request.
     NotSupported,
+    /// The zone belongs to the group of another region, whose agents take its updates.
+    OtherRegion,
 }
 
 impl ExtendedError {
@@ -63,6 +65,7 @@ impl ExtendedError {
             Self::Prohibited => (18, ""),
             Self::NotAuthoritative => (20, ""),
             Self::NotSupported => (21, ""),
+            Self::OtherRegion => (18, "ask an agent of the zone's region"),
         }
     }
 }

@@ -121,7 +121,7 @@ impl Responder {
     /// Takes the newest view. All answers until [`release`](Self::release) come from it.
     pub fn acquire(&mut self) {
         self.tally.settle(&self.handler);
-        self.handler.set_published(self.source.served());
+        self.handler.set_published(self.source.whole_served());
         self.memory.serve(self.handler.published().map(|published| published.position()));
         if let Some(limiter) = &mut self.limiter {
             limiter.tick();
@@ -319,7 +319,7 @@ impl Responder {
         };
         let (code, mut remarks) = self.sign(asked, (&found, exists), out);
         self.count(found.counted, code, asked.peer.transport);
-        if matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) && self.is_stale() {
+        if matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) && self.is_stale(asked) {
             remarks.error.get_or_insert(ExtendedError::StaleAnswer);
         }
         if let Some(opt) = self.reply_opt(asked) {
@@ -367,17 +367,17 @@ impl Responder {
     }
 
     /// Tells whether the answers come from the file on disk.
-    fn is_stale(&self) -> bool {
-        self.handler.published().is_some_and(|published| !published.position().live)
+    fn is_stale(&self, asked: &PendingQuery<'_>) -> bool {
+        self.handler.published().is_some_and(|published| published.is_stale(asked.name()))
     }
 
     /// Writes the answer to a plain question. `None` for one that the handler must answer.
     fn write_plain(&self, asked: &PendingQuery<'_>, out: &mut Vec<u8>) -> Option<Plain> {
         let published = self.handler.published().filter(|_| self.compiled)?;
-        if sign::is_of_signing(published.signers(), asked) {
+        if sign::is_of_signing(published.signers(), asked) || published.lacks(asked.name()) {
             return None;
         }
-        let view = (published.table()?, |lease| published.holds(lease));
+        let view = (published.table()?, |lease| published.holds_at(asked.name(), lease));
         let asker = self.handler.asker(asked.peer.address.ip(), asked.context.subnet);
         let turn = || self.handler.next_turn();
         let question = (asked.wire, asked.query);

@@ -131,6 +131,9 @@ impl Kept {
     }
 
     pub(crate) async fn on_disk(&self) -> Option<(u64, u64)> {
+        if let Some(on_disk) = &self.on_disk {
+            on_disk.lanes_reached(&self.source).await;
+        }
         let current = self.source.current()?.position();
         if let Some(mut on_disk) = self.on_disk.clone().filter(|_| current.live) {
             on_disk.reached(current).await;

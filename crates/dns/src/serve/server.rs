@@ -26,6 +26,7 @@ use crate::encrypted::{Encrypted, Serving};
 use crate::geo::Geo;
 use crate::handler::ReplySettings;
 use crate::inherit::{Inherited, Kept};
+use crate::lane_files::LaneFiles;
 use crate::later::Later;
 use crate::lkg;
 use crate::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
@@ -198,7 +199,10 @@ impl Start {
     fn run(&self, mut inherited: Inherited) -> Result<DnsServer, DnsError> {
         metric::describe();
         if let Some(file) = &self.config.last_known_good {
-            self.restore(file);
+            restore(&self.source, file);
+            for lane in file.lanes() {
+                restore(&self.source.lane(lane.group), &lane);
+            }
         }
         inherited.check(&self.source)?;
         let per_address = self.config.threads.max(1);
@@ -224,9 +228,13 @@ impl Start {
         };
         self.sign_beforehand(&mut threads)?;
         if let Some(file) = self.config.last_known_good.clone() {
+            let lanes = LaneFiles::new(self.source.clone(), file.clone());
             let writer = LkgWriter::new(self.source.clone(), file);
-            kept.follow(writer.on_disk());
-            let written = writer.run(self.shutdown.clone());
+            kept.follow(writer.on_disk().with_lanes(lanes.on_disk()));
+            let stop = self.shutdown.clone();
+            let written = async move {
+                tokio::join!(writer.run(stop.clone()), lanes.run(stop));
+            };
             self.run_behind(("last-known-good", Precedence::Later), written, &mut threads)?;
         }
         if !self.settings.geo.is_empty() {
@@ -270,27 +278,6 @@ impl Start {
             .map_err(|source| DnsError::Thread { name: name.to_owned(), source })?;
         self.tasks.spawn(self.parts.task(name, drops.follow(self.shutdown.clone())));
         Ok(())
-    }
-
-    fn restore(&self, file: &LastKnownGood) {
-        match lkg::load(&file.path, &file.cluster, file.group) {
-            Ok(Some(answers)) => {
-                tracing::info!(
-                    generation = answers.generation,
-                    index = answers.index,
-                    "answering from the last-known-good file until the group has a view"
-                );
-                self.source.restore(Arc::new(answers));
-            }
-            Ok(None) => {
-                tracing::info!("no last-known-good file: SERVFAIL until the group has a view")
-            }
-            Err(error) => {
-                metrics::counter!(metric::LKG_FAILURES).increment(1);
-                tracing::warn!(error = %error, source = ?std::error::Error::source(&error),
-                    "last-known-good file not used: SERVFAIL until the group has a view");
-            }
-        }
     }
 
     /// Serves everything on one runtime.
@@ -443,6 +430,29 @@ impl Start {
         let serving = tcp.run(self.shutdown.clone());
         self.tasks.spawn(self.parts.task(format!("tcp at {address}"), serving));
         Ok(())
+    }
+}
+
+/// Lets a lane answer from its file.
+fn restore(source: &AnswersSource, file: &LastKnownGood) {
+    match lkg::load(&file.path, &file.cluster, file.group) {
+        Ok(Some(answers)) => {
+            tracing::info!(
+                group = file.group.0,
+                generation = answers.generation,
+                index = answers.index,
+                "answering from the last-known-good file until the group has a view"
+            );
+            source.restore(Arc::new(answers));
+        }
+        Ok(None) => {
+            tracing::info!("no last-known-good file: SERVFAIL until the group has a view")
+        }
+        Err(error) => {
+            metrics::counter!(metric::LKG_FAILURES).increment(1);
+            tracing::warn!(error = %error, source = ?std::error::Error::source(&error),
+                "last-known-good file not used: SERVFAIL until the group has a view");
+        }
     }
 }
 

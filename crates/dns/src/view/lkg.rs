@@ -122,10 +122,7 @@ pub enum LkgError {
 pub fn save(path: &Path, cluster: &str, answers: &Answers) -> Result<(), LkgError> {
     let bytes = encode(cluster, answers)?;
     let failed = |action| move |source| LkgError::Io { action, path: path.to_owned(), source };
-    let directory = match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
-    };
+    let directory = directory_of(path);
     fs::create_dir_all(directory).map_err(failed("make the directory of"))?;
     let beside = beside(path);
     let mut file = open_beside(&beside).map_err(failed("create"))?;
@@ -156,7 +153,28 @@ pub fn load(path: &Path, cluster: &str, group: GroupId) -> Result<Option<Answers
     Ok(Some(answers))
 }
 
-fn beside(path: &Path) -> PathBuf {
+/// The bytes of a view as a file has them, with their checksum.
+pub fn pack(cluster: &str, answers: &Answers) -> Result<Vec<u8>, LkgError> {
+    encode(cluster, answers)
+}
+
+/// The view in bytes that [`pack`] made. Errors: why they are none of this cluster and group.
+pub fn unpack(bytes: &[u8], cluster: &str, group: GroupId) -> Result<Answers, &'static str> {
+    match decode(Path::new(""), bytes) {
+        Ok((found, answers)) if (found.as_str(), answers.group) == (cluster, group) => Ok(answers),
+        Ok(_) => Err("it is of another cluster or group"),
+        Err(LkgError::Version { .. }) => Err("a newer release wrote it; upgrade this agent"),
+        Err(LkgError::Damaged { why, .. }) => Err(why),
+        Err(_) => Err("it is not whole"),
+    }
+}
+
+pub(crate) fn directory_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+/// The file that is written next.
+pub(crate) fn beside(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
     path.with_file_name(name)

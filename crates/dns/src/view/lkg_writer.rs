@@ -12,6 +12,7 @@
 //! full disk costs an old file, never an answer. [`OnDisk`] reports how far the file is behind, and
 //! why.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,11 @@ pub struct LastKnownGood {
 
 /// Reports how far the last-known-good file is behind the served view.
 #[derive(Debug, Clone)]
-pub struct OnDisk(watch::Receiver<LkgStatus>);
+pub struct OnDisk {
+    status: watch::Receiver<LkgStatus>,
+    /// With the global lane's file, those of the other lanes.
+    lanes: Option<watch::Receiver<BTreeMap<GroupId, OnDisk>>>,
+}
 
 /// The status of the last-known-good file.
 #[derive(Debug, Default)]
@@ -69,7 +74,8 @@ impl OnDisk {
     /// The time for which a newer view than the file's has been served. Zero if the file is up to
     /// date.
     pub fn behind(&self) -> Duration {
-        self.0.borrow().behind.map_or(Duration::ZERO, |since| since.elapsed())
+        let own = self.status.borrow().behind.map_or(Duration::ZERO, |since| since.elapsed());
+        self.others().iter().map(Self::behind).fold(own, Duration::max)
     }
 
     /// Sets the metric that says how far the file is behind.
@@ -79,13 +85,40 @@ impl OnDisk {
 
     /// The error of the last write, if it failed.
     pub fn failure(&self) -> Option<String> {
-        self.0.borrow().failure.clone()
+        let own = self.status.borrow().failure.clone();
+        own.or_else(|| self.others().iter().find_map(Self::failure))
+    }
+
+    /// Reports of the files of these lanes too.
+    pub(crate) fn with_lanes(self, lanes: watch::Receiver<BTreeMap<GroupId, Self>>) -> Self {
+        Self { lanes: Some(lanes), ..self }
+    }
+
+    fn others(&self) -> Vec<Self> {
+        let all = self.lanes.as_ref().map(|lanes| lanes.borrow().clone());
+        all.unwrap_or_default().into_values().collect()
+    }
+
+    /// Waits until the files of the other lanes hold what these serve now.
+    pub(crate) async fn lanes_reached(&self, source: &AnswersSource) {
+        let Some(mut lanes) = self.lanes.clone() else { return };
+        for group in source.groups().into_iter().filter(|group| *group != GroupId::GLOBAL) {
+            let served = source.of_group(group).and_then(|lane| lane.current());
+            let Some(position) = served.map(|it| it.position()).filter(|it| it.live) else {
+                continue;
+            };
+            let known = lanes.wait_for(|all| all.contains_key(&group)).await;
+            let file = known.ok().and_then(|all| all.get(&group).cloned());
+            if let Some(mut file) = file {
+                file.reached(position).await;
+            }
+        }
     }
 
     /// Waits until the file holds this view or a newer one, or until the writer has ended.
     pub(crate) async fn reached(&mut self, position: Position) {
         // An error means that the writer has ended, and that it wrote what it could.
-        let _ = self.0.wait_for(|status| status.written >= Some(position)).await;
+        let _ = self.status.wait_for(|status| status.written >= Some(position)).await;
     }
 }
 
@@ -109,7 +142,7 @@ impl LkgWriter {
 
     /// Returns the handle that reports how far the file is behind.
     pub(crate) fn on_disk(&self) -> OnDisk {
-        OnDisk(self.status.subscribe())
+        OnDisk { status: self.status.subscribe(), lanes: None }
     }
 
     /// Writes new views until `shutdown`, and then the last one.
@@ -173,6 +206,7 @@ impl LkgWriter {
         written.is_none_or(|on_disk| {
             on_disk.names != newest.names
                 || on_disk.zones != newest.zones
+                || on_disk.owners != newest.owners
                 || on_disk.tsig_keys != newest.tsig_keys
         })
     }

@@ -3,6 +3,7 @@
 pub(crate) mod aliases;
 pub(crate) mod compiled;
 pub(crate) mod history;
+pub(crate) mod lane_files;
 pub(crate) mod leases;
 pub mod lkg;
 pub(crate) mod lkg_writer;

@@ -73,7 +73,7 @@ impl Presigner {
 
     /// Signs until `shutdown`: after each publication what it changed, and everything anew in time.
     pub async fn run(mut self, shutdown: CancellationToken) {
-        let mut changes = self.source.changes();
+        let mut changes = self.source.whole_changes();
         while !shutdown.is_cancelled() {
             changes.borrow_and_update();
             if self.work() {
@@ -98,14 +98,14 @@ impl Presigner {
 
     /// Does a part of what is to be done for the newest view; false where nothing is left.
     pub fn work(&mut self) -> bool {
-        let Some(newest) = self.source.current() else { return false };
+        let Some(newest) = self.source.whole() else { return false };
         self.look_at(&newest);
         for _ in 0..BATCH {
             match self.agenda.next(&newest) {
                 Next::Job(job) => self.perform(&newest, job),
                 Next::RoundEnds => self.end_round(),
                 Next::Nothing => {
-                    self.source.note_presigned(newest.position());
+                    self.source.note_presigned(&newest);
                     return false;
                 }
             }

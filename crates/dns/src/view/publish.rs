@@ -13,7 +13,11 @@
 //!
 //! Offline orders are laid over each view before it is compiled. Queries get the result. The
 //! last-known-good file and zone transfers get the group's own answers, whose serials they carry.
+//!
+//! All of this holds for each group's lane by itself. `lanes` joins them for queries.
 
+mod directory;
+mod joined;
 mod lanes;
 mod large;
 
@@ -30,6 +34,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use self::joined::Joined;
 use self::lanes::Lanes;
 use crate::attempt::attempt;
 use crate::beside::beside_other_tasks;
@@ -77,6 +82,12 @@ pub struct Published {
     refused: Vec<Unsignable>,
     services: Services,
     leases: Arc<Leases>,
+    /// The group of the lane.
+    group: GroupId,
+    /// True if this agent is not in that group.
+    is_foreign: bool,
+    /// The views of the lanes, if this one joins them.
+    joined: Option<Joined>,
 }
 
 /// The services behind a view, as far as they are known.
@@ -101,6 +112,55 @@ impl Published {
     /// Tells whether this agent may give an answer of the view that needs this lease.
     pub fn holds(&self, lease: Option<Duration>) -> bool {
         lease.is_none_or(|lease| self.leases.hold(self.position, lease))
+    }
+
+    /// Tells whether this agent may answer a name, in wire form, that needs this lease of its lane.
+    pub(crate) fn holds_at(&self, name: &[u8], lease: Option<Duration>) -> bool {
+        match &self.joined {
+            Some(joined) if lease.is_some() => {
+                joined.view_of(name).is_some_and(|view| view.holds(lease))
+            }
+            _ => self.holds(lease),
+        }
+    }
+
+    /// The view of the lane that answers a name in wire form. `None` if this agent lacks it.
+    pub(crate) fn lane_of<'a>(self: &'a Arc<Self>, name: &[u8]) -> Option<&'a Arc<Self>> {
+        self.joined.as_ref().map_or(Some(self), |joined| joined.view_of(name))
+    }
+
+    /// The view of the global lane.
+    pub(crate) fn global<'a>(self: &'a Arc<Self>) -> Option<&'a Arc<Self>> {
+        self.joined.as_ref().map_or(Some(self), |joined| joined.views.get(&GroupId::GLOBAL))
+    }
+
+    /// Tells whether the view joins those of several lanes.
+    pub(crate) fn is_joined(&self) -> bool {
+        self.joined.is_some()
+    }
+
+    /// Tells whether this agent lacks the view of the group that owns a name in wire form.
+    pub(crate) fn lacks(&self, name: &[u8]) -> bool {
+        self.joined.as_ref().is_some_and(|it| it.is_partial && it.view_of(name).is_none())
+    }
+
+    /// Tells whether the answers of a name in wire form come from a file.
+    pub(crate) fn is_stale(&self, name: &[u8]) -> bool {
+        let from_disk = |view: &Arc<Self>| !view.position.live;
+        match &self.joined {
+            Some(joined) => joined.is_partial && joined.view_of(name).is_some_and(from_disk),
+            None => !self.position.live,
+        }
+    }
+
+    /// The group of the view's lane.
+    pub(crate) fn group(&self) -> GroupId {
+        self.group
+    }
+
+    /// Tells whether this agent is known not to be in the group of the view's lane.
+    pub(crate) fn is_foreign(&self) -> bool {
+        self.is_foreign
     }
 
     /// The time since which this process has served the view.
@@ -162,9 +222,13 @@ struct Shared {
     group: GroupId,
     current: ArcSwapOption<Published>,
     overlay: ArcSwap<Overlay>,
-    /// True while servers answer SERVFAIL although there is a view.
+    /// True while servers answer SERVFAIL although there is a view. Only the global lane's counts.
     withheld: AtomicBool,
+    /// True if this agent is not in the group.
+    foreign: AtomicBool,
     /// The names, in wire form, that the group may have declared although the view lacks them.
+    doubted: ArcSwap<Vec<Vec<u8>>>,
+    /// In the global lane, those of all lanes.
     unsure: ArcSwapOption<BTreeSet<Vec<u8>>>,
     retired: Retired<Published>,
     compile: Compile,
@@ -200,13 +264,13 @@ pub struct Publisher {
 impl Publisher {
     /// Publishes answers of the group, if they are newer than the served ones.
     pub fn publish(&self, answers: Arc<Answers>) -> PublishOutcome {
-        self.shared.publish(answers, Services::default(), true)
+        self.shared.publish(&self.lanes, answers, Services::default(), true)
     }
 
     /// Publishes a view of the group's state, and signs the answers that its services may give
     /// later.
     pub fn publish_view(&self, view: &View) -> PublishOutcome {
-        self.shared.publish(Arc::clone(&view.answers), view.services.clone(), true)
+        self.shared.publish(&self.lanes, Arc::clone(&view.answers), view.services.clone(), true)
     }
 
     /// Has queries get this data at these names, in this view and all later ones.
@@ -216,7 +280,7 @@ impl Publisher {
         let before = self.shared.overlay.load_full();
         if before.names != names {
             self.shared.overlay.store(Arc::new(Overlay { number: before.number + 1, names }));
-            self.shared.catch_up_with_overlay();
+            self.shared.catch_up_with_overlay(&self.lanes);
         }
     }
 
@@ -233,6 +297,8 @@ impl Publisher {
     }
 
     /// Sets whether servers answer SERVFAIL, so that resolvers ask other agents.
+    ///
+    /// The global lane decides that for all, since an agent leaves every group with the global one.
     pub fn withhold(&self, withheld: bool) {
         self.shared.withheld.store(withheld, Ordering::Relaxed);
     }
@@ -243,8 +309,7 @@ impl Publisher {
     /// For such a name servers answer SERVFAIL in place of NXDOMAIN. So resolvers ask other agents,
     /// and cache no denial.
     pub fn doubt(&self, names: &BTreeSet<DnsName>) {
-        let unsure = names.iter().map(DnsName::to_wire).collect::<BTreeSet<_>>();
-        self.shared.unsure.store(Some(Arc::new(unsure)).filter(|unsure| !unsure.is_empty()));
+        self.lanes.doubt(&self.shared, names.iter().map(DnsName::to_wire).collect());
     }
 
     /// Publishes each new view until `shutdown`, or until the sender is dropped.
@@ -286,34 +351,33 @@ impl AnswersSource {
 
     /// The view from which queries are answered. `None` while servers answer SERVFAIL.
     pub fn served(&self) -> Option<Arc<Published>> {
-        if self.shared.withheld.load(Ordering::Relaxed) { None } else { self.current() }
+        if self.lanes.is_withheld() { None } else { self.current() }
     }
 
     /// Tells whether the group may have declared a name, in wire form, although the view lacks it.
     pub(crate) fn is_unsure(&self, name: &[u8]) -> bool {
-        let unsure = self.shared.unsure.load();
-        unsure.as_ref().is_some_and(|unsure| unsure.contains(&name.to_ascii_lowercase()))
+        self.lanes.is_unsure(name)
     }
 
     /// Publishes answers from disk, unless newer ones are served.
     pub fn restore(&self, answers: Arc<Answers>) -> PublishOutcome {
-        self.shared.publish(answers, Services::default(), false)
+        self.shared.publish(&self.lanes, answers, Services::default(), false)
     }
 
     /// The signed zones that this agent cannot sign at the moment.
     pub fn unsignable(&self) -> Vec<Unsignable> {
-        let Some(current) = self.current() else { return Vec::new() };
-        self.shared.unsignable(&current.signers, &current.answers)
+        let Some(current) = self.whole() else { return Vec::new() };
+        self.lanes.global.unsignable(&current.signers, &current.answers)
     }
 
     /// Tells whether a clock that is ahead by this time makes signatures that are not valid yet.
     pub fn signs_early(&self, ahead: Duration) -> bool {
-        self.current().is_some_and(|current| current.signers.are_early(ahead))
+        self.whole().is_some_and(|current| current.signers.are_early(ahead))
     }
 
     /// The keys and the cache for signatures, if this agent signs zones.
     pub(crate) fn signing(&self) -> Option<(&SigningContext, &Arc<Signatures>)> {
-        Some((self.shared.signing.as_ref()?, &self.shared.signatures))
+        Some((self.lanes.global.signing.as_ref()?, &self.lanes.global.signatures))
     }
 
     /// A channel with the position of the last view that was completely signed in advance.
@@ -321,10 +385,21 @@ impl AnswersSource {
         self.shared.presigned.subscribe()
     }
 
-    pub(crate) fn note_presigned(&self, position: Position) {
-        // Exact up to 2^53 entries.
-        metrics::gauge!(metric::PRESIGNED_INDEX).set(position.index as f64);
-        self.shared.presigned.send_if_modified(|known| known.replace(position) != Some(position));
+    /// Tells the lanes that a view which queries get is signed.
+    pub(crate) fn note_presigned(&self, whole: &Published) {
+        let note = |view: &Published| {
+            let position = view.position;
+            if view.group == GroupId::GLOBAL {
+                // Exact up to 2^53 entries.
+                metrics::gauge!(metric::PRESIGNED_INDEX).set(position.index as f64);
+            }
+            let Some(lane) = self.of_group(view.group) else { return };
+            lane.shared.presigned.send_if_modified(|it| it.replace(position) != Some(position));
+        };
+        match &whole.joined {
+            Some(joined) => joined.views.values().for_each(|view| note(view)),
+            None => note(whole),
+        }
     }
 
     /// A channel with the position of the newest published view.
@@ -340,6 +415,8 @@ impl Shared {
             current: ArcSwapOption::empty(),
             overlay: ArcSwap::default(),
             withheld: AtomicBool::new(false),
+            foreign: AtomicBool::new(false),
+            doubted: ArcSwap::default(),
             unsure: ArcSwapOption::empty(),
             retired: Retired::default(),
             compile,
@@ -351,22 +428,37 @@ impl Shared {
         }
     }
 
-    fn publish(&self, answers: Arc<Answers>, services: Services, live: bool) -> PublishOutcome {
-        let outcome = self.swap_in(&answers, &services, live);
-        self.catch_up_with_overlay();
+    fn publish(
+        &self,
+        lanes: &Lanes,
+        answers: Arc<Answers>,
+        services: Services,
+        live: bool,
+    ) -> PublishOutcome {
+        if self.group != GroupId::GLOBAL || !answers.owners.is_empty() {
+            lanes.begin_joining();
+        }
+        let outcome = self.swap_in(lanes, &answers, &services, live);
+        self.catch_up_with_overlay(lanes);
         outcome
     }
 
     /// Publishes the served view again if the overlay has changed since it was made.
-    fn catch_up_with_overlay(&self) {
+    fn catch_up_with_overlay(&self, lanes: &Lanes) {
         let is_behind = |view: &Arc<Published>| view.position.overlay < self.overlay.load().number;
         // Each further turn is another publisher's success, or another overlay.
         while let Some(current) = self.current.load_full().filter(is_behind) {
-            self.swap_in(&current.agreed, &current.services, current.position.live);
+            self.swap_in(lanes, &current.agreed, &current.services, current.position.live);
         }
     }
 
-    fn swap_in(&self, agreed: &Arc<Answers>, services: &Services, live: bool) -> PublishOutcome {
+    fn swap_in(
+        &self,
+        lanes: &Lanes,
+        agreed: &Arc<Answers>,
+        services: &Services,
+        live: bool,
+    ) -> PublishOutcome {
         let overlay = self.overlay.load_full();
         let position = Position { live, overlay: overlay.number, ..Position::of(agreed) };
         let mut next: Option<Arc<Published>> = None;
@@ -382,34 +474,56 @@ impl Shared {
                     true => Arc::clone(agreed),
                     false => Arc::new(agreed.overlaid(&overlay.names, services)),
                 };
-                let table = self.table(current_view, &answers);
-                let counters = counters(current_view, &answers);
-                let (signers, refused) = self.ready(current_view, &answers);
-                Arc::new(Published {
-                    signers,
-                    refused,
-                    numbered: numbered(current_view, table.as_ref(), &counters),
-                    table,
-                    counters,
+                let view = Published {
                     history: attempt("history", || history(current_view, agreed))
                         .unwrap_or_default(),
-                    answers,
                     agreed: Arc::clone(agreed),
                     services: services.clone(),
-                    leases: Arc::clone(&self.leases),
-                    position,
-                    since: Instant::now(),
-                })
+                    ..self.uncompiled(answers, position)
+                };
+                // Of joined lanes only the joined view is compiled.
+                Arc::new(if lanes.is_joined() { view } else { self.compiled(current_view, view) })
             });
             let found = self.current.compare_and_swap(&*current, Some(Arc::clone(next)));
             if same(&found, &current) {
+                lanes.renew();
                 if let Some(replaced) = Guard::into_inner(found) {
                     self.retired.keep(replaced);
                 }
-                self.announce();
+                self.announce(position);
                 return PublishOutcome::Served;
             }
         }
+    }
+
+    /// A view of this lane with nothing but its answers.
+    fn uncompiled(&self, answers: Arc<Answers>, position: Position) -> Published {
+        Published {
+            agreed: Arc::clone(&answers),
+            answers,
+            position,
+            since: Instant::now(),
+            counters: Arc::clone(QueryCounters::without_view()),
+            numbered: Arc::default(),
+            table: None,
+            history: History::default(),
+            signers: Signers::default(),
+            refused: Vec::new(),
+            services: Services::default(),
+            leases: Arc::clone(&self.leases),
+            group: self.group,
+            is_foreign: self.foreign.load(Ordering::Relaxed),
+            joined: None,
+        }
+    }
+
+    /// Adds what queries need to a view, from the changes since the one that they got before.
+    fn compiled(&self, before: Option<&Published>, view: Published) -> Published {
+        let table = self.table(before, &view.answers);
+        let counters = counters(before, &view.answers);
+        let (signers, refused) = self.ready(before, &view.answers);
+        let numbered = numbered(before, table.as_ref(), &counters);
+        Published { table, counters, signers, refused, numbered, ..view }
     }
 
     /// Prepares the signed zones of a view, and logs those that this agent cannot sign.
@@ -441,15 +555,15 @@ impl Shared {
         if before.is_some() { table.or_else(anew) } else { table }
     }
 
-    fn announce(&self) {
-        let newest = self.current.load().as_ref().map(|current| current.position);
+    fn announce(&self, served: Position) {
         self.changed.send_if_modified(|known| {
-            let newer = newest > *known;
+            let newer = Some(served) > *known;
             if newer {
-                *known = newest;
-                let index = newest.map_or(0, |position| position.index);
+                *known = Some(served);
+            }
+            if newer && self.group == GroupId::GLOBAL {
                 // Exact up to 2^53 entries.
-                metrics::gauge!(metric::VIEW_INDEX).set(index as f64);
+                metrics::gauge!(metric::VIEW_INDEX).set(served.index as f64);
             }
             newer
         });

@@ -15,17 +15,18 @@
 //! Invariant: until its signature and sender are checked, a request costs no more than its own
 //! length. At most [`MAX_TRANSFERS`] are under way.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
-use arc_swap::ArcSwapOption;
+use arc_swap::ArcSwap;
 use futures_util::stream;
 use hickory_proto::op::ResponseCode;
-use holdfast_core::DnsName;
 use holdfast_core::seam::Clock;
 use holdfast_core::tsig::TsigKey;
 use holdfast_core::view::{Answers, ZoneAnswers};
+use holdfast_core::{DnsName, GroupId};
 use holdfast_seal::SealingKeys;
 use metrics::counter;
 
@@ -50,16 +51,17 @@ const MAX_TRANSFERS: usize = 64;
 pub struct Transfers {
     secrets: SealingKeys,
     pub(super) clock: Arc<dyn Clock>,
-    opened: ArcSwapOption<Opened>,
+    /// The keys of each group.
+    opened: ArcSwap<BTreeMap<GroupId, Arc<Opened>>>,
     under_way: Arc<AtomicUsize>,
     pub(super) updates: Path,
     pub(super) wrong_updates: WrongUpdates,
-    notices: Notices,
+    notices: Mutex<BTreeMap<GroupId, Arc<Notices>>>,
 }
 
 /// The decrypted TSIG keys of a view.
 struct Opened {
-    sealed: Arc<std::collections::BTreeMap<DnsName, TsigKey>>,
+    sealed: Arc<BTreeMap<DnsName, TsigKey>>,
     /// The edition of the sealing keys that decrypted them.
     edition: u64,
     keys: Keyring,
@@ -99,17 +101,23 @@ impl Transfers {
         Self {
             secrets,
             clock,
-            opened: ArcSwapOption::empty(),
+            opened: ArcSwap::default(),
             under_way: Arc::default(),
             updates: Path::default(),
             wrong_updates: WrongUpdates::default(),
-            notices: Notices::default(),
+            notices: Mutex::default(),
         }
     }
 
-    /// The zones for which a primary sent a NOTIFY.
-    pub fn notices(&self) -> &Notices {
-        &self.notices
+    /// The zones of the global group for which a primary sent a NOTIFY.
+    pub fn notices(&self) -> Arc<Notices> {
+        self.notices_of(GroupId::GLOBAL)
+    }
+
+    /// The zones of a group for which a primary sent a NOTIFY.
+    pub fn notices_of(&self, group: GroupId) -> Arc<Notices> {
+        let mut all = self.notices.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(all.entry(group).or_default())
     }
 
     /// The key of this name in a view. `None` also if this agent cannot decrypt it.
@@ -120,7 +128,8 @@ impl Transfers {
     /// The decrypted keys of a view. They are decrypted again only after a change.
     fn opened(&self, answers: &Answers) -> Arc<Opened> {
         let edition = self.secrets.edition();
-        let known = self.opened.load_full().filter(|known| known.edition == edition);
+        let known = self.opened.load().get(&answers.group).cloned();
+        let known = known.filter(|known| known.edition == edition);
         if let Some(known) = known.filter(|known| Arc::ptr_eq(&known.sealed, &answers.tsig_keys)) {
             return known;
         }
@@ -132,7 +141,11 @@ impl Transfers {
             }
         }
         let opened = Arc::new(Opened { sealed: Arc::clone(&answers.tsig_keys), edition, keys });
-        self.opened.store(Some(Arc::clone(&opened)));
+        self.opened.rcu(|all| {
+            let mut all = BTreeMap::clone(all);
+            all.insert(answers.group, Arc::clone(&opened));
+            all
+        });
         opened
     }
 
@@ -194,7 +207,8 @@ impl Transfers {
         let (code, why) = match zone.map(|zone| zone.primaries.as_ref()) {
             None => (ResponseCode::NotAuth, Some(ExtendedError::NotAuthoritative)),
             Some(Some(primaries)) if primaries.include(from, incoming.key.as_ref()) => {
-                self.notices.note(apex);
+                let group = incoming.published.map_or(GroupId::GLOBAL, |view| view.group());
+                self.notices_of(group).note(apex);
                 (ResponseCode::NoError, None)
             }
             Some(_) => {

@@ -20,7 +20,7 @@ use crate::update::{self, Agreement, Decided};
 impl Transfers {
     /// Sets what decides the updates of the global group's zones. `None` answers them with SERVFAIL.
     pub fn lead_updates(&self, to: Option<Box<dyn Agreement>>) {
-        self.lead_updates_of(GroupId(1), to);
+        self.lead_updates_of(GroupId::GLOBAL, to);
     }
 
     /// Sets what decides the updates of a group's zones.
@@ -41,6 +41,16 @@ impl Transfers {
         };
         let (opt, asked) = update::read(message, transport);
         let question = Question { opt, ..Question::of(message) };
+        if incoming.published.is_some_and(|published| published.is_foreign()) {
+            let (code, from) = (ResponseCode::Refused, incoming.peer.address);
+            if self.wrong_updates.is_news(key, "region", seconds(&*self.clock)) {
+                let next = "send it to an agent of the region that `holdfast zone owners` names";
+                tracing::info!(%from, %key, next, "update refused: another region owns the zone");
+            }
+            count(code);
+            let why = Some(ExtendedError::OtherRegion);
+            return self.bare_reply(&question, code, why, incoming.signer);
+        }
         match self.begin(key, asked, &incoming) {
             Err(code) => {
                 count(code);
@@ -84,7 +94,7 @@ impl Transfers {
             return Err(code);
         }
         let request = update::request_id(key, incoming.mac);
-        let begun = self.updates.decide(GroupId(1), asked.by(key.clone()), request);
+        let begun = self.updates.decide(published.group(), asked.by(key.clone()), request);
         begun.ok_or(refusal.unwrap_or(ResponseCode::ServFail))
     }
 }

@@ -32,7 +32,7 @@ impl Responder {
         out: &mut Vec<u8>,
     ) -> Result<bool, Limited> {
         let Some(streams) = self.handler.streams() else { return Ok(false) };
-        match streams.special(wire, peer, self.handler.published()) {
+        match streams.special(wire, peer, self.handler.lane_of(wire)) {
             Special::Reply(reply) => {
                 *out = reply;
                 self.weigh(peer, wire.len(), out.len()).map(|()| true)

@@ -1,0 +1,113 @@
+//! The last-known-good files of the lanes of region groups.
+//!
+//! Each lies beside the file of the global lane, with `.group-ID` behind its name. It has the same
+//! format, and a writer of its own. All are loaded before a socket is open. The file of a lane
+//! that was dropped is removed.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use holdfast_core::GroupId;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use crate::lkg;
+use crate::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
+use crate::publish::AnswersSource;
+
+/// Stands between the name of the global lane's file and the id of a group.
+const INFIX: &str = ".group-";
+
+impl LastKnownGood {
+    /// The file of a region group's lane, if this is that of the global one.
+    pub fn of_lane(&self, group: GroupId) -> Self {
+        let mut path = self.path.clone().into_os_string();
+        path.push(format!("{INFIX}{}", group.0));
+        Self { path: path.into(), group, ..self.clone() }
+    }
+
+    /// The files of lanes that lie beside this one. Blocks on the disk.
+    pub(crate) fn lanes(&self) -> Vec<Self> {
+        let name = self.path.file_name().unwrap_or_default().to_string_lossy();
+        let group_of = |entry: std::fs::DirEntry| {
+            let found = entry.file_name().into_string().ok()?;
+            let id = found.strip_prefix(&*name)?.strip_prefix(INFIX)?.parse().ok()?;
+            Some(GroupId(id)).filter(|group| group.is_regional())
+        };
+        let entries = std::fs::read_dir(lkg::directory_of(&self.path)).into_iter().flatten();
+        entries.flatten().filter_map(group_of).map(|group| self.of_lane(group)).collect()
+    }
+}
+
+/// The task that keeps a writer running for each lane of a region group.
+pub(crate) struct LaneFiles {
+    source: AnswersSource,
+    global: LastKnownGood,
+    writers: BTreeMap<GroupId, (CancellationToken, JoinHandle<()>)>,
+    on_disk: watch::Sender<BTreeMap<GroupId, OnDisk>>,
+}
+
+impl LaneFiles {
+    pub(crate) fn new(source: AnswersSource, global: LastKnownGood) -> Self {
+        Self { source, global, writers: BTreeMap::new(), on_disk: watch::Sender::default() }
+    }
+
+    /// A channel with the status of each lane's file.
+    pub(crate) fn on_disk(&self) -> watch::Receiver<BTreeMap<GroupId, OnDisk>> {
+        self.on_disk.subscribe()
+    }
+
+    /// Follows the lanes until `shutdown`, and then waits for their last writes.
+    pub(crate) async fn run(mut self, shutdown: CancellationToken) {
+        let mut changes = self.source.lane_changes();
+        loop {
+            let is_last = shutdown.is_cancelled();
+            self.begin_writers(&shutdown);
+            self.end_writers().await;
+            if is_last {
+                break;
+            }
+            shutdown.run_until_cancelled(changes.next()).await;
+        }
+        for (_, writer) in self.writers.into_values() {
+            // A writer that panicked has nothing more to write.
+            let _ = writer.await;
+        }
+    }
+
+    fn begin_writers(&mut self, shutdown: &CancellationToken) {
+        for group in self.source.groups() {
+            let is_new = group != GroupId::GLOBAL && !self.writers.contains_key(&group);
+            let Some(lane) = self.source.of_group(group).filter(|_| is_new) else { continue };
+            let writer = LkgWriter::new(lane, self.global.of_lane(group));
+            self.on_disk.send_modify(|all| drop(all.insert(group, writer.on_disk())));
+            let stop = shutdown.child_token();
+            self.writers.insert(group, (stop.clone(), tokio::spawn(writer.run(stop))));
+        }
+    }
+
+    async fn end_writers(&mut self) {
+        let groups = self.source.groups();
+        let dropped: Vec<_> = self.writers.extract_if(.., |it, _| !groups.contains(it)).collect();
+        for (group, (stop, writer)) in dropped {
+            stop.cancel();
+            let _ = writer.await;
+            self.on_disk.send_modify(|all| drop(all.remove(&group)));
+            let path = self.global.of_lane(group).path;
+            let _ = tokio::task::spawn_blocking(move || remove(path)).await;
+        }
+    }
+}
+
+fn remove(path: PathBuf) {
+    for path in [lkg::beside(&path), path] {
+        match std::fs::remove_file(&path) {
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                let path = path.display();
+                tracing::warn!(%path, %error, "the file of a removed group stays; remove it");
+            }
+            _ => {}
+        }
+    }
+}
