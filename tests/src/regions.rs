@@ -45,7 +45,7 @@ pub fn scenario<T>(layout: &Layout, story: impl FnOnce(&mut Scene) -> Result<T>)
 
 /// The zone that [`Scene::give_zone`] gives to a region.
 pub fn zone_of(region: &str) -> String {
-    format!("{region}.{ZONE}")
+    format!("{region}.test")
 }
 
 /// A service whose name lies in the zone of a region.
@@ -82,7 +82,7 @@ impl Scene {
         let apex = zone_of(region);
         let servers = self.addresses_of(&self.places_in(region));
         self.cluster.apply(&manifest::zone(&servers).replace(ZONE, &apex))?;
-        self.cluster.cli(&["zone", "transfer", &apex, "--to", region, "--yes"])?.ok()?;
+        self.cluster.cli(&["zone", "move", &apex, "--to", region, "--yes"])?.ok()?;
         Ok(apex)
     }
 

@@ -241,6 +241,7 @@ mod tests {
 
     const GOOD_LINES: &[&str] = &[
         "demo --once -o json",
+        "demo --regions 3 --once",
         "agent --config a.toml",
         "agent --config a.toml --replace",
         "check-config a.toml -o json",

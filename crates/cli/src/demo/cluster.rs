@@ -1,4 +1,4 @@
-//! Three real agents in one process: each has its own runtime, sockets, certificates, log and audit store, so that
+//! Real agents in one process: each has its own runtime, sockets, certificates, log and audit store, so that
 //! killing one is dropping everything it has at once, without a goodbye.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use holdfast_agent::telemetry::OwnMetrics;
-use holdfast_agent::{AgentConfig, Start, SystemClock};
+use holdfast_agent::{AgentConfig, Barrier, Start, SystemClock};
 use holdfast_core::Timestamp;
 use holdfast_core::seam::Clock as _;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
@@ -18,10 +18,16 @@ use crate::command::ca::KEY_MODE;
 use crate::command::secret::write_new_key;
 use crate::durable::write_new;
 
-/// The agents' names.
-const NAMES: [&str; 3] = ["a1", "a2", "a3"];
-/// Their regions.
-const REGIONS: [&str; 3] = ["eu", "us", "ap"];
+/// The names and regions of the first demo's agents.
+pub(crate) const THREE: [(&str, &str); 3] = [("a1", "eu"), ("a2", "us"), ("a3", "ap")];
+/// For more agents than these, which share the processors of one machine.
+const CALM: &str = r#"silent_after = "5s"
+
+[raft]
+heartbeat = "400ms"
+election_timeout_min = "2s"
+election_timeout_max = "3s"
+"#;
 /// How long the demo's certificates are good for.
 const DAYS: u32 = 60;
 /// The ports that the demo prefers for DNS, API and HTTP, one above the other for each agent.
@@ -42,7 +48,7 @@ pub(crate) struct Addresses {
     pub(crate) http: SocketAddr,
 }
 
-/// Three agents and what they are made of.
+/// The agents and what they are made of.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     dir: PathBuf,
@@ -54,8 +60,12 @@ pub(crate) struct Cluster {
 pub(crate) struct Agent {
     /// Its name.
     pub(crate) name: &'static str,
+    /// Its region.
+    pub(crate) region: &'static str,
     /// Where it is.
     pub(crate) addresses: Addresses,
+    /// What it does not reach.
+    pub(crate) barrier: Barrier,
     config: PathBuf,
     running: Option<Running>,
 }
@@ -68,15 +78,16 @@ struct Running {
 }
 
 impl Cluster {
-    /// Writes certificates and configurations under `dir` and starts the agents.
-    pub(crate) fn start(dir: &Path) -> Result<Self> {
+    /// Writes certificates and configurations under `dir` and starts agents of these names and regions.
+    pub(crate) fn start(dir: &Path, seats: &[(&'static str, &'static str)]) -> Result<Self> {
         let now = SystemClock.now();
         let authority = create_authority(dir, now)?;
         let mut agents = Vec::new();
-        for (place, name) in NAMES.into_iter().enumerate() {
+        for (place, &(name, region)) in seats.iter().enumerate() {
             let addresses = addresses(place).context("no free port on loopback")?;
             let config = dir.join(format!("{name}.toml"));
-            agents.push(Agent { name, addresses, config, running: None });
+            let barrier = Barrier::default();
+            agents.push(Agent { name, region, addresses, barrier, config, running: None });
         }
         for agent in &agents {
             issue(dir, &authority, CertificateRole::Agent, agent.name, now)?;
@@ -113,6 +124,12 @@ impl Cluster {
         self.named(name)?.start()
     }
 
+    /// Tells all agents at once to stop, so that none waits for another's turn.
+    pub(crate) fn begin_stopping(&self) {
+        let running = self.agents.iter().filter_map(|agent| agent.running.as_ref());
+        running.for_each(|running| running.stop.cancel());
+    }
+
     fn named(&mut self, name: &str) -> Result<&mut Agent> {
         self.agents
             .iter_mut()
@@ -128,7 +145,8 @@ impl Agent {
     }
 
     fn start(&mut self) -> Result<()> {
-        let config = AgentConfig::read(&self.config)?;
+        let mut config = AgentConfig::read(&self.config)?;
+        config.barrier = Some(self.barrier.clone());
         let stop = CancellationToken::new();
         let (kill, killed) = oneshot::channel();
         let token = stop.clone();
@@ -236,17 +254,22 @@ fn issue(
 fn config_text(agent: &Agent, all: &[Agent]) -> String {
     let members: String = all
         .iter()
-        .zip(REGIONS)
-        .map(|(one, region)| {
+        .enumerate()
+        .map(|(place, one)| {
+            // The first agent of each region votes in the global group.
+            let region = one.region;
+            let is_first = all[..place].iter().all(|other| other.region != region);
+            let votes = if is_first { "" } else { ", votes = false" };
             let Addresses { peer, api, .. } = one.addresses;
             format!(
-                "  {{ name = \"{}\", region = \"{region}\", peer = \"{peer}\", api = \"{api}\" }},\n",
+                "  {{ name = \"{}\", region = \"{region}\", peer = \"{peer}\", api = \"{api}\"{votes} }},\n",
                 one.name
             )
         })
         .collect();
     let Addresses { peer, api, dns, http } = agent.addresses;
     let name = agent.name;
+    let calm = if all.len() > THREE.len() { CALM } else { "" };
     format!(
         r#"[node]
 name = "{name}"
@@ -273,8 +296,8 @@ keys = ["file:seal.key"]
 
 [probe]
 allow_loopback = true
-
-# Three agents share this process, and only the threads of their runtimes count for them.
+{calm}
+# The agents share this process, and only the threads of their runtimes count for them.
 [dns]
 threads = 0
 

@@ -2,7 +2,7 @@
 //!
 //! Everything is what a deployment has: sockets, mutual TLS, redb, sled, DNS over UDP. Each step of the story counts
 //! only once its effect was seen from outside. `--once` ends after the story, with exit code 0 only if every step
-//! was seen; without it the cluster stays up to be looked at.
+//! was seen; without it the cluster stays up to be looked at. With `--regions` the story is that of [`regions`].
 
 /// Prints a line; whoever reads may have enough, as `head` does.
 macro_rules! say {
@@ -16,11 +16,13 @@ mod cluster;
 mod drill;
 mod duty;
 mod inbox;
+mod regions;
 mod report;
 mod site;
 mod story;
 mod witness;
 
+use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -28,6 +30,7 @@ use holdfast_agent::SystemClock;
 use holdfast_core::seam::Clock as _;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use tokio::signal::unix::{SignalKind, signal};
+use tonic::transport::ClientTlsConfig;
 
 use crate::command::ui::{self, Console};
 use crate::options::Options;
@@ -43,6 +46,8 @@ pub(crate) struct DemoArgs {
     pub(crate) once: bool,
     /// Print JSON at the end instead of lines.
     pub(crate) json: bool,
+    /// Tell the story of a region that is cut off.
+    pub(crate) regions: bool,
 }
 
 /// Tells the story; returns whether every step was seen. SIGTERM and Ctrl-C end the agents, and then their files go.
@@ -68,13 +73,15 @@ pub(crate) async fn run(args: DemoArgs, options: &Options) -> Result<bool> {
     Ok(true)
 }
 
-/// The console and the story with its running cluster, if every step was seen.
-async fn run_story(
-    args: &DemoArgs,
-    options: &Options,
-    dir: &Path,
-) -> Result<Option<(Option<Console>, Story)>> {
-    let cluster = Cluster::start(dir).context("the demo's agents could not be started")?;
+/// The console, and what keeps the cluster running, if every step was seen.
+type Told = Option<(Option<Console>, Box<dyn Debug>)>;
+
+async fn run_story(args: &DemoArgs, options: &Options, dir: &Path) -> Result<Told> {
+    if args.regions {
+        return regions::tell(args, options, dir).await;
+    }
+    let cluster =
+        Cluster::start(dir, &cluster::THREE).context("the demo's agents could not be started")?;
     let api = connect(&cluster)?;
     let console = if args.json { None } else { Some(serve_console(&cluster, options).await?) };
     if let Some(console) = &console {
@@ -87,7 +94,8 @@ async fn run_story(
         report.failed(error);
     }
     report.finish();
-    Ok(told.is_ok().then_some((console, story)))
+    let running: Box<dyn Debug> = Box::new(story);
+    Ok(told.is_ok().then_some((console, running)))
 }
 
 /// Serves the console of the demo's own cluster, whichever cluster the options or the environment name.
@@ -104,10 +112,14 @@ async fn serve_console(cluster: &Cluster, options: &Options) -> Result<Console> 
     Ok(Console::start(&options, &ui::Args::default()).await?)
 }
 
-fn connect(cluster: &Cluster) -> Result<Api> {
+fn client_tls(cluster: &Cluster) -> Result<ClientTlsConfig> {
     let file = |name: &str| -> PathBuf { cluster.dir().join(name) };
     let files = TlsFiles { cert: file("you.pem"), key: file("you.key"), ca: vec![file("ca.pem")] };
-    let tls = TlsMaterial::load(&files, SystemClock.now())?.client(None);
+    Ok(TlsMaterial::load(&files, SystemClock.now())?.client(None))
+}
+
+fn connect(cluster: &Cluster) -> Result<Api> {
+    let tls = client_tls(cluster)?;
     let addresses: Vec<_> = cluster.agents().iter().map(|agent| agent.addresses.api).collect();
     Api::new(&addresses, &tls)
 }

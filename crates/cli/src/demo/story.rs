@@ -431,7 +431,7 @@ fn ms(duration: Duration) -> u64 {
     holdfast_core::time::millis(duration)
 }
 
-fn took(began: Instant) -> (String, String) {
+pub(super) fn took(began: Instant) -> (String, String) {
     ("took_ms".into(), ms(began.elapsed()).to_string())
 }
 

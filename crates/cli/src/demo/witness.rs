@@ -76,6 +76,14 @@ pub(crate) async fn await_answer(
     Err(anyhow!("{server} did not answer {expected} within {limit:?}; the last answer was {last}"))
 }
 
+/// Where and as whom an agent is called.
+pub(crate) fn endpoint(address: SocketAddr, tls: &ClientTlsConfig) -> Result<Endpoint> {
+    Ok(Endpoint::from_shared(format!("https://{address}"))?
+        .tls_config(tls.clone())?
+        .connect_timeout(Duration::from_secs(1))
+        .timeout(CALL_TIMEOUT))
+}
+
 /// The API of the agents, whichever answers.
 #[derive(Debug, Clone)]
 pub(crate) struct Api {
@@ -86,11 +94,7 @@ impl Api {
     /// Clients of these agents, not connected yet.
     pub(crate) fn new(agents: &[SocketAddr], tls: &ClientTlsConfig) -> Result<Self> {
         let channel = |address: &SocketAddr| -> Result<(SocketAddr, Channel)> {
-            let endpoint = Endpoint::from_shared(format!("https://{address}"))?
-                .tls_config(tls.clone())?
-                .connect_timeout(Duration::from_secs(1))
-                .timeout(CALL_TIMEOUT);
-            Ok((*address, endpoint.connect_lazy()))
+            Ok((*address, endpoint(*address, tls)?.connect_lazy()))
         };
         Ok(Self { channels: agents.iter().map(channel).collect::<Result<_>>()? })
     }
