@@ -245,6 +245,7 @@ impl RunningAgent {
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
         crate::placing::begin(&agent.tasks, &agent.group, config);
+        crate::courier::begin(&agent, config);
         agent.begin_forming(config);
         agent.enter(&config.node.region);
         Ok(agent)

@@ -23,6 +23,7 @@ mod collector;
 pub mod config;
 mod convergence;
 mod copies;
+mod courier;
 mod disk;
 mod drills;
 mod effects;

@@ -38,7 +38,7 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 119] = {
+const NEEDS: [(&str, Need); 123] = {
     use Need::{Change, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -152,6 +152,9 @@ const NEEDS: [(&str, Need); 119] = {
         ("SecretService/GetSealing", May(Read)),
         ("SecretService/UseSealingKey", On(Keys, "cluster/secrets")),
         ("SecretService/ResealSecrets", On(Keys, "cluster/secrets")),
+        ("RegionService/ListRegionGroups", May(Read)),
+        ("RegionService/ChangeRegionGroup", On(Administer, "cluster/regions")),
+        ("RegionService/TransferZone", On(Administer, "cluster/regions")),
         ("RetentionService/GetRetention", May(Read)),
         ("RetentionService/PreviewRetention", May(Read)),
         ("RetentionService/SetRetention", On(Administer, "cluster/retention")),

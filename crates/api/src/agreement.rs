@@ -84,6 +84,9 @@ pub trait Consensus: Send + Sync + 'static {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection>;
 
+    /// The owner epoch that a release would give out, as far as it is known here. Errors: it would be refused.
+    fn check_release(&self, apex: &holdfast_core::DnsName, to: GroupId) -> Result<u64, Rejection>;
+
     /// What a run would do now, as far as it is known here. Errors: it would be refused.
     fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection>;
 

@@ -119,6 +119,14 @@ impl Consensus for Group {
         Self::check_resource(self, resource, if_revision)
     }
 
+    fn check_release(
+        &self,
+        apex: &holdfast_core::DnsName,
+        to: holdfast_core::GroupId,
+    ) -> Result<u64, Rejection> {
+        self.read_newest(|state| state.check_release(apex, to))
+    }
+
     fn preview_order(
         &self,
         service: &ServiceId,

@@ -25,6 +25,7 @@ use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
 use holdfast_wire::pb::v1::offline_service_server::OfflineServiceServer;
 use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
 use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
+use holdfast_wire::pb::v1::region_service_server::RegionServiceServer;
 use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
 use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
 use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
@@ -209,6 +210,7 @@ pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         audit,
         backup,
         retention,
+        regions,
         leases,
         cluster,
         dns,
@@ -235,6 +237,7 @@ pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(AuditServiceServer, audit))
         .add_service(capped!(BackupServiceServer, backup))
         .add_service(capped!(RetentionServiceServer, retention))
+        .add_service(capped!(RegionServiceServer, regions))
         .add_service(capped!(AuthorizationServiceServer, leases))
         .add_service(capped!(ClusterServiceServer, cluster))
         .add_service(capped!(CredentialServiceServer, credentials))

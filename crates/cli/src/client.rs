@@ -35,6 +35,7 @@ use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::offline_service_client::OfflineServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
+use holdfast_wire::pb::v1::region_service_client::RegionServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::restore_service_client::RestoreServiceClient;
@@ -170,6 +171,7 @@ stubs! {
     status: StatusServiceClient;
     audit: AuditServiceClient;
     retention: RetentionServiceClient;
+    regions: RegionServiceClient;
     authorizations: AuthorizationServiceClient;
     backups: BackupServiceClient;
     cluster: ClusterServiceClient;

@@ -42,6 +42,9 @@ to_group! {
     PlaceHoldRequest
     ReleaseHoldRequest
     ForgetStreamRequest
+    ListRegionGroupsRequest
+    ChangeRegionGroupRequest
+    TransferZoneRequest
     ListAlertsRequest
     GetAlertRequest
     AcknowledgeAlertRequest

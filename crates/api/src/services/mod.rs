@@ -28,6 +28,7 @@ mod readiness;
 mod receiver_tests;
 mod recovery;
 mod recovery_time;
+mod regions;
 mod registry;
 mod resources;
 pub(crate) mod restore;
@@ -58,7 +59,7 @@ use crate::context::Context;
 use crate::refusal::Refusal;
 
 /// What gRPC health answers for.
-pub(crate) const NAMES: [&str; 22] = [
+pub(crate) const NAMES: [&str; 23] = [
     "holdfast.v1.RegistryService",
     "holdfast.v1.ResourceService",
     "holdfast.v1.RestoreService",
@@ -69,6 +70,7 @@ pub(crate) const NAMES: [&str; 22] = [
     "holdfast.v1.StatusService",
     "holdfast.v1.AuditService",
     "holdfast.v1.RetentionService",
+    "holdfast.v1.RegionService",
     "holdfast.v1.AuthorizationService",
     "holdfast.v1.BackupService",
     "holdfast.v1.ClusterService",
@@ -100,6 +102,7 @@ pub(crate) struct Services {
     pub(crate) audit: audit::Audit,
     pub(crate) backup: backup::Backups,
     pub(crate) retention: retention::Keeper,
+    pub(crate) regions: regions::Regions,
     pub(crate) leases: authorization::Leases,
     pub(crate) cluster: cluster::Cluster,
     pub(crate) credentials: credentials::Keeper,
@@ -128,6 +131,7 @@ impl Services {
             audit: audit::Audit(context.clone()),
             backup: backup::Backups(context.clone()),
             retention: retention::Keeper(context.clone()),
+            regions: regions::Regions(context.clone()),
             leases: authorization::Leases(context.clone()),
             cluster: cluster::Cluster(context.clone()),
             credentials: credentials::Keeper(context.clone()),

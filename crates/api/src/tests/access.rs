@@ -184,6 +184,9 @@ PlanService/ListRuns                x      x         x        x        x        
 PlanService/CheckPlans              x      x         x        x        x          x       x       x     x        x
 PlanService/ChangeRun               x      x         x        x        x          x       x       x     x        x
 PlanService/ReportHeadroom          .      x         x        .        x          .       x       x     .        .
+RegionService/ListRegionGroups      x      x         x        x        x          x       x       x     x        x
+RegionService/ChangeRegionGroup     .      .         .        .        .          .       .       x     .        .
+RegionService/TransferZone          .      .         .        .        .          .       .       x     .        .
 RegistryService/ApplyService        .      .         x        .        x          .       x       x     .        .
 RegistryService/GetService          x      x         x        x        x          x       x       x     x        x
 RegistryService/ListServices        x      x         x        x        x          x       x       x     x        x

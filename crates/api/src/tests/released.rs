@@ -31,7 +31,7 @@ fn sources(folder: &Path) -> Vec<String> {
 }
 
 /// A refusal by the group's rules of every kind.
-fn rejections() -> [Rejection; 17] {
+fn rejections() -> [Rejection; 18] {
     let text = || "x".to_owned();
     let stale = |expected| Rejection::StaleRevision { name: text(), expected, stored: 7 };
     [
@@ -51,6 +51,7 @@ fn rejections() -> [Rejection; 17] {
         Rejection::Denied { problem: text(), next_step: text() },
         Rejection::Frozen { problem: text(), next_step: text() },
         Rejection::Run { problem: text(), next_step: text() },
+        Rejection::Ownership { problem: text(), next_step: text() },
         Rejection::Unsafe { problem: text(), next_step: text() },
     ]
 }

@@ -528,6 +528,7 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "one alternative each")]
 fn label(kind: &Kind) -> &'static str {
     match kind {
         Kind::ApplyZone(_) => "apply_zone",

@@ -1,0 +1,150 @@
+//! RegionService: the register of region groups, the owners of zones, and the start of a move.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_core::regions::{GLOBAL_NAME, RegionChange, RegionGroup, ZoneMove};
+use holdfast_core::{AgentId, Command, DnsName, GroupId, RegionName, Rejection, View};
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::region_service_server::RegionService;
+use tonic::{Request, Response, Status};
+
+use super::named;
+use crate::context::{Context, at};
+use crate::refusal::Refusal;
+
+/// RegionService.
+#[derive(Debug)]
+pub(crate) struct Regions(pub(crate) Context);
+
+impl Regions {
+    fn group(&self, view: &View, group: &RegionGroup) -> pb::RegionGroup {
+        let numbers = |ids: &BTreeSet<AgentId>| -> Vec<u64> { ids.iter().map(|id| id.0).collect() };
+        let members = self.0.deps.agreement.overview().members.into_iter();
+        let members = members.filter(|member| member.region == group.region.as_str());
+        let members = members.map(|member| pb::RegionGroupMember {
+            id: member.id.0,
+            name: member.name,
+            api_address: member.api_address,
+        });
+        pb::RegionGroup {
+            id: group.id.0,
+            region: group.region.to_string(),
+            members: members.collect(),
+            founders: numbers(&group.founders),
+            founding: group.founding,
+            since_ms: group.since.0,
+            voters: view.ownership.voters.get(&group.region).map(numbers).unwrap_or_default(),
+        }
+    }
+}
+
+/// Returns the declared zones and the apexes that have moved, each with its owner.
+fn zones(view: &View, with_services: bool) -> Vec<pb::ZoneOwnership> {
+    let (ownership, own) = (&view.ownership, view.answers.group);
+    let mut services: BTreeMap<DnsName, Vec<String>> = BTreeMap::new();
+    for (id, status) in view.services.iter().filter(|_| with_services) {
+        let mut above = std::iter::successors(Some(status.spec.dns.name.clone()), DnsName::parent);
+        if let Some(apex) = above.find(|apex| view.zones.contains_key(apex)) {
+            services.entry(apex).or_default().push(id.to_string());
+        }
+    }
+    // A later move of an apex above it ends an entry.
+    let is_current = |apex: &&DnsName| ownership.owner_of(apex).is_some_and(|(at, _)| at == *apex);
+    let moved = ownership.owners.keys().filter(is_current).chain(ownership.releases.keys());
+    let apexes: BTreeSet<&DnsName> = view.zones.keys().chain(moved).collect();
+    let zone = |apex: &DnsName| {
+        let (owner, release) = (ownership.owners.get(apex), ownership.releases.get(apex));
+        let group = owner.map_or(own, |owner| owner.group);
+        pb::ZoneOwnership {
+            zone: apex.to_string(),
+            owner: ownership.name_of(group),
+            owner_id: group.0,
+            epoch: owner.map_or(0, |owner| owner.epoch),
+            moving_to: release.map(|one| ownership.name_of(one.proof.to)).unwrap_or_default(),
+            moving_since_ms: release.map_or(0, |one| one.since.0),
+            declined: ownership.declined.get(apex).cloned().unwrap_or_default(),
+            declared: view.zones.contains_key(apex),
+            services: services.remove(apex).unwrap_or_default(),
+            lost: owner.is_some_and(|owner| owner.group == own && !owner.held),
+        }
+    };
+    apexes.into_iter().map(zone).collect()
+}
+
+/// Returns the group of this name, as far as the view's group may send a zone there.
+fn receiver(view: &View, apex: &DnsName, name: &str) -> Result<GroupId, Refusal> {
+    if name == GLOBAL_NAME {
+        return Ok(GroupId::GLOBAL);
+    }
+    let region: RegionName = named("to", name)?;
+    if let Some(group) = view.region_groups.get(&region) {
+        return Ok(group.id);
+    }
+    let (problem, next_step) = if view.answers.group.is_regional() {
+        let problem = "a region's group releases a zone only to the global group".to_owned();
+        (problem, format!("holdfast zone move {apex} --to {region} takes it there in two steps"))
+    } else {
+        (format!("region {region} has no group"), format!("holdfast region add {region}"))
+    };
+    Err(Rejection::Ownership { problem, next_step }.into())
+}
+
+#[tonic::async_trait]
+impl RegionService for Regions {
+    async fn list_region_groups(
+        &self,
+        request: Request<pb::ListRegionGroupsRequest>,
+    ) -> Result<Response<pb::ListRegionGroupsResponse>, Status> {
+        let call = self.0.call(request)?;
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        let groups = view.region_groups.values().map(|group| self.group(&view, group)).collect();
+        let (zones, index) = (zones(&view, call.body.with_services), view.answers.index);
+        let answered_by = view.answers.group.0;
+        Ok(at(index, pb::ListRegionGroupsResponse { groups, zones, index, answered_by }))
+    }
+
+    async fn change_region_group(
+        &self,
+        request: Request<pb::ChangeRegionGroupRequest>,
+    ) -> Result<Response<pb::ChangeRegionGroupResponse>, Status> {
+        let call = self.0.call(request)?;
+        let name: RegionName = named("region", &call.body.region)?;
+        let region = name.clone();
+        let change = match call.body.change() {
+            pb::RegionGroupChange::Add => Ok(RegionChange::Add { region }),
+            pb::RegionGroupChange::Remove => Ok(RegionChange::Remove { region }),
+            pb::RegionGroupChange::Refound => Ok(RegionChange::Refound { region }),
+            pb::RegionGroupChange::Unspecified => Err(Refusal::field("change", "it is missing")),
+        };
+        let command = change.map(Command::ChangeRegion);
+        let done = self.0.change(&call, &call.body.request_id, command).await?;
+        let view = self.0.agreed(call.within).await?;
+        let region_group = view.region_groups.get(&name).map(|group| self.group(&view, group));
+        let (index, changed) = (done.index, done.stored().1);
+        Ok(at(index, pb::ChangeRegionGroupResponse { index, changed, region_group }))
+    }
+
+    async fn transfer_zone(
+        &self,
+        request: Request<pb::TransferZoneRequest>,
+    ) -> Result<Response<pb::TransferZoneResponse>, Status> {
+        let call = self.0.call(request)?;
+        let pb::TransferZoneRequest { request_id, zone, to, dry_run, reclaim, .. } = &call.body;
+        let apex: DnsName = named("zone", zone)?;
+        let view = self.0.agreed(call.within).await?;
+        let to = receiver(&view, &apex, to)?;
+        if *reclaim && (*dry_run || to != GroupId::GLOBAL) {
+            let problem = "it needs `to` to be `global`, and has no dry run";
+            return Err(Refusal::field("reclaim", problem).into());
+        }
+        if *dry_run {
+            let epoch = self.0.deps.agreement.check_release(&apex, to).map_err(Refusal::from)?;
+            let index = view.answers.index;
+            return Ok(at(index, pb::TransferZoneResponse { index, epoch }));
+        }
+        let step =
+            if *reclaim { ZoneMove::Reclaim { apex } } else { ZoneMove::Release { apex, to } };
+        let done = self.0.change(&call, request_id, Ok(Command::MoveZone(step))).await?;
+        Ok(at(done.index, pb::TransferZoneResponse { index: done.index, epoch: done.stored().0 }))
+    }
+}
