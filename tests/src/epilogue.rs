@@ -226,11 +226,13 @@ fn view(one: &Testimony) -> Result<View> {
         let status = status(entry)?;
         services.insert(status.spec.id.clone(), Arc::new(status));
     }
-    let mut agents = BTreeMap::new();
+    let (mut agents, mut roles) = (BTreeMap::new(), BTreeMap::new());
     for member in &one.cluster.members {
         let id = AgentId(member.id);
         let (name, region) = (member.name.parse()?, member.region.parse()?);
-        agents.insert(id, Agent { id, name, region, observer: true, heard: None });
+        let its = holdfast_core::roles::AgentRoles::from_names(&member.roles).unwrap_or_default();
+        agents.insert(id, Agent { id, name, region, observer: its.prober, heard: None });
+        roles.insert(id, its);
     }
     let audit = one.cluster.audit_head.clone().map(Head::from_proto).transpose()?;
     let answers = Answers {
@@ -245,6 +247,7 @@ fn view(one: &Testimony) -> Result<View> {
         answers: Arc::new(answers),
         services,
         agents: Arc::new(agents),
+        roles: Arc::new(roles),
         voters,
         audit,
         ..View::default()

@@ -37,6 +37,8 @@ struct NetState {
     /// Whether the sender hears nothing of that, rather than an error at once.
     silent: bool,
     snapshots: usize,
+    /// By how much each answer is late.
+    delay: Duration,
     /// How many snapshots are lost on their way from now on; nobody tells their senders.
     lost_snapshots: usize,
     /// To whom the next entries are lost on their way.
@@ -95,6 +97,11 @@ impl Net {
         let mut state = self.lock();
         let others: Vec<AgentId> = state.nodes.keys().copied().filter(|id| id.0 != agent).collect();
         state.cut.extend(others.into_iter().map(|other| (other, AgentId(agent))));
+    }
+
+    /// From now on, each round trip takes so much longer.
+    pub(crate) fn delay(&self, by: Duration) {
+        self.lock().delay = by;
     }
 
     pub(crate) fn heal(&self) {
@@ -182,7 +189,8 @@ impl Net {
     }
 
     async fn back(&self, from: AgentId, to: AgentId) -> Result<(), WireError> {
-        tokio::time::sleep(LATENCY).await;
+        let delay = self.lock().delay;
+        tokio::time::sleep(LATENCY + delay).await;
         self.pass(to, from).await
     }
 }

@@ -48,6 +48,7 @@ mod replacements;
 mod restore;
 mod restored;
 mod retention;
+mod roles;
 mod rolling;
 mod scheduled;
 mod servers;

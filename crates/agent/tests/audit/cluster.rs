@@ -1,8 +1,9 @@
-//! Three agents in one process: their wire, clock, disks and endpoints are in memory, and time is paused.
+//! Agents in one process: their wire, clock, disks and endpoints are in memory, and time is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
@@ -15,7 +16,10 @@ use holdfast_agent::world::{
 };
 use holdfast_agent::{AgentConfig, AgentSeams, AuditStorage, RunningAgent, SystemEntropy};
 use holdfast_consensus::{Fatal, MemoryDisk, ProposeError, RaftRole, Storage, SyncPolicy};
-use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
+use holdfast_core::roles::AgentRoles;
+use holdfast_core::sample::{
+    Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
+};
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::Address;
 use holdfast_core::{Actor, ActorKind, AgentId, Command, Outcome, Timestamp};
@@ -39,6 +43,10 @@ const BEGINNING: Timestamp = Timestamp(1_767_225_600_000);
 pub(crate) struct Net(
     Arc<Mutex<BTreeMap<AgentId, Weak<dyn PeerHandler>>>>,
     Arc<Mutex<BTreeSet<AgentId>>>,
+    /// The round trip, beyond [`DELAY`].
+    Duration,
+    /// Who has vanished: nothing arrives there or from there, and senders wait in vain.
+    Arc<Mutex<BTreeSet<AgentId>>>,
 );
 
 impl Net {
@@ -51,6 +59,10 @@ impl Net {
     /// From now on nobody can connect to this agent, which still reaches the others.
     fn close(&self, to: AgentId) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&to);
+    }
+
+    fn has_vanished(&self, agent: AgentId) -> bool {
+        self.3.lock().unwrap_or_else(PoisonError::into_inner).contains(&agent)
     }
 
     fn is_misled(&self, agent: AgentId) -> bool {
@@ -74,12 +86,19 @@ impl Wire for Net {
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
         let handler = self.handler(to)?;
-        tokio::time::sleep(DELAY).await;
+        tokio::time::sleep(DELAY + self.2 / 2).await;
+        if self.has_vanished(message.from) || self.has_vanished(to.id) {
+            tokio::time::sleep(timeout).await;
+            return Err(WireError::Timeout(timeout));
+        }
         let is_misled = message.kind == MessageKind::AuditHead && self.is_misled(message.from);
         let answer =
             tokio::time::timeout(timeout, handler.handle(&Sender::Unproven, message)).await;
         let answer = answer.map_err(|_| WireError::Timeout(timeout))?;
         let answer = answer.map_err(WireError::Refused)?;
+        if !self.2.is_zero() {
+            tokio::time::sleep(self.2 / 2).await;
+        }
         Ok(if is_misled { with_another_chain(&answer) } else { answer })
     }
 
@@ -97,17 +116,18 @@ impl Wire for Net {
     }
 }
 
-struct PausedClock(Instant);
+/// Shows the second part at the first.
+struct PausedClock(Instant, Timestamp);
 
 impl Clock for PausedClock {
     fn now(&self) -> Timestamp {
-        BEGINNING + self.0.elapsed()
+        self.1 + self.0.elapsed()
     }
 }
 
-/// The endpoints that refuse; clones share them.
+/// The endpoints that refuse, which all agents share, and whether this agent has no route to any.
 #[derive(Clone, Default)]
-pub(crate) struct Endpoints(Arc<Mutex<BTreeSet<IpAddr>>>);
+pub(crate) struct Endpoints(Arc<Mutex<BTreeSet<IpAddr>>>, Arc<AtomicBool>);
 
 impl Endpoints {
     pub(crate) fn refuse(&self, address: IpAddr) {
@@ -120,6 +140,10 @@ impl Prober for Endpoints {
         Box::pin(async move {
             let latency = DELAY;
             tokio::time::sleep(latency).await;
+            if self.1.load(Ordering::Relaxed) {
+                let why = Abstention::new(AbstentionKind::NoRoute, "there is none");
+                return Sample { finding: Finding::Abstain(why), latency };
+            }
             let refuses = match &spec.endpoint.address {
                 Address::Ip(ip) => {
                     self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(ip)
@@ -137,6 +161,8 @@ pub(crate) struct Member {
     pub(crate) id: AgentId,
     pub(crate) agent: RunningAgent,
     pub(crate) audit_disk: MemoryStore,
+    /// Whether it has no route to the endpoints.
+    pub(crate) is_blind: Arc<AtomicBool>,
 }
 
 impl Member {
@@ -152,9 +178,26 @@ impl Member {
     }
 }
 
-/// Three members.
+/// A first member.
+#[derive(Clone, Copy)]
+pub(crate) struct Seat {
+    pub(crate) region: &'static str,
+    pub(crate) roles: AgentRoles,
+    pub(crate) votes: bool,
+    /// Seconds by which its clock is ahead.
+    pub(crate) skew: i64,
+}
+
+impl Seat {
+    pub(crate) fn voter(region: &'static str) -> Self {
+        Self { region, roles: AgentRoles::ALL, votes: true, skew: 0 }
+    }
+}
+
+/// The members.
 pub(crate) struct Cluster {
     net: Net,
+    begun: Instant,
     pub(crate) members: Vec<Member>,
     pub(crate) endpoints: Endpoints,
 }
@@ -162,35 +205,44 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Three members that lead and follow; a snapshot is due after so many entries.
     pub(crate) async fn start(snapshot_every: u64) -> Self {
-        let (net, endpoints) = (Net::default(), Endpoints::default());
-        let clock = Arc::new(PausedClock(Instant::now()));
+        Self::placed(&[Seat::voter("eu"); 3], Duration::ZERO, snapshot_every).await
+    }
+
+    /// The same with these members, which are a round trip apart.
+    pub(crate) async fn placed(seats: &[Seat], round_trip: Duration, snapshot_every: u64) -> Self {
+        let net = Net(Arc::default(), Arc::default(), round_trip, Arc::default());
+        let (endpoints, begun) = (Endpoints::default(), Instant::now());
         let mut members = Vec::new();
-        for number in 1..=3 {
+        for (number, seat) in (1..).zip(seats) {
+            let shown = Timestamp(BEGINNING.0.saturating_add_signed(seat.skew * 1000));
+            let is_blind = Arc::<AtomicBool>::default();
             let audit_disk = MemoryStore::new();
             let (publisher, answers) = channel();
             let seams = AgentSeams {
                 wire: Arc::new(net.clone()),
-                clock: clock.clone(),
+                clock: Arc::new(PausedClock(begun, shown)),
                 entropy: Arc::new(SystemEntropy),
-                prober: Arc::new(endpoints.clone()),
+                prober: Arc::new(Endpoints(endpoints.0.clone(), is_blind.clone())),
                 storage: Storage::Memory(MemoryDisk::new(SyncPolicy::Immediate)),
                 audit: AuditStorage::Store(Arc::new(audit_disk.clone())),
                 fatal: Fatal::hook(|why| panic!("storage failed: {why}")),
                 publisher,
                 answers,
             };
-            let config = config(number, snapshot_every);
+            let mut config = config(number, seats, snapshot_every);
+            config.node.roles = seat.roles;
             let agent = RunningAgent::start(&config, seams).await.expect("starts");
             let id = AgentId(number);
             let handler = Arc::downgrade(&agent.handler());
             net.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id, handler);
-            members.push(Member { id, agent, audit_disk });
+            members.push(Member { id, agent, audit_disk, is_blind });
         }
-        let cluster = Self { net, members, endpoints };
+        let cluster = Self { net, begun, members, endpoints };
         let observe = |c: &Self| {
             c.members.iter().all(|member| {
                 let view = member.agent.group.view().borrow().clone();
-                view.agents.len() == 3 && view.agents.values().all(|agent| agent.heard.is_some())
+                view.agents.len() == seats.len()
+                    && view.agents.values().all(|agent| agent.heard.is_some())
             })
         };
         cluster.until("all observe", observe).await;
@@ -210,6 +262,16 @@ impl Cluster {
     /// From now on nobody can connect to this agent, which still reaches the others.
     pub(crate) fn close(&self, to: AgentId) {
         self.net.close(to);
+    }
+
+    /// From now on nothing arrives at this agent, or from it.
+    pub(crate) fn vanish(&self, agent: AgentId) {
+        self.net.3.lock().unwrap_or_else(PoisonError::into_inner).insert(agent);
+    }
+
+    /// What a right clock shows.
+    pub(crate) fn true_time(&self) -> Timestamp {
+        BEGINNING + self.begun.elapsed()
     }
 
     /// From now on this agent hears that all others have another audit chain.
@@ -289,10 +351,10 @@ impl Member {
     }
 }
 
-fn config(number: u64, snapshot_every: u64) -> AgentConfig {
-    let members = (1..=3).map(|n| {
+fn config(number: u64, seats: &[Seat], snapshot_every: u64) -> AgentConfig {
+    let members = (1..).zip(seats).map(|(n, Seat { region, votes, .. })| {
         format!(
-            "[[cluster.members]]\nname = \"agent-{n}\"\nregion = \"eu\"\n\
+            "[[cluster.members]]\nname = \"agent-{n}\"\nregion = \"{region}\"\nvotes = {votes}\n\
              peer = \"127.0.0.{n}:7443\"\napi = \"127.0.0.{n}:7444\"\n"
         )
     });

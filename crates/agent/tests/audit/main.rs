@@ -3,6 +3,7 @@
 
 mod cluster;
 mod divergent;
+mod places;
 mod unheard;
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -104,7 +105,10 @@ fn version(number: u32) -> Command {
 
 /// Three members with the service in its first pool.
 async fn serving(snapshot_every: u64) -> Cluster {
-    let cluster = Cluster::start(snapshot_every).await;
+    serve(Cluster::start(snapshot_every).await).await
+}
+
+async fn serve(cluster: Cluster) -> Cluster {
     cluster.change(&Command::ApplyZone { zone: zone(), if_revision: None }).await;
     cluster.change(&version(0)).await;
     cluster.until("the first pool is served", |c| c.members.iter().all(|m| serves(m, 0))).await;

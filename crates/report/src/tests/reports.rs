@@ -440,3 +440,26 @@ fn a_drill_is_listed_with_its_target_unless_it_is_about_other_services() {
     let scope = ReportScope::of("web".into(), [read("web")]);
     assert_eq!(data(ReportRequest { scope, ..march() }, &group.records).get("drills"), None);
 }
+
+#[test]
+fn downtime_is_listed_in_intervals_that_end_with_the_period() {
+    let (mut group, _) = two_months();
+    group.at("04-30 23:50:10").sees("web", "e1 e2", false, 10);
+    group.at("05-01 00:20:02").sees("web", "e1 e2", true, 2);
+    group.at("06-01 06:00:00");
+    let listed = |period: &str| {
+        data(ReportRequest { period: period.to_owned(), ..march() }, &group.records)["downtime"]
+            .take()
+    };
+    let row = |service: &str, from: &str, until: &str| {
+        let (from, until) = (time(from), time(until));
+        json!({ "service": service, "from": from.to_string(), "until": until.to_string(), "down_ms": until.0 - from.0 })
+    };
+    let both = [
+        row("shop", "03-05 12:00:00", "03-05 12:00:10"),
+        row("shop", "03-20 08:00:00", "03-20 09:00:00"),
+    ];
+    assert_eq!(listed("2027-03"), json!(both));
+    assert_eq!(listed("2027-04"), json!([row("web", "04-30 23:50:00", "05-01 00:00:00")]));
+    assert_eq!(listed("2027-05"), json!([row("web", "05-01 00:00:00", "05-01 00:20:00")]));
+}

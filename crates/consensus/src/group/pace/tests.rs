@@ -1,4 +1,5 @@
 use super::*;
+use crate::testing_net::Cluster;
 
 /// The better heartbeat in milliseconds, of a group whose shortest is 50 ms.
 fn better_ms(now: u64, members: &[(bool, Option<u64>)]) -> Option<u128> {
@@ -41,4 +42,46 @@ async fn one_fast_answer_in_ten_outweighs_load() {
     assert_eq!(counted(), Some(ms(900)));
     tokio::time::advance(FRESH * 2).await;
     assert_eq!(counted(), None);
+}
+
+/// Starts a member whose timers follow the round trip, and again whenever it asks for that.
+async fn renew(cluster: &mut Cluster, id: u64) {
+    cluster.stop(id).await;
+    let config = GroupConfig { shortest_heartbeat: Some(STEPS[0]), ..cluster.config(id) };
+    cluster.try_start(config).await.expect("it starts");
+    let (group, stop) = (cluster.group(id).clone(), cluster.group(id).0.stop.clone());
+    drop(tokio::spawn(async move { stop.run_until_cancelled(group.keep_pace()).await }));
+}
+
+/// Lets time pass as agents do, and returns the number of restarts and the heartbeats after it.
+async fn live(cluster: &mut Cluster, time: Duration) -> (usize, [u128; 3]) {
+    let (until, mut restarts) = (Instant::now() + time, 0);
+    while Instant::now() < until {
+        tokio::time::sleep(ms(500)).await;
+        for id in 1..=3 {
+            if cluster.group(id).renewal().is_cancelled() {
+                renew(cluster, id).await;
+                restarts += 1;
+            }
+        }
+    }
+    (restarts, [1, 2, 3].map(|id| cluster.group(id).pace().timings.heartbeat.as_millis()))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.leader().await;
+    for id in 1..=3 {
+        renew(&mut cluster, id).await;
+    }
+    assert_eq!(live(&mut cluster, ms(20_000)).await, (0, [50; 3]));
+    cluster.net.delay(ms(200));
+    assert_eq!(live(&mut cluster, ms(10_000)).await, (0, [50; 3]), "it may pass");
+    assert_eq!(live(&mut cluster, ms(60_000)).await, (3, [500; 3]));
+    let leader = cluster.leader().await;
+    assert!(cluster.declare(leader, 1).await.result.is_ok());
+    cluster.net.delay(ms(60));
+    assert_eq!(live(&mut cluster, CALM).await, (0, [500; 3]));
+    assert_eq!(live(&mut cluster, ms(60_000)).await, (3, [250; 3]));
 }
