@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use holdfast_consensus::{Group, RaftRole};
 use holdfast_core::courier::{errands, voters_report};
-use holdfast_core::{Actor, ActorKind, Command, GroupId};
+use holdfast_core::regions::ZoneMove;
+use holdfast_core::{Actor, ActorKind, Command, GroupId, Timestamp};
 use tokio::time::sleep;
 
 use crate::agent::RunningAgent;
@@ -17,6 +18,14 @@ use crate::config::AgentConfig;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// Longest pause after steps that failed.
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+/// Largest difference between the times of two groups that a move waits out.
+const LONGEST_SKEW: Duration = Duration::from_secs(15);
+
+/// Returns `true` if an acquisition has to wait, because it would not be stamped after its release.
+fn would_precede(now: Timestamp, released: Timestamp) -> bool {
+    now <= released && released.since(now) <= LONGEST_SKEW
+}
 
 /// Begins the task `courier`, if this is the region tier.
 pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
@@ -59,6 +68,16 @@ impl Courier {
         let global = self.global.view().borrow().clone();
         let region = self.region.view().borrow().clone();
         let mut due = errands(&global, &region);
+        due.retain(|(_, command)| {
+            let Command::MoveZone(ZoneMove::Acquire { proof, .. }) = command else { return true };
+            let (from, to) = if proof.to.is_regional() {
+                (&global, &self.region)
+            } else {
+                (&region, &self.global)
+            };
+            let release = from.ownership.releases.get(&proof.apex);
+            !release.is_some_and(|release| would_precede(to.time(), release.since))
+        });
         due.extend(voters_report(&global, &region).map(|report| (GroupId::GLOBAL, report)));
         due
     }
@@ -86,5 +105,16 @@ impl Courier {
         }
         // A view without these steps would make them due again.
         group.read_index().await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_that_is_behind_acquires_later_unless_its_time_is_far_off() {
+        let waits = |now| would_precede(Timestamp(now), Timestamp(100_000));
+        assert_eq!([100_001, 100_000, 90_000, 84_000].map(waits), [false, true, true, false]);
     }
 }
