@@ -211,7 +211,7 @@ impl RunningAgent {
         let switchboard = switchboard_of(config, &group);
         let (chain, carrier) = (audit.clone(), bridge.clone());
         let replicas = Arc::new(Replicas::new(group.clone(), chain, carrier, peers.clone()));
-        let gate = Arc::new(Gate { replicas: replicas.clone() });
+        let gate = Arc::new(Gate::new(replicas.clone(), global.as_ref()));
         let drilling = Drilling::begin(config, &tasks, (&group, &peers), observatory.clone(), cut);
         switchboard.connect(Parts {
             hub: hub.clone(),
@@ -224,6 +224,7 @@ impl RunningAgent {
             drilling: drilling.clone(),
         });
         let agent = Self {
+            tiers: Tiers::new(global, &seams),
             group,
             audit,
             tasks,
@@ -233,7 +234,6 @@ impl RunningAgent {
             bridge,
             gate,
             switchboard,
-            tiers: Tiers::new(global, seams.publisher.clone()),
             peers: peers.clone(),
             notices,
             outlook,
@@ -272,6 +272,9 @@ impl RunningAgent {
     /// Forms the cluster, if this agent is its first voter and is new. Every first voter has to run before it
     /// succeeds, so it goes on in the background.
     fn begin_forming(&self, config: &AgentConfig) {
+        if config.founding.is_some() {
+            return crate::region::members::begin(self, config);
+        }
         let voters = config.cluster.members.iter().filter(|member| member.votes);
         let members: Arc<Vec<Member>> = Arc::new(voters.map(member_of).collect());
         if members.first().is_none_or(|first| first.id != config.node.id) {
@@ -485,5 +488,9 @@ pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfi
         .filter(|member| member.id != config.node.id)
         .map(member_of)
         .collect();
+    if let Some(founding) = &config.founding {
+        group.peers.extend(founding.peers().filter(|peer| peer.id != config.node.id));
+        group.founding = Some(founding.clone());
+    }
     group
 }

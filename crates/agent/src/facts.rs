@@ -24,6 +24,7 @@ use crate::margin::quorum_margin;
 use crate::objectives::Indicators;
 use crate::offline::Desk;
 use crate::outlook::Outlook;
+use crate::region::facts::RegionFacts;
 use crate::renewal::Renewal;
 use crate::replicas::Replicas;
 use crate::tasks::Tasks;
@@ -77,6 +78,8 @@ pub(crate) struct Sources {
     pub(crate) indicators: Indicators,
     /// Its offline orders and its spool.
     pub(crate) offline: Desk,
+    /// The region tier below this one.
+    pub(crate) region: RegionFacts,
 }
 
 impl AgentFacts {
@@ -189,7 +192,9 @@ impl AgentFacts {
         let certificate = self.sources.certificate.as_ref().map(|one| certificate_part(one));
         let quorum = quorum_part(&self.sources.group.status().borrow());
         let others = [quorum, self.replica_part(), self.audit_part(), self.tasks_part()];
-        dns.into_iter().chain(certificate).chain(others).collect()
+        let halted = self.sources.group.status().borrow().halted.clone();
+        let region = self.sources.region.parts(halted.as_deref());
+        dns.into_iter().chain(certificate).chain(others).chain(region).collect()
     }
 
     /// What DNS answers from. Errors: why it answers SERVFAIL to every question.
@@ -244,6 +249,17 @@ impl AgentFacts {
             metrics::gauge!("holdfast_certificate_expiry_timestamp_seconds")
                 .set((expires.0 / 1000) as f64);
         }
+        self.measure_group();
+        self.sources.region.measure();
+    }
+
+    /// The region tier below this one.
+    pub(crate) fn region(&self) -> &RegionFacts {
+        &self.sources.region
+    }
+
+    /// Sets the gauges that each group has.
+    pub(crate) fn measure_group(&self) {
         let view = self.sources.group.view().borrow().clone();
         let fails = |copy: &CopyStatus| Problem::of(copy.stale.as_deref()).failure.is_some();
         let failing = view.copies.values().filter(|copy| fails(copy)).count();

@@ -8,6 +8,8 @@
 //! all members have known it for the group's `upgrade_after`, in which an upgrade can be taken back; time is the group's, which no
 //! single clock decides. Where all members knew it before the group's first audit record, there is nothing to go back to, so a new
 //! cluster begins with the newest.
+//!
+//! A region's group takes the version of the global one, which all its members know.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,13 +17,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use holdfast_api::{HoldsBack, Upgrade, VersionGate};
-use holdfast_consensus::{GroupStatus, MemberStatus, RaftRole, Rules};
+use holdfast_consensus::{Group, GroupStatus, MemberStatus, RaftRole, Rules};
 use holdfast_core::{Actor, AgentId, Command, State, Timestamp, View};
 use holdfast_wire::agent::ReplicaStatus;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::replicas::Replicas;
+use crate::tiers::GlobalTier;
 
 /// How soon the members' knowledge is looked at once this agent leads: a new cluster soon begins with the newest rules.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
@@ -37,11 +40,16 @@ const CLOCKS_APART: Duration = Duration::from_secs(2);
 /// A group without declarations is new for this time.
 const NEW_FOR: Duration = Duration::from_secs(60);
 
+/// First logic version with region groups.
+const REGIONS: u32 = 15;
+
 /// The version gate of one agent.
 #[derive(Debug)]
 pub(crate) struct Gate {
     /// How the members stand.
     pub(crate) replicas: Arc<Replicas>,
+    /// The global group, if this gate is a region's.
+    global: Option<Group>,
 }
 
 /// What comes after the version in force, as far as this program knows.
@@ -95,6 +103,10 @@ pub(crate) fn leads(status: &GroupStatus) -> bool {
 }
 
 impl Gate {
+    pub(crate) fn new(replicas: Arc<Replicas>, global: Option<&GlobalTier>) -> Self {
+        Self { replicas, global: global.map(|tier| tier.group.clone()) }
+    }
+
     fn outlook_of(&self, standings: &BTreeMap<AgentId, ReplicaStatus>) -> Option<Upgrade> {
         let group = &self.replicas.group;
         let members = group.status().borrow().members.clone();
@@ -128,10 +140,16 @@ impl Gate {
         }
     }
 
-    async fn raise_if_due(&self) {
+    /// The version that is due, if one is.
+    async fn due(&self) -> Option<u32> {
         let group = &self.replicas.group;
         if group.logic_version() >= State::LOGIC_VERSION {
-            return;
+            return None;
+        }
+        if let Some(global) = &self.global {
+            // A group is founded under rules that know regions, whatever a view says after a start.
+            let version = global.logic_version().max(REGIONS);
+            return (version > group.logic_version()).then_some(version);
         }
         let (wait, now, is_new) = {
             let view = group.view();
@@ -139,12 +157,14 @@ impl Gate {
             let is_new = is_new(&view, self.replicas.began(), term);
             (view.settings.upgrade_wait(), view.answers.at, is_new)
         };
-        let Some(upgrade) = self.outlook_of(&self.replicas.ask().await) else { return };
+        let upgrade = self.outlook_of(&self.replicas.ask().await)?;
         let is_due = upgrade.due(wait).is_some_and(|due| due <= now);
-        if !(is_due || is_new && upgrade.held_back_by.is_empty()) {
-            return;
-        }
-        let version = upgrade.logic_version;
+        (is_due || is_new && upgrade.held_back_by.is_empty()).then_some(upgrade.logic_version)
+    }
+
+    async fn raise_if_due(&self) {
+        let Some(version) = self.due().await else { return };
+        let group = &self.replicas.group;
         let raised = group.propose(None, Actor::system(), Command::RaiseLogicVersion { version });
         match raised.await {
             Ok(_) => tracing::info!(version, "the group decides by the rules of a newer version"),

@@ -22,6 +22,7 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use crate::region::facts::{is_of_region, is_ready};
 use crate::telemetry::Exposition;
 
 /// Connections at once.
@@ -34,6 +35,7 @@ pub(crate) const SILENCE: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct HealthPart {
     /// The part: `dns`, `last-known-good`, `signing`, `certificate`, `quorum`, `replica`, `audit` or `tasks`.
+    /// A region tier adds `global`, and its own with `region-` before them.
     pub part: &'static str,
     /// Whether it is ready.
     pub ready: bool,
@@ -75,7 +77,7 @@ pub(crate) async fn serve(
 
 /// Records for the metrics which parts are ready.
 pub(crate) fn measure_parts(parts: &[HealthPart]) {
-    for HealthPart { part, ready, .. } in parts {
+    for HealthPart { part, ready, .. } in parts.iter().filter(|part| !is_of_region(part)) {
         metrics::gauge!("holdfast_ready", "part" => *part).set(f64::from(u8::from(*ready)));
     }
 }
@@ -106,8 +108,7 @@ fn routes(shared: Shared) -> Router {
 
 async fn ready(State(shared): State<Shared>) -> impl IntoResponse {
     let parts = (shared.readiness)();
-    let all = parts.iter().all(|part| part.ready);
-    let code = if all { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    let code = if is_ready(&parts) { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     (code, Json(parts))
 }
 

@@ -52,6 +52,7 @@ mod privileges;
 mod probe_once;
 mod probing;
 mod publishing;
+mod region;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]
 mod released;
@@ -101,6 +102,7 @@ pub use keyring::{KeySourceError, check_keys};
 pub use pages::write_files;
 pub use privileges::PrivilegeError;
 pub use probe_once::probe_once;
+pub use region::{RegionHost, keep_region};
 pub use replacing::replace_files;
 pub use retention::check_retention;
 pub use run::{AgentError, run};

@@ -13,7 +13,11 @@
 //! that never lived ends with what is wrong, for whoever has just started it. One whose log cannot be read waits ever
 //! longer, as its API says meanwhile what people have to do.
 //!
+//! Each run has the [region tier](region) inside it, which starts after the rest and stops before it.
+//!
 //! Invariant: while this runs or has not been told that its place was taken, nobody else opens the data directory.
+
+mod region;
 
 use std::io;
 use std::net::SocketAddr;
@@ -23,7 +27,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use holdfast_api::node::{HeartbeatSink, Undelivered};
-use holdfast_api::{ApiConfig, Deps};
+use holdfast_api::{ApiConfig, Deps, Guests};
 use holdfast_consensus::{Fatal, Storage};
 use holdfast_core::Timestamp;
 use holdfast_core::observation::Target;
@@ -37,6 +41,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::region::Lasting;
 use crate::agent::{AgentSeams, AuditStorage, RunningAgent};
 use crate::backup_source::{ForClients, Taker};
 use crate::calls::CallsDoor;
@@ -53,6 +58,7 @@ use crate::observe::heartbeats::Heartbeats;
 use crate::offline::{Desk, Offline};
 use crate::onlooker::Onlooker;
 use crate::pages;
+use crate::region::keep_region;
 use crate::renewal::Renewal;
 use crate::restoring::{self, Restoring};
 use crate::run::{AgentError, last_known_good};
@@ -71,14 +77,14 @@ fn is_known(data_dir: &Path) -> bool {
 }
 
 /// How long connections of peers and of the API may take to end.
-const CLOSING: Duration = Duration::from_secs(1);
+pub(crate) const CLOSING: Duration = Duration::from_secs(1);
 
 /// The first pause before an agent that ended by itself runs again.
 pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The longest; who has run for some of them begins with the first again.
 pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 /// The longest where the log cannot be read, which people have to act on: each try ends the API that says so.
-const LONGEST_UNREADABLE: Duration = Duration::from_secs(600);
+pub(crate) const LONGEST_UNREADABLE: Duration = Duration::from_secs(600);
 
 /// Everything of an agent but DNS, which outlives it.
 pub(crate) struct Inside<'a> {
@@ -92,6 +98,8 @@ pub(crate) struct Inside<'a> {
     pub(crate) started_at: Timestamp,
     pub(crate) offline: Arc<Offline>,
     pub(crate) clock: Arc<SystemClock>,
+    /// What is kept of the region tier below this one.
+    pub(crate) region: Lasting,
 }
 
 impl Inside<'_> {
@@ -299,11 +307,38 @@ impl Inside<'_> {
         self.dns.is_some() && self.answers.current().is_some()
     }
 
-    /// Begins to tell what only this agent knows: of its audit store, and of its own troubles.
-    fn begin_attesting(&self, facts: &AgentFacts) {
-        crate::alterations::begin(facts, self.clock.clone());
-        crate::checkpoints::begin(facts, self.clock.clone());
-        troubles::begin(facts.tasks(), facts, &self.keys, self.clock.clone());
+    /// Begins what each tier does with real sockets and stores, and returns what it knows of itself.
+    fn begin_work(
+        &self,
+        agent: &RunningAgent,
+        certificate: Option<Arc<Renewal>>,
+        sealer: &Sealer,
+    ) -> AgentFacts {
+        let config = &self.config;
+        let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
+        let indicators = self.begin_exchanges(agent, &dns_addresses);
+        let facts = AgentFacts::new(Sources {
+            config: config.clone(),
+            tasks: agent.tasks.clone(),
+            group: agent.group.clone(),
+            replicas: agent.gate.replicas.clone(),
+            outlook: agent.outlook.clone(),
+            audit: agent.audit.clone(),
+            answers: self.answers.clone(),
+            dns: dns_addresses,
+            dns_parts: self.dns.map(|dns| dns.parts().clone()),
+            dns_file: self.dns.and_then(|dns| dns.last_known_good().cloned()),
+            geo: self.dns.map(|dns| dns.geo().clone()).unwrap_or_default(),
+            started_at: self.started_at,
+            certificate,
+            indicators,
+            offline: Desk::open(&self.offline, agent, config),
+            region: self.region.facts.clone(),
+        });
+        crate::alterations::begin(&facts, self.clock.clone());
+        crate::checkpoints::begin(&facts, self.clock.clone());
+        crate::backups::begin(agent, config, sealer);
+        facts
     }
 
     /// Runs once. Where the group ends by itself, the API says so for a `pause` before everything stops.
@@ -320,7 +355,6 @@ impl Inside<'_> {
         let sealer = self.sealer().await?;
         let (peer_listener, api_listener, http_listener) = bind(config).await?;
         let calls = CallsDoor::open(config, self.clock.clone()).await?;
-        let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
         let agent = self.start(tls.as_deref(), so_far.lived).await?;
         so_far.lived = true;
         so_far.look_away().await;
@@ -328,32 +362,16 @@ impl Inside<'_> {
             tls.begin(&agent.tasks, &agent.group);
             crate::welcome::begin(&agent.tasks, &agent.group);
         }
-        let indicators = self.begin_exchanges(&agent, &dns_addresses);
-        let facts = AgentFacts::new(Sources {
-            config: config.clone(),
-            tasks: agent.tasks.clone(),
-            group: agent.group.clone(),
-            replicas: agent.gate.replicas.clone(),
-            outlook: agent.outlook.clone(),
-            audit: agent.audit.clone(),
-            answers: self.answers.clone(),
-            dns: dns_addresses,
-            dns_parts: self.dns.map(|dns| dns.parts().clone()),
-            dns_file: self.dns.and_then(|dns| dns.last_known_good().cloned()),
-            geo: self.dns.map(|dns| dns.geo().clone()).unwrap_or_default(),
-            started_at: self.started_at,
-            certificate: tls.clone(),
-            indicators,
-            offline: Desk::open(&self.offline, &agent, config),
-        });
-        self.begin_attesting(&facts);
-        crate::backups::begin(&agent, config, &sealer);
+        let facts = self.begin_work(&agent, tls.clone(), &sealer);
+        troubles::begin(facts.tasks(), &facts, &self.keys, self.clock.clone());
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();
-        let tls = tls.as_deref();
+        let (guests, onlooker) = (Guests::default(), tokio::sync::Mutex::default());
+        let host = region::Host { global: self, tls, sealer, guests, onlooker };
+        let (tls, sealer, guests) = (host.tls.as_deref(), host.sealer.clone(), host.guests.clone());
         servers.spawn(serve_peers(peer_listener, &agent, tls, peers_stop.clone()));
-        let parts = ApiParts { tls, clock: self.clock.clone(), sealer };
+        let parts = ApiParts { tls, clock: self.clock.clone(), sealer, guests };
         servers.spawn(serve_api(api_listener, &agent, &facts, parts, serving.clone()));
         servers.spawn(calls.serve(&agent.group, &facts, serving.clone()));
         if let Some(listener) = http_listener {
@@ -362,19 +380,25 @@ impl Inside<'_> {
         tracing::info!(agent = %config.node.name, cluster = config.cluster.id, "the agent runs");
 
         let (renewal, mut kill) = (agent.group.renewal(), None);
-        let ended = tokio::select! {
-            biased;
-            () = shutdown.cancelled() => Ok(()),
-            () = renewal.cancelled() => Err(AgentError::Renewed),
-            Some(ended) = servers.join_next() => ended.unwrap_or_else(|error| Err(AgentError::Ended(error.to_string()))),
-            error = self.lost(&agent, pause) => Err(error),
-            killed = agent.drilling.killed(&mut so_far.killed_by) => {
-                kill = Some(killed);
-                Ok(())
-            }
+        let own = async {
+            let ended = tokio::select! {
+                biased;
+                () = shutdown.cancelled() => Ok(()),
+                () = renewal.cancelled() => Err(AgentError::Renewed),
+                Some(ended) = servers.join_next() => ended.unwrap_or_else(|error| Err(AgentError::Ended(error.to_string()))),
+                error = lost(&agent, pause) => Err(error),
+                killed = agent.drilling.killed(&mut so_far.killed_by) => {
+                    kill = Some(killed);
+                    Ok(())
+                }
+            };
+            tracing::info!("the agent stops: the API first, DNS last");
+            serving.cancel();
+            ended
         };
-        tracing::info!("the agent stops: the API first, DNS last");
-        serving.cancel();
+        let region = Box::pin(keep_region(config, agent.as_global(), &host, serving.clone()));
+        let (ended, ()) = tokio::join!(own, region);
+        host.look_away().await;
         self.transfers.lead_updates(None);
         let stopping = stop(agent, servers, peers_stop);
         let Some(kill) = kill else {
@@ -418,12 +442,12 @@ impl Inside<'_> {
     ) -> objectives::Indicators {
         let config = &self.config;
         let updates = Updates::new(agent.group.clone(), self.answers.clone());
-        self.transfers.lead_updates(Some(Box::new(updates)));
+        self.transfers.lead_updates_of(config.cluster.group, Some(Box::new(updates)));
         let policy = &config.probe.policy.for_servers();
         agent.begin_notifying(&self.transfers, dns_addresses, policy);
         agent.begin_copying(&self.transfers, dns_addresses, Arc::new(SystemEntropy), policy);
         agent.begin_converging(Arc::new(KnownTime(agent.group.clone())));
-        effects::begin(&agent.tasks, &agent.group, &self.keys, policy, &config.cluster);
+        effects::begin(&agent.tasks, &agent.group, &self.keys, policy, config);
         failovers::begin(agent, self.clock.clone(), config, policy);
         crate::retention::begin(agent, config, policy, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
@@ -455,17 +479,6 @@ impl Inside<'_> {
         }
     }
 
-    /// Waits until the group has ended by itself, and for a pause in which the API says so.
-    async fn lost(&self, agent: &RunningAgent, pause: Duration) -> AgentError {
-        let reason = agent.group.lost().await;
-        tracing::error!(reason, again_in = ?pause, "the group has ended on this agent and is started again");
-        sleep(pause).await;
-        match agent.group.is_unreadable() {
-            true => AgentError::Unreadable(reason),
-            false => AgentError::Lost(reason),
-        }
-    }
-
     fn seams(&self, tls: Option<&Renewal>) -> AgentSeams {
         let (config, clock) = (&self.config, self.clock.clone());
         let data_dir = &config.node.data_dir;
@@ -484,6 +497,17 @@ impl Inside<'_> {
             publisher: self.publisher.clone(),
             answers: self.answers.clone(),
         }
+    }
+}
+
+/// Waits until the group has ended by itself, and for a pause in which the API says so.
+pub(crate) async fn lost(agent: &RunningAgent, pause: Duration) -> AgentError {
+    let reason = agent.group.lost().await;
+    tracing::error!(reason, again_in = ?pause, "the group has ended on this agent and is started again");
+    sleep(pause).await;
+    match agent.group.is_unreadable() {
+        true => AgentError::Unreadable(reason),
+        false => AgentError::Lost(reason),
     }
 }
 
@@ -537,7 +561,10 @@ fn look_on(
     let begun = tls.and_then(|tls| {
         let tls = tls.map(|tls| Renewal::new(config, clock.clone(), tls));
         let seams = (wire(tls.as_deref()), clock.clone() as Arc<dyn Clock>);
-        let onlooker = Onlooker::begin(config, seams, publisher, why)?;
+        let mut onlooker = Onlooker::begin(config, seams.clone(), publisher, why)?;
+        let below = region::remembered(config);
+        let below = below.and_then(|config| region::look_on(&config, seams, publisher, why));
+        onlooker.region = below.map(Box::new);
         tls.into_iter().for_each(|tls| onlooker.renew(tls));
         Some(onlooker)
     });
@@ -608,6 +635,8 @@ struct ApiParts<'a> {
     tls: Option<&'a Renewal>,
     clock: Arc<SystemClock>,
     sealer: Sealer,
+    /// The region's group, which is served at the same port.
+    guests: Guests,
 }
 
 fn serve_api(
@@ -617,6 +646,20 @@ fn serve_api(
     parts: ApiParts<'_>,
     stop: CancellationToken,
 ) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
+    let (config, deps) = api_of(agent, facts, parts, &stop);
+    async move {
+        let served = holdfast_api::serve(listener, config, deps, stop.cancelled_owned());
+        served.await.map_err(|error| AgentError::Ended(error.to_string()))
+    }
+}
+
+/// What the API of a tier is made of.
+fn api_of(
+    agent: &RunningAgent,
+    facts: &AgentFacts,
+    parts: ApiParts<'_>,
+    stop: &CancellationToken,
+) -> (ApiConfig, Deps) {
     let (cluster, name) = (facts.config().cluster.id.clone(), facts.config().node.name.to_string());
     let taker =
         Taker::new(agent.group.clone(), agent.audit.clone(), parts.sealer.clone(), cluster, name);
@@ -638,11 +681,7 @@ fn serve_api(
     };
     let common_names = matches!(facts.config().tls, Tls::Mutual { common_names: true, .. });
     let tls = parts.tls.map(Renewal::server);
-    let config = ApiConfig { tls, common_names, ..ApiConfig::default() };
-    async move {
-        let served = holdfast_api::serve(listener, config, deps, stop.cancelled_owned());
-        served.await.map_err(|error| AgentError::Ended(error.to_string()))
-    }
+    (ApiConfig { tls, common_names, guests: parts.guests, ..ApiConfig::default() }, deps)
 }
 
 /// Serves readiness and metrics; an agent whose listener for them fails goes on.
@@ -651,8 +690,7 @@ async fn serve_http(
     facts: AgentFacts,
     stop: CancellationToken,
 ) -> Result<(), AgentError> {
-    let (measured, clock) = (facts.clone(), Arc::new(KnownTime(facts.group().clone())));
-    let metrics = Exposition::of(&facts.config().metrics, Some(facts.group().view()), clock);
+    let (measured, metrics) = (facts.clone(), Exposition::of_agent(&facts));
     let (readiness, measure) = (move || facts.readiness(), move || measured.measure());
     http::serve(listener, readiness, measure, metrics, stop.clone()).await;
     stop.cancelled().await;

@@ -23,6 +23,8 @@ use crate::tasks::Tasks;
 pub(crate) struct Onlooker {
     group: Group,
     tasks: Tasks,
+    /// The same for the region's group.
+    pub(crate) region: Option<Box<Onlooker>>,
 }
 
 impl Onlooker {
@@ -41,7 +43,7 @@ impl Onlooker {
         let group = group.ok()?;
         let tasks = Tasks::new(CancellationToken::new());
         publishing::begin(&tasks, config.node.id, &group, publisher, data_dir);
-        Some(Self { group, tasks })
+        Some(Self { group, tasks, region: None })
     }
 
     /// Takes new certificates when their files change.
@@ -50,9 +52,11 @@ impl Onlooker {
     }
 
     /// Ends it: the agent runs, or is to end.
-    pub(crate) async fn end(self) {
-        self.tasks.cancel_token().cancel();
-        self.tasks.ended().await;
-        self.group.shutdown().await;
+    pub(crate) async fn end(mut self) {
+        for one in self.region.take().map(|region| *region).into_iter().chain([self]) {
+            one.tasks.cancel_token().cancel();
+            one.tasks.ended().await;
+            one.group.shutdown().await;
+        }
     }
 }

@@ -55,7 +55,7 @@ pub(crate) fn begin(
         clock,
         keys: keys.clone(),
         courier: Arc::new(Courier::new(may_dial)),
-        cluster: config.cluster.id.as_str().into(),
+        cluster: config.group_label().into(),
         directory: config.node.pages_dir.as_deref().map(Arc::from),
     };
     let token = agent.tasks.cancel_token();

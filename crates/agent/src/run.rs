@@ -28,7 +28,7 @@ use crate::facts::AgentFacts;
 use crate::handover::{self, Given, HandoverError, Predecessor, Start, Waits};
 use crate::http;
 use crate::keyring::KeySourceError;
-use crate::life::{FIRST_PAUSE, Inside, LONGEST_PAUSE};
+use crate::life::{FIRST_PAUSE, Inside, LONGEST_PAUSE, Lasting};
 use crate::offline::Offline;
 use crate::privileges::{Account, PrivilegeError};
 use crate::publishing::removed_file;
@@ -145,6 +145,7 @@ pub async fn run(
     let (publisher, answers) = holdfast_dns::signing_channel(signing);
     publisher.withhold(removed_file(&config.node.data_dir).exists());
     let offline = Offline::load(&config, publisher.clone(), clock.clone());
+    let region = Lasting::load(&config, &publisher);
     let dns_stop = CancellationToken::new();
     let _dns_guard = dns_stop.clone().drop_guard();
     tokio::spawn(end_dns_in_time(shutdown.clone(), dns_stop.clone()));
@@ -181,10 +182,12 @@ pub async fn run(
         started_at,
         clock,
         offline: offline.clone(),
+        region,
     };
     let ended = match take_over(account, predecessor).await {
         Ok(()) => {
             tokio::spawn(offline.keep_time(dns_stop.clone()));
+            inside.region.keep_time();
             inside.live(shutdown).await
         }
         Err(error) => Err(error),
@@ -364,7 +367,10 @@ impl NodeFacts for AgentFacts {
             restarts: status.restarts,
             last_error: status.last_error,
         };
-        AgentFacts::tasks(self).statuses().into_iter().map(task).collect()
+        let region = self.region().running().map(|facts| NodeFacts::tasks(&facts));
+        let renamed = |one: Task| Task { name: format!("region/{}", one.name), ..one };
+        let own = AgentFacts::tasks(self).statuses().into_iter().map(task);
+        own.chain(region.into_iter().flatten().map(renamed)).collect()
     }
 
     fn readiness(&self) -> Vec<ReadinessPart> {

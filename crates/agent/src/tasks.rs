@@ -6,6 +6,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use holdfast_consensus::GroupScope;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
@@ -65,7 +66,7 @@ impl Tasks {
         let tasks = self.clone();
         let mut inner = self.lock();
         inner.statuses.insert(name, status);
-        inner.set.spawn(async move { tasks.keep(name, make).await });
+        inner.set.spawn(GroupScope::current().around(async move { tasks.keep(name, make).await }));
     }
 
     /// Waits for every task to end. The caller cancels first.
@@ -81,7 +82,7 @@ impl Tasks {
         let mut pause = FIRST_PAUSE;
         loop {
             let began = tokio::time::Instant::now();
-            let mut task = tokio::spawn(make());
+            let mut task = tokio::spawn(GroupScope::current().around(make()));
             let ended = tokio::select! {
                 biased;
                 ended = &mut task => ended,

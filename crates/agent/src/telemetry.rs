@@ -3,6 +3,7 @@
 mod backups;
 mod drills;
 mod exposition;
+mod groups;
 mod help;
 mod objectives;
 mod otlp;

@@ -10,13 +10,13 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use holdfast_audit::AuditLog;
-use holdfast_consensus::Group;
+use holdfast_consensus::{Group, Storage};
 use holdfast_core::RegionName;
 use holdfast_dns::{AnswersSource, Publisher};
 use holdfast_wire::peer::{Message, PeerHandler, PeerRefusal, Sender, WireError};
 use tokio::sync::watch;
 
-use crate::agent::RunningAgent;
+use crate::agent::{AgentSeams, RunningAgent};
 use crate::switchboard::Switchboard;
 use crate::tasks::Tasks;
 
@@ -47,6 +47,8 @@ pub struct GlobalTier {
     pub answers: AnswersSource,
     /// Where its views go.
     pub publisher: Publisher,
+    /// Where the global group stores.
+    pub(crate) storage: Storage,
     /// The region tier, while it runs.
     region: watch::Sender<Option<RegionTier>>,
 }
@@ -60,11 +62,14 @@ pub(crate) struct Tiers {
     below: watch::Sender<Option<RegionTier>>,
     /// Where this tier's views go.
     publisher: Publisher,
+    /// Where this tier's group stores.
+    storage: Storage,
 }
 
 impl Tiers {
-    pub(crate) fn new(above: Option<GlobalTier>, publisher: Publisher) -> Self {
-        Self { above, below: watch::Sender::new(None), publisher }
+    pub(crate) fn new(above: Option<GlobalTier>, seams: &AgentSeams) -> Self {
+        let (publisher, storage) = (seams.publisher.clone(), seams.storage.clone());
+        Self { above, below: watch::Sender::new(None), publisher, storage }
     }
 }
 
@@ -85,6 +90,7 @@ impl RunningAgent {
             group: self.group.clone(),
             answers: self.answers.clone(),
             publisher: self.tiers.publisher.clone(),
+            storage: self.tiers.storage.clone(),
             region: self.tiers.below.clone(),
         }
     }

@@ -93,6 +93,8 @@ pub struct AgentConfig {
     pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
     /// What the demo keeps it from reaching; no file sets it.
     pub barrier: Option<crate::Barrier>,
+    /// How the group began, if this is the configuration of a region tier; no file sets it.
+    pub founding: Option<holdfast_consensus::Founding>,
 }
 
 /// Who an agent is.

@@ -256,6 +256,7 @@ impl Raw {
         let config = AgentConfig {
             shared: super::SharedConfig::default(),
             barrier: None,
+            founding: None,
             node: self.node.check(base, &cluster)?,
             raft: self.raft.check(&cluster.members)?,
             probe: self.probe.check()?,

@@ -46,7 +46,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::Cluster;
+use crate::config::AgentConfig;
 use crate::seams::{SystemClock, SystemEntropy};
 use crate::tasks::Tasks;
 use agreement::{Agreement, Carrier, Latest, Unchanged};
@@ -72,20 +72,23 @@ pub(crate) fn begin(
     group: &Group,
     keys: &SealingKeys,
     policy: &AddressPolicy,
-    cluster: &Cluster,
+    config: &AgentConfig,
 ) {
     let policy = policy.clone();
-    let manual: Option<Arc<str>> = cluster.manual.as_deref().map(Arc::from);
+    let manual: Option<Arc<str>> = config.cluster.manual.as_deref().map(Arc::from);
     let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
     let courier = Arc::new(Courier::new(may_dial));
-    watchdogs::begin(tasks, group, keys, &courier);
+    // A region that still calls a watchdog would hide that the global group cannot notify.
+    if config.founding.is_none() {
+        watchdogs::begin(tasks, group, keys, &courier);
+    }
     let repeating = Repeating {
         view: group.steady_view(),
         status: group.status(),
         keys: keys.clone(),
         courier: courier.clone(),
         clock: Arc::new(SystemClock),
-        cluster: cluster.id.as_str().into(),
+        cluster: config.group_label().into(),
         manual: manual.clone(),
     };
     let token = tasks.cancel_token();
@@ -94,7 +97,7 @@ pub(crate) fn begin(
         group: Replicated::new(group, keys),
         courier,
         entropy: Arc::new(SystemEntropy),
-        cluster: cluster.id.as_str().into(),
+        cluster: config.group_label().into(),
         manual,
     };
     let token = tasks.cancel_token();

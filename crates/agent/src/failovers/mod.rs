@@ -119,7 +119,7 @@ pub(crate) fn begin(
         tap: agent.bridge.tap().clone(),
         group: agent.group.clone(),
         answers: agent.answers.clone(),
-        cluster: config.cluster.id.clone(),
+        cluster: config.group_label(),
         agent: config.node.name.to_string(),
         outlet: collector.map(|collector| Arc::new(collector) as Arc<dyn Outlet>),
     };

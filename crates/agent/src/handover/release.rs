@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use tokio::sync::oneshot;
 
 /// The files that are locked while they are in use.
-const LOCKED: [&str; 2] = ["raft/log.redb", "audit/db"];
+const LOCKED: [&str; 4] = ["raft/log.redb", "audit/db", "region/raft/log.redb", "region/audit/db"];
 
 /// Waits until nobody uses the stores of this directory. Errors: a file cannot be looked at.
 pub(crate) async fn released(data_dir: &Path) -> io::Result<()> {

@@ -57,7 +57,7 @@ pub(crate) fn begin(
     let policy = config.probe.policy.for_servers();
     let caller = Arc::new(Caller {
         group: group.clone(),
-        cluster: config.cluster.id.clone(),
+        cluster: config.group_label(),
         id: config.node.id,
         name: config.node.name.clone(),
         region: config.node.region.clone(),

@@ -25,6 +25,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use holdfast_api::offline::OfflineRefusal;
+use holdfast_consensus::GroupScope;
 use holdfast_core::offline::{OfflineMarks, StandingOrder};
 use holdfast_core::seam::{Clock, Entropy as _};
 use holdfast_dns::Publisher;
@@ -79,6 +80,8 @@ pub(crate) struct Offline {
     laying: std::sync::Mutex<()>,
     /// Refusals without a record that the book does not count yet.
     dropped: AtomicU64,
+    /// The group whose orders these are.
+    scope: GroupScope,
 }
 
 impl std::fmt::Debug for Offline {
@@ -113,6 +116,7 @@ impl Offline {
             is_open: AtomicBool::new(false),
             laying: std::sync::Mutex::default(),
             dropped: AtomicU64::new(0),
+            scope: GroupScope::current(),
         });
         offline.lay();
         for StandingOrder { order, left, .. } in offline.standing() {
@@ -159,8 +163,10 @@ impl Offline {
         let bearings = self.bearings(&kept);
         let in_force = || kept.book.held.values().filter(|hold| hold.in_force(&bearings).is_ok());
         self.publisher.lay(in_force().flat_map(|hold| hold.names.iter().cloned()).collect());
-        metrics::gauge!("holdfast_offline_orders").set(in_force().count() as f64);
-        metrics::gauge!("holdfast_offline_events").set(kept.book.events.len() as f64);
+        self.scope.within(|| {
+            metrics::gauge!("holdfast_offline_orders").set(in_force().count() as f64);
+            metrics::gauge!("holdfast_offline_events").set(kept.book.events.len() as f64);
+        });
     }
 
     /// Reads the file as its owner, once. Errors: it cannot be read, and stays as it is.

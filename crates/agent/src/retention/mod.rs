@@ -87,7 +87,7 @@ pub(crate) fn begin(
     let courier = Arc::new(Courier::new(move |ip| policy.check(ip).map_err(|why| why.to_string())));
     let senders = config.audit.streams.iter().map(|stream| Sender {
         stream: stream.clone(),
-        cluster: config.cluster.id.clone(),
+        cluster: config.group_label(),
         courier: courier.clone(),
         clock: clock.clone(),
     });

@@ -6,14 +6,17 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_core::View;
 use holdfast_core::seam::Clock;
+use holdfast_core::{Timestamp, View};
 use holdfast_dns::beside_other_tasks;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
-use super::{drills, objectives, readiness, runs, samples, services, writers};
+use super::{drills, groups, objectives, readiness, runs, samples, services, writers};
 use crate::config::SeriesLimits;
+use crate::facts::AgentFacts;
+use crate::region::facts::RegionFacts;
+use crate::seams::KnownTime;
 
 /// Series that a scrape lacked, by metric.
 pub(super) const SERIES_DROPPED: &str = "holdfast_series_dropped_total";
@@ -25,6 +28,7 @@ pub(crate) struct Exposition {
     /// `None` while the agent does not run.
     view: Option<watch::Receiver<Arc<View>>>,
     clock: Arc<dyn Clock>,
+    region: RegionFacts,
     /// One page is made at a time, however many clients ask.
     turn: Mutex<()>,
 }
@@ -41,8 +45,16 @@ impl Exposition {
             limits: limits.clone(),
             view,
             clock,
+            region: RegionFacts::default(),
             turn: Mutex::new(()),
         })
+    }
+
+    /// The same for an agent that runs, with both its tiers.
+    pub(crate) fn of_agent(facts: &AgentFacts) -> Option<Self> {
+        let (view, clock) = (facts.group().view(), Arc::new(KnownTime(facts.group().clone())));
+        let own = Self::of(&facts.config().metrics, Some(view), clock)?;
+        Some(Self { region: facts.region().clone(), ..own })
     }
 
     /// Makes the page.
@@ -51,16 +63,28 @@ impl Exposition {
             let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
             let view = self.view.as_ref().map(|view| view.borrow().clone());
             let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
-            let services = services::page_of(&view, &self.limits);
-            let now = self.clock.now().max(view.answers.at);
-            let computed = objectives::page_of(&view, now)
-                + &readiness::page_of(&view)
-                + &runs::page_of(&view, now)
-                + &drills::page_of(&view, now)
-                + &super::backups::page_of(&view.backups)
-                + &writers::page_of(&view, now);
-            limited(&(self.handle.render() + &computed), &self.limits) + &services
+            let (mut computed, mut services) = self.pages_of(&view, self.clock.now());
+            if let Some(facts) = self.region.running() {
+                let (group, view) = (facts.group(), facts.group().view().borrow().clone());
+                let more = self.pages_of(&view, group.known_until());
+                computed = groups::joined(&computed, (group.id(), &more.0));
+                services = groups::joined(&services, (group.id(), &more.1));
+            }
+            let recorded = groups::without(self.handle.render(), &self.region.ended());
+            limited(&(recorded + &computed), &self.limits) + &services
         })
+    }
+
+    /// Returns the series that a view gives: those of services apart, which keep their limits themselves.
+    fn pages_of(&self, view: &View, now: Timestamp) -> (String, String) {
+        let now = now.max(view.answers.at);
+        let computed = objectives::page_of(view, now)
+            + &readiness::page_of(view)
+            + &runs::page_of(view, now)
+            + &drills::page_of(view, now)
+            + &super::backups::page_of(&view.backups)
+            + &writers::page_of(view, now);
+        (computed, services::page_of(view, &self.limits))
     }
 }
 
@@ -141,6 +165,7 @@ mod tests {
             limits,
             view: Some(view),
             clock: Arc::new(crate::seams::SystemClock),
+            region: RegionFacts::default(),
             turn: Mutex::new(()),
         };
         let mut page = String::new();

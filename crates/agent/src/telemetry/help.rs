@@ -12,6 +12,7 @@ pub(super) fn describe() {
     for (name, help) in [
         ("holdfast_build_info", "1, with the version of the agent"),
         ("holdfast_ready", "1 while a part of the agent is ready"),
+        (crate::region::facts::INFO, "1, with the region whose group has this number"),
         ("holdfast_quorum_margin", "Voters that the group can lose; -1 without a quorum"),
         ("holdfast_offline_orders", "Offline orders that this agent follows by itself"),
         ("holdfast_offline_events", "Audit events that wait on this agent for the group"),

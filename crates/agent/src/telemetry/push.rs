@@ -15,7 +15,6 @@ use super::{Exposition, otlp};
 use crate::collector::Collector;
 use crate::facts::AgentFacts;
 use crate::http::measure_parts;
-use crate::seams::KnownTime;
 
 const PUSHES: &str = "holdfast_metric_pushes_total";
 
@@ -32,10 +31,9 @@ struct Pusher {
 
 /// Begins to push, if the configuration names a collector.
 pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
-    let (config, views) = (facts.config(), Some(facts.group().view()));
+    let config = facts.config();
     let Some(to) = config.otlp_metrics.clone() else { return };
-    let known = Arc::new(KnownTime(facts.group().clone()));
-    let Some(exposition) = Exposition::of(&config.metrics, views, known) else { return };
+    let Some(exposition) = Exposition::of_agent(facts) else { return };
     describe_counter!(PUSHES, "Attempts to send all metrics to a collector, by result");
     let collector = Collector::new(to, config, &config.probe.policy.for_servers(), clock.clone());
     let pusher = Arc::new(Pusher { facts: facts.clone(), exposition, collector, clock });

@@ -361,11 +361,6 @@ impl Group {
         self.0.link.directory
     }
 
-    /// The storage of the group on this agent.
-    pub fn storage(&self) -> &crate::Storage {
-        &self.0.config.storage
-    }
-
     /// The agent's boot. A later boot compares greater, and none is used twice.
     pub fn boot(&self) -> BootId {
         self.0.boot

@@ -59,6 +59,7 @@ fn meant(base: &Path) -> AgentConfig {
     AgentConfig {
         shared: SharedConfig::default(),
         barrier: None,
+        founding: None,
         node: Node {
             id: AgentId(1),
             name: of("eu-1"),

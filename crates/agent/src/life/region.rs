@@ -1,0 +1,213 @@
+//! The region tier on real disks and sockets: its folder, its API behind the shared port, and the
+//! tasks that reach other servers.
+//!
+//! The global tier alone keeps the certificate, the sealing keys and the listeners. Offline orders
+//! of the region's group live as long as DNS, like those of the global one.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use async_trait::async_trait;
+use holdfast_api::Guests;
+use holdfast_consensus::{GroupScope, Storage};
+use holdfast_core::seam::Clock;
+use holdfast_dns::Publisher;
+use holdfast_seal::Sealer;
+use holdfast_wire::peer::Wire;
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use super::{ApiParts, Inside, api_of, prepare_data_dir, wire};
+use crate::agent::{AgentSeams, RunningAgent};
+use crate::config::AgentConfig;
+use crate::handover::released;
+use crate::offline::Offline;
+use crate::onlooker::Onlooker;
+use crate::region::facts::RegionFacts;
+use crate::region::note::{Note, Stage};
+use crate::region::{FOLDER, RegionHost};
+use crate::renewal::Renewal;
+use crate::run::AgentError;
+use crate::seams::SystemClock;
+
+/// What a process keeps of its region tier from one run to the next. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Lasting {
+    pub(crate) facts: RegionFacts,
+    orders: Arc<Mutex<Option<Orders>>>,
+}
+
+/// The offline orders of the region's group.
+#[derive(Debug)]
+struct Orders {
+    offline: Arc<Offline>,
+    publisher: Publisher,
+    /// Ends the task that ends them in time, once that runs.
+    timer: Option<DropGuard>,
+}
+
+/// Returns the configuration of the region tier that the data directory remembers.
+pub(super) fn remembered(config: &AgentConfig) -> Option<AgentConfig> {
+    let note = Note::read(&Storage::Directory(config.node.data_dir.join("raft"))).ok()??;
+    (note.stage != Stage::Ended).then(|| config.of_region(&note.entry))
+}
+
+/// Has the lane of a region tier that does not run follow the other members.
+pub(super) fn look_on(
+    config: &AgentConfig,
+    seams: (Arc<dyn Wire>, Arc<dyn Clock>),
+    global: &Publisher,
+    why: &str,
+) -> Option<Onlooker> {
+    let (lane, _) = global.lane(config.cluster.group);
+    scope_of(config).within(|| Onlooker::begin(config, seams, &lane, why))
+}
+
+fn scope_of(config: &AgentConfig) -> GroupScope {
+    GroupScope::of_region(config.cluster.group, config.node.region.as_str())
+}
+
+impl Lasting {
+    /// Lays the stored orders of the region's group over its answers, before DNS gives any.
+    pub(crate) fn load(config: &AgentConfig, global: &Publisher) -> Self {
+        let lasting = Self::default();
+        if let Some(config) = remembered(config) {
+            lasting.facts.note(&config, Err("it is starting".into()));
+            lasting.orders(&config, global);
+        }
+        lasting
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Orders>> {
+        self.orders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn orders(&self, config: &AgentConfig, global: &Publisher) -> Arc<Offline> {
+        let load = || {
+            let (publisher, _) = global.lane(config.cluster.group);
+            let offline = Offline::load(config, publisher.clone(), Arc::new(SystemClock));
+            Orders { offline, publisher, timer: None }
+        };
+        self.lock().get_or_insert_with(|| scope_of(config).within(load)).offline.clone()
+    }
+
+    /// Begins to end the orders in time. The caller owns the data directory.
+    pub(crate) fn keep_time(&self) {
+        if let Some(orders) = self.lock().as_mut().filter(|orders| orders.timer.is_none()) {
+            let stop = CancellationToken::new();
+            tokio::spawn(orders.offline.clone().keep_time(stop.clone()));
+            orders.timer = Some(stop.drop_guard());
+        }
+    }
+}
+
+/// The world of the region tier during one run of the global one.
+pub(super) struct Host<'a> {
+    pub(super) global: &'a Inside<'a>,
+    pub(super) tls: Option<Arc<Renewal>>,
+    pub(super) sealer: Sealer,
+    pub(super) guests: Guests,
+    /// Follows the other members while the tier does not run.
+    pub(super) onlooker: tokio::sync::Mutex<Option<Onlooker>>,
+}
+
+impl<'a> Host<'a> {
+    fn inside(&self, config: &AgentConfig) -> Inside<'a> {
+        let global = self.global;
+        let (publisher, answers) = global.publisher.lane(config.cluster.group);
+        Inside {
+            config: config.clone(),
+            publisher,
+            answers,
+            dns: global.dns,
+            keys: global.keys.clone(),
+            transfers: global.transfers.clone(),
+            started_at: global.started_at,
+            offline: global.region.orders(config, &global.publisher),
+            clock: global.clock.clone(),
+            region: Lasting::default(),
+        }
+    }
+
+    pub(super) async fn look_away(&self) {
+        if let Some(onlooker) = self.onlooker.lock().await.take() {
+            onlooker.end().await;
+        }
+    }
+}
+
+/// Lets go of a tier's group when it is no longer served, so that its stores are closed.
+struct Served<'a>(&'a Inside<'a>, &'a AgentConfig);
+
+impl Drop for Served<'_> {
+    fn drop(&mut self) {
+        let Self(global, config) = *self;
+        global.transfers.lead_updates_of(config.cluster.group, None);
+        global.region.facts.note(config, Err("it is starting again".into()));
+    }
+}
+
+#[async_trait]
+impl RegionHost for Host<'_> {
+    async fn seams(&self, config: &AgentConfig) -> Result<AgentSeams, AgentError> {
+        self.look_away().await;
+        prepare_data_dir(config)?;
+        // Without its name in the data directory, the log in it would not outlast a power cut.
+        let path = self.global.config.node.data_dir.clone();
+        let named = File::open(&path).and_then(|folder| folder.sync_all());
+        named.map_err(|source| AgentError::DataDir { path, source })?;
+        Ok(self.inside(config).seams(self.tls.as_deref()))
+    }
+
+    async fn serve(
+        &self,
+        config: &AgentConfig,
+        agent: &RunningAgent,
+        stop: CancellationToken,
+    ) -> Result<(), AgentError> {
+        let (inside, _served) = (self.inside(config), Served(self.global, config));
+        self.global.region.keep_time();
+        let facts = inside.begin_work(agent, self.tls.clone(), &self.sealer);
+        self.global.region.facts.note(config, Ok(facts.clone()));
+        let parts = ApiParts {
+            tls: self.tls.as_deref(),
+            clock: inside.clock.clone(),
+            sealer: self.sealer.clone(),
+            guests: Guests::default(),
+        };
+        let (api, deps) = api_of(agent, &facts, parts, &stop);
+        let (name, id) = (config.node.region.as_str(), config.cluster.group);
+        let served = self.guests.host(name, id, api, deps, stop.cancelled_owned());
+        served.await.map_err(|error| AgentError::Ended(error.to_string()))
+    }
+
+    async fn rests(&self, config: &AgentConfig, why: &str) {
+        self.global.region.facts.note(config, Err(why.to_owned()));
+        let mut onlooker = self.onlooker.lock().await;
+        if onlooker.is_none() {
+            let seams = (wire(self.tls.as_deref()), self.global.clock.clone() as Arc<dyn Clock>);
+            *onlooker = look_on(config, seams, &self.global.publisher, why);
+        }
+    }
+
+    async fn released(&self, config: &AgentConfig) {
+        if let Err(error) = released(&config.node.data_dir).await {
+            tracing::warn!(%error, "the stores are opened again and may be in use");
+        }
+    }
+
+    async fn set_aside(&self, config: &AgentConfig) -> io::Result<()> {
+        self.look_away().await;
+        let (folder, group) = (&config.node.data_dir, config.cluster.group);
+        let aside = format!("{FOLDER}.ended-{}-{}", group.0, self.global.clock.now().0);
+        match fs::rename(folder, folder.with_file_name(aside)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => File::open(&self.global.config.node.data_dir)?.sync_all()?,
+        }
+        if let Some(orders) = self.global.region.lock().take() {
+            orders.publisher.lay(Vec::new());
+        }
+        self.global.region.facts.end(group);
+        Ok(())
+    }
+}
