@@ -134,5 +134,8 @@ fn all_of(settings: &Settings) -> SettingsChange {
         window: Some(settings.window),
         ttl_floor: Some(settings.ttl_floor),
         upgrade_after: settings.upgrade_after,
+        max_removed_percent: Some(settings.max_removed_percent),
+        panic_percent: Some(settings.panic_percent),
+        evacuate_by_others: Some(settings.evacuate_by_others),
     }
 }
