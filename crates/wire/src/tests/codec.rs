@@ -138,6 +138,16 @@ proptest! {
     }
 
     #[test]
+    fn snapshots_hold_the_owners_of_zones(ownership in value::kept_ownership()) {
+        let mut snapshot = State::new(GroupId(1)).snapshot().clone();
+        snapshot.ownership = Arc::new(ownership);
+        prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
+        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        prop_assert_eq!((stored.unlisted, stored.version), (None, 15));
+        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+    }
+
+    #[test]
     fn snapshots_hold_credentials(credentials in value::kept_credentials()) {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         snapshot.credentials = Arc::new(credentials);

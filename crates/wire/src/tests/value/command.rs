@@ -408,6 +408,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             }),
             custody::custody_command().boxed(),
             custody::heritage_command().boxed(),
+            ownership::ownership_command().boxed(),
             attestation::attest().boxed(),
             call::call_command().boxed()
         ],
@@ -450,6 +451,8 @@ pub(in crate::tests) fn outcome() -> impl Strategy<Value = Outcome> {
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Signing { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Frozen { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Run { problem, next_step }),
+        (text(), text())
+            .prop_map(|(problem, next_step)| Rejection::Ownership { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Unsafe { problem, next_step }),
         (text(), text()).prop_map(|(name, zones)| Rejection::OutsideZones { name, zones }),
         (text(), text(), text()).prop_map(|(name, user, next_step)| Rejection::InUse {

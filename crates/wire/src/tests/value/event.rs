@@ -200,7 +200,11 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         backups::backup_event().boxed(),
         retention_event().boxed(),
         attestation::attested().boxed(),
-        prop_oneof![objective_event().boxed(), call::call_event().boxed()],
+        prop_oneof![
+            objective_event().boxed(),
+            call::call_event().boxed(),
+            ownership::ownership_event().boxed()
+        ],
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdrawn)| {
             Event::AlertAcknowledged { key, comment, withdrawn }
         }),
