@@ -243,6 +243,7 @@ impl RunningAgent {
         agent.begin_observing(config, &cast);
         agent.begin_duties(cast, id);
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
+        crate::freshness::begin(&agent.tasks, &agent.group, config, &seams.publisher);
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
         crate::placing::begin(&agent.tasks, &agent.group, config);
         crate::courier::begin(&agent, config);

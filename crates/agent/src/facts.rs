@@ -9,7 +9,7 @@ use holdfast_audit::{AuditCheckpoint, AuditLog, Health};
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_core::Timestamp;
 use holdfast_core::copied::Problem;
-use holdfast_core::decision::Basis;
+use holdfast_core::decision::{Basis, BlockReason};
 use holdfast_core::quorum::Verdict;
 use holdfast_core::time::spelled;
 use holdfast_core::view::{Answers, CopyStatus, ServiceStatus};
@@ -194,7 +194,10 @@ impl AgentFacts {
         let others = [quorum, self.replica_part(), self.audit_part(), self.tasks_part()];
         let halted = self.sources.group.status().borrow().halted.clone();
         let region = self.sources.region.parts(halted.as_deref());
-        dns.into_iter().chain(certificate).chain(others).chain(region).collect()
+        let bound = self.sources.config.dns.stale_after;
+        let fresh =
+            bound.map(|bound| crate::freshness::part(bound, self.sources.answers.is_overdue()));
+        dns.into_iter().chain(fresh).chain(certificate).chain(others).chain(region).collect()
     }
 
     /// What DNS answers from. Errors: why it answers SERVFAIL to every question.
@@ -270,6 +273,17 @@ impl AgentFacts {
         metrics::gauge!("holdfast_services").set(count(|_| true));
         metrics::gauge!("holdfast_services_all_down")
             .set(count(|status| status.selection.basis == Basis::AllDown));
+        metrics::gauge!("holdfast_services_rerouted")
+            .set(count(|status| !status.rerouting.routes.is_empty()));
+        let brakes = view.services.values().filter_map(|status| status.blocked.as_ref());
+        let brakes: Vec<BlockReason> = brakes.map(|blocked| blocked.reason).collect();
+        for reason in BlockReason::ALL {
+            let held = brakes.iter().filter(|brake| **brake == reason).count();
+            metrics::gauge!("holdfast_services_blocked", "reason" => reason.label())
+                .set(held as f64);
+        }
+        metrics::gauge!("holdfast_dns_answers_stale")
+            .set(u8::from(self.sources.answers.is_overdue()));
         let status = self.sources.group.status().borrow().clone();
         metrics::gauge!("holdfast_services_undecidable").set(count(if status.quorum_ok {
             is_undecidable

@@ -29,6 +29,7 @@ mod drills;
 mod effects;
 mod facts;
 mod failovers;
+mod freshness;
 mod gate;
 mod handover;
 mod hooks;

@@ -148,6 +148,7 @@ struct RawDns {
     version: Option<String>,
     hostname: Option<String>,
     threads: Option<usize>,
+    stale_after: Option<String>,
     query_log: Option<RawQueryLog>,
     tls: Option<RawDnsTls>,
     #[serde(default)]
@@ -227,6 +228,15 @@ pub(super) fn socket(key: &str, text: &str) -> Result<SocketAddr, Problem> {
     })
 }
 
+fn stale_after(text: &str) -> Result<Duration, Problem> {
+    let key = "dns.stale_after";
+    let bound = parse_duration(text).map_err(|e| problem(key, e))?;
+    match bound.as_secs() {
+        5..=604_800 => Ok(bound),
+        _ => Err(problem(key, "5s to 7d; a shorter time would mark answers at every election")),
+    }
+}
+
 fn duration(key: &str, text: Option<&String>, default: Duration) -> Result<Duration, Problem> {
     text.map_or(Ok(default), |text| parse_duration(text).map_err(|e| problem(key, e)))
 }
@@ -272,6 +282,7 @@ impl Raw {
                 version: self.dns.version,
                 hostname: self.dns.hostname,
                 threads: self.dns.threads.unwrap_or(1),
+                stale_after: self.dns.stale_after.as_deref().map(stale_after).transpose()?,
                 resolvers: self
                     .dns
                     .propagation

@@ -64,6 +64,7 @@ fn says_what_is_wrong_with_a_value() {
             "[dns]\nquery_log = { file = \"q.jsonl\", one_in = 0 }\n[tls]",
             "logs every query",
         ),
+        ("[tls]", "[dns]\nstale_after = \"1s\"\n[tls]", "5s to 7d"),
         ("[tls]", "[dns]\ncookie_secrets = [\"12\"]\n[tls]", "openssl rand -hex 16"),
         ("[tls]", "[dns]\ncookie_secrets = [\"file:no\"]\n[tls]", "cannot read /etc/holdfast/no"),
         ("[tls]", "[dns]\nrate_limit_exempt = [\"10/8\"]\n[tls]", "192.0.2.0/24"),

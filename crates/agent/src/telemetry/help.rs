@@ -18,6 +18,12 @@ pub(super) fn describe() {
         ("holdfast_offline_events", "Audit events that wait on this agent for the group"),
         ("holdfast_services", "Declared services"),
         ("holdfast_services_all_down", "Services with nothing up"),
+        ("holdfast_services_blocked", "Services whose move a brake holds back"),
+        (
+            "holdfast_services_rerouted",
+            "Services that give the clients of a region other endpoints",
+        ),
+        ("holdfast_dns_answers_stale", "1 while answers are marked as stale, for lack of a quorum"),
         ("holdfast_services_undecidable", "Services whose failure the group could not decide"),
         ("holdfast_zone_copies_failing", "Copied zones that no primary has renewed for long"),
         ("holdfast_certificate_expiry_timestamp_seconds", "End of the agent's certificate"),

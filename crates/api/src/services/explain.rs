@@ -74,6 +74,7 @@ impl ExplainService for Explain {
         if let Some(status) = view.services.get(&id) {
             let times = self.0.deps.facts.group_times();
             reason.children.push(predicted_recovery(status, times, now));
+            reason.children.extend(holdfast_core::explain::by_region(status));
         }
         reason.children.extend(steering(&view, &id, client.as_ref()));
         let index = view.answers.index;

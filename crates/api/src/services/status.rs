@@ -135,6 +135,7 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
         counted: Some(counted(status, orders)),
         placement: status.guidance.placement.as_ref().map(holdfast_wire::Convert::to_proto),
         fault: status.guidance.fault.as_ref().map(holdfast_wire::Convert::to_proto),
+        rerouted: status.rerouting.routes.keys().map(ToString::to_string).collect(),
         ..Default::default()
     }
 }

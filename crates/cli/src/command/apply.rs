@@ -42,6 +42,8 @@ pub(crate) use files::{Values, documents, name_of, sorted};
 const RESILIENCE: u32 = 11;
 /// Logic version that brought exclusive services.
 const EXCLUSIVE: u32 = 13;
+/// Logic version that has `failover.reroute` and `failover.prevent_cross_region`.
+const REGIONAL: u32 = 15;
 
 /// Arguments of `apply`.
 #[derive(Debug, clap::Args)]
@@ -183,6 +185,13 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
                 || service.context.redundancy != Redundancy::default())
     };
     let is_exclusive = |document: &Manifest| matches!(document, Manifest::Service(service) if service.is_exclusive());
+    let is_regional = |document: &Manifest| {
+        matches!(document, Manifest::Service(service)
+            if service.failover.prevent_cross_region || service.failover.reroute.is_some())
+    };
+    if documents.iter().any(is_regional) {
+        return knowing(&client, REGIONAL).await;
+    }
     if documents.iter().any(is_exclusive) {
         return knowing(&client, EXCLUSIVE).await;
     }

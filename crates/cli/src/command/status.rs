@@ -2,10 +2,12 @@
 //!
 //! It answers without a quorum as well: then it shows what the member asked knows, and says so.
 
+mod by_region;
 mod journeys;
 mod labels;
 mod summary;
 
+use holdfast_core::ServiceId;
 use holdfast_core::alert::Matcher;
 use holdfast_core::overrides::with_ticket;
 use holdfast_wire::pb::v1 as pb;
@@ -47,6 +49,12 @@ pub(crate) struct Args {
     /// Show only the services with this label, such as owner=pay, tier=0 or region=eu; may be given again.
     #[arg(long = "match", value_name = "MATCHER", value_parser = labels::matcher)]
     matchers: Vec<Matcher>,
+    /// Show how each region of agents sees each endpoint: up, down, abstains or silent.
+    #[arg(long, conflicts_with = "exit_code")]
+    by_region: bool,
+    /// Show only this service with `--by-region`.
+    #[arg(long, value_name = "SERVICE", requires = "by_region", conflicts_with_all = ["namespace", "matchers"])]
+    service: Option<ServiceId>,
     /// Show the asked agent's own state, which may be old; works without a quorum.
     #[arg(long)]
     stale: bool,
@@ -57,6 +65,9 @@ pub(crate) struct Args {
 
 /// Shows the status.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    if args.by_region {
+        return by_region::run(args, session).await;
+    }
     let mut client = session.client()?;
     let (answer, stale) = fetch(&client, args, false).await?;
     client.renew();
@@ -237,6 +248,7 @@ fn warnings(
         warnings
             .push(format!("stale: this is what {} knows at index {}", answer.node, answer.index));
     }
+    warnings.extend(cluster.and_then(overdue));
     warnings.extend(answer.lockdown.iter().map(super::access::elevation::warning));
     warnings.extend(super::overrides::held::warnings(&answer.node, &answer.offline_orders));
     warnings.extend(cluster.and_then(crate::placement::weakness));
@@ -286,6 +298,13 @@ fn warnings(
         warnings.push("losing one more member stops changes (holdfast cluster status)".to_owned());
     }
     warnings
+}
+
+/// Says that the agent marks its DNS answers as stale, if it does.
+fn overdue(cluster: &pb::GetClusterResponse) -> Option<String> {
+    let node = cluster.node.as_ref()?;
+    let part = node.readiness.iter().find(|part| part.name == "freshness" && !part.ready)?;
+    Some(format!("{}: {}", node.name, part.detail))
 }
 
 /// The endpoints by the states that count; an older agent tells their verdicts alone.
@@ -341,6 +360,7 @@ fn notes(line: &pb::ServiceLine, now: u64) -> String {
         notes.push(words::count(line.overrides as usize, "override"));
     }
     notes.extend(line.placement.iter().map(|placed| format!("placed by plan {}", placed.plan)));
+    notes.extend(line.rerouted.iter().map(|region| format!("region {region} is rerouted")));
     notes.extend(line.fault.iter().map(|fault| format!("fault of drill {}", fault.drill)));
     notes.extend(line.windows.iter().take(MAX_WINDOWS).map(|name| format!("maintenance {name}")));
     if line.windows.len() > MAX_WINDOWS {

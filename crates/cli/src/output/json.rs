@@ -37,6 +37,8 @@ named!(
     DeliverOrderResponse,
     FinalizeUpgradeResponse,
     AuditRecord,
+    RegionSight,
+    Rerouting,
     BackupEntry,
     GetBackupsResponse,
     GetRetentionResponse,

@@ -32,6 +32,10 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
         }
     };
     let mut panels = vec![matrix(visit, id, &facts)];
+    if facts.endpoints.iter().any(|one| one.regions.len() > 1) {
+        let now = CommandLine::of("status").flag("by-region").option("service", id);
+        panels.push(shortened(visit.panel("What each region says now", &now), PAGE_ROWS));
+    }
     panels.extend(Some(alerts::of_service(visit, id)).filter(Panel::has_news));
     panels.push(overview::orders(visit, id));
     panels.push(why(&explain, &facts).half());

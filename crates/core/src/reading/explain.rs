@@ -22,6 +22,7 @@ pub use abstentions::{
 };
 pub use orders::forced_by;
 pub use recovery::predicted_recovery;
+pub use reroutes::by_region;
 pub use steering::steering;
 
 use alloc::format;

@@ -2,6 +2,7 @@
 
 pub(crate) mod aliases;
 pub(crate) mod compiled;
+pub(crate) mod freshness;
 pub(crate) mod history;
 pub(crate) mod lane_files;
 pub(crate) mod leases;

@@ -39,6 +39,7 @@ use self::lanes::Lanes;
 use crate::attempt::attempt;
 use crate::beside::beside_other_tasks;
 use crate::dnssec::{Signatures, Signers, SigningContext, Unsignable};
+use crate::freshness::Freshness;
 use crate::history::History;
 use crate::leases::Leases;
 use crate::metric::{self, Counters, QueryCounters};
@@ -82,6 +83,7 @@ pub struct Published {
     refused: Vec<Unsignable>,
     services: Services,
     leases: Arc<Leases>,
+    freshness: Arc<Freshness>,
     /// The group of the lane.
     group: GroupId,
     /// True if this agent is not in that group.
@@ -144,12 +146,15 @@ impl Published {
         self.joined.as_ref().is_some_and(|it| it.is_partial && it.view_of(name).is_none())
     }
 
-    /// Tells whether the answers of a name in wire form come from a file.
+    /// Tells whether the answers of a name in wire form come from a file, or are no longer fresh.
     pub(crate) fn is_stale(&self, name: &[u8]) -> bool {
-        let from_disk = |view: &Arc<Self>| !view.position.live;
+        let is_old = |view: &Self| !view.position.live || view.freshness.is_over();
         match &self.joined {
-            Some(joined) => joined.is_partial && joined.view_of(name).is_some_and(from_disk),
-            None => !self.position.live,
+            Some(joined) if joined.is_partial || joined.has_overdue() => {
+                joined.view_of(name).is_some_and(|view| is_old(view))
+            }
+            Some(_) => false,
+            None => is_old(self),
         }
     }
 
@@ -237,6 +242,7 @@ struct Shared {
     signing: Option<SigningContext>,
     signatures: Arc<Signatures>,
     leases: Arc<Leases>,
+    freshness: Arc<Freshness>,
 }
 
 /// Makes a publisher and the source that servers read, for an agent without sealing keys.
@@ -289,6 +295,13 @@ impl Publisher {
     /// The read was sent at the uptime `sent` of `clock`, and gave the view at `position`.
     pub fn renew_lease(&self, position: Position, sent: Duration, clock: &Arc<dyn Clock>) {
         self.shared.leases.renew((position, sent), clock);
+    }
+
+    /// Lets the lane's answers count as fresh for this long. Later ones carry EDE 3 (Stale Answer).
+    ///
+    /// Before the first call they stay fresh.
+    pub fn keep_fresh(&self, lasting: Duration) {
+        self.shared.freshness.extend(lasting);
     }
 
     /// Ends the lease of older views, from which threads may still be answering.
@@ -359,6 +372,11 @@ impl AnswersSource {
         self.lanes.is_unsure(name)
     }
 
+    /// Tells whether the time for which the lane's answers counted as fresh is over.
+    pub fn is_overdue(&self) -> bool {
+        self.shared.freshness.is_over()
+    }
+
     /// Publishes answers from disk, unless newer ones are served.
     pub fn restore(&self, answers: Arc<Answers>) -> PublishOutcome {
         self.shared.publish(&self.lanes, answers, Services::default(), false)
@@ -425,6 +443,7 @@ impl Shared {
             signing,
             signatures: Arc::default(),
             leases: Arc::default(),
+            freshness: Arc::default(),
         }
     }
 
@@ -511,6 +530,7 @@ impl Shared {
             refused: Vec::new(),
             services: Services::default(),
             leases: Arc::clone(&self.leases),
+            freshness: Arc::clone(&self.freshness),
             group: self.group,
             is_foreign: self.foreign.load(Ordering::Relaxed),
             joined: None,

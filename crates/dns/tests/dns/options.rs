@@ -128,6 +128,28 @@ fn answers_from_disk_say_so() {
     assert_eq!(sent_options(&mut responder, &asked(SHOP, &[])), vec![], "live");
 }
 
+#[tokio::test(start_paused = true)]
+async fn answers_go_on_for_a_day_without_a_quorum_and_say_that_they_are_stale() {
+    let minute = std::time::Duration::from_secs(60);
+    let (publisher, source) = channel();
+    publisher.publish(Arc::new(view(7)));
+    let mut responder = Responder::new(source, Arc::default(), Arc::default());
+    responder.acquire();
+    let plain = query(SHOP, RecordType::A, None);
+    let first = exchange(&mut responder, &plain, udp()).expect("a reply");
+    publisher.keep_fresh(5 * minute);
+    for minutes in 0..=24 * 60 {
+        let marks = sent_options(&mut responder, &asked(SHOP, &[]));
+        let stale = (minutes >= 5).then(|| (EXTENDED_ERROR, vec![0, 3]));
+        assert_eq!(marks, Vec::from_iter(stale), "after {minutes} minutes");
+        let reply = exchange(&mut responder, &plain, udp()).expect("a reply");
+        assert_eq!((&reply[..4], reply.len()), (&first[..4], first.len()), "the same answer");
+        tokio::time::advance(minute).await;
+    }
+    publisher.keep_fresh(5 * minute);
+    assert_eq!(sent_options(&mut responder, &asked(SHOP, &[])), vec![], "a quorum is back");
+}
+
 #[test]
 fn options_never_make_a_reply_longer_than_the_client_takes() {
     let subnet: &[u8] = &[0, 2, 128, 0, 0x20, 1, 0xd, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];

@@ -189,6 +189,7 @@ fn next_step(part: &str, member: &str) -> String {
         "last-known-good" => {
             format!("make room on the disk of {member}, and do not restart it before: df -h, dmesg")
         }
+        "freshness" => "bring a majority of the voters back: holdfast cluster status".to_owned(),
         "audit" => format!("look at the disk of {member}: df -h, dmesg"),
         _ => format!("look at the log of {member}"),
     }

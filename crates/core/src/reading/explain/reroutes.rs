@@ -1,4 +1,4 @@
-//! Explains the blind spots of regions, and the routes around them, from their stored state.
+//! Explains what each region sees, its blind spots, and the routes around them, from the view.
 
 use alloc::format;
 use alloc::string::String;
@@ -6,8 +6,28 @@ use alloc::vec::Vec;
 
 use super::{Reason, ago, remaining};
 use crate::reroute::{BlindSpot, SpotPhase};
+use crate::sight::{RegionSight, Sight};
 use crate::time::Timestamp;
 use crate::view::ServiceStatus;
+
+/// Says for each endpoint how each region sees it; `None` unless there are several regions.
+pub fn by_region(status: &ServiceStatus) -> Option<Reason> {
+    let rows = status.endpoints.iter().map(|one| (&one.endpoint, status.sights(one)));
+    let rows: Vec<_> = rows.filter(|(_, sights)| sights.len() > 1).collect();
+    let outcome = |is_split: bool| if is_split { "differs" } else { "agrees" };
+    let is_split = |sights: &[RegionSight]| {
+        [Sight::Up, Sight::Down].iter().all(|sight| sights.iter().any(|one| one.sight == *sight))
+    };
+    let lines = rows.iter().map(|(endpoint, sights)| {
+        let said = sights.iter().map(|one| format!("{} {}", one.region, one.sight.label()));
+        let text = format!("{endpoint} is seen from: {}", said.collect::<Vec<_>>().join(", "));
+        let line = Reason::new("sights", outcome(is_split(sights)), text);
+        sights.iter().fold(line, |line, one| line.fact(one.region.as_str(), one.sight.label()))
+    });
+    let differs = rows.iter().any(|(_, sights)| is_split(sights));
+    let all = Reason::new("by_region", outcome(differs), "health by region".into());
+    (!rows.is_empty()).then(|| all.with(lines))
+}
 
 /// Explains each route, each brake that holds one back, and each blind spot.
 pub(super) fn reasons(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {

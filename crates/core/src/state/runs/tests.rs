@@ -137,6 +137,10 @@ impl Site {
 
     /// Reports opinions on the services whose names begin with this text.
     fn see(&mut self, prefix: &str, endpoints: &[&str], state: ObserverState) {
+        self.see_as(AgentId(1), prefix, endpoints, state);
+    }
+
+    fn see_as(&mut self, agent: AgentId, prefix: &str, endpoints: &[&str], state: ObserverState) {
         let mut observations = Vec::new();
         for (id, service) in self.state.data.services.iter() {
             for name in endpoints.iter().filter(|_| id.name().starts_with(prefix)) {
@@ -153,7 +157,7 @@ impl Site {
             }
         }
         let extent = if endpoints == POOLS { Extent::WHOLE } else { Extent::Changes };
-        let (agent, boot, sequence) = (AgentId(1), BootId(1), self.state.index());
+        let (boot, sequence) = (BootId(1), self.state.index());
         let report = Report { agent, boot, sequence, extent, observations };
         self.must(Command::RecordObservations(report));
         self.settle();

@@ -130,6 +130,11 @@ impl Joined {
         }
     }
 
+    /// Tells whether the views of some lane are no longer fresh.
+    pub(super) fn has_overdue(&self) -> bool {
+        self.views.values().any(|view| view.freshness.is_over())
+    }
+
     /// The group whose newest view answers a name in wire form, if one does.
     pub(super) fn group_of(&self, name: &[u8]) -> Option<GroupId> {
         match self.directory.find(name) {

@@ -1,7 +1,7 @@
 //! Runs of many services, in waves.
 
 use super::*;
-use crate::spec::Dependency;
+use crate::spec::{Dependency, SettingsChange};
 
 fn needing(name: &str, needed: &str) -> Service {
     let mut service = declared(name);
@@ -81,6 +81,53 @@ fn a_region_that_is_down_starts_its_plan_once() {
     site.pass(MINUTE);
     site.is(RunState::Succeeded, "");
     assert_eq!((site.state.data.runs.len(), site.run(1).targets.len()), (1, 9));
+}
+
+/// Observers 1 in `us`, 2 in `eu` and 3 in `ap`, and a plan that evacuates `eu` by itself.
+fn watched_by_three(evacuate_by_others: bool) -> Site {
+    let mut site = Site::with((0..5).map(|number| declared(&format!("s{number}"))).collect());
+    for (id, region) in [(AgentId(2), "eu"), (AgentId(3), "ap")] {
+        let (name, region) = (named(&format!("a{id}")), named(region));
+        site.must(Command::AdmitAgent { id, name, region, observer: true });
+        site.see_as(id, "", &POOLS, ObserverState::Up);
+    }
+    let evacuate_by_others = Some(evacuate_by_others);
+    site.must(Command::ChangeSettings(SettingsChange { evacuate_by_others, ..Default::default() }));
+    let steps = json!([{ "type": "drain" }]);
+    site.plan("leave", json!({ "region": "eu", "trigger": "auto", "steps": steps }));
+    site
+}
+
+#[test]
+fn only_most_other_regions_evacuate_a_region_if_the_group_asks_for_that() {
+    use ObserverState::{Down, Unknown, Up};
+    for (by_others, [us, eu, ap], starts) in [
+        (false, [Up, Down, Up], false),
+        (false, [Down, Down, Up], true),
+        (true, [Down, Down, Up], false),
+        (true, [Down, Down, Unknown], false),
+        (true, [Down, Up, Down], true),
+        (true, [Down, Unknown, Down], true),
+    ] {
+        let mut site = watched_by_three(by_others);
+        for (id, state) in [(3, ap), (2, eu), (1, us)] {
+            site.see_as(AgentId(id), "s", &["eu"], state);
+        }
+        site.pass(MINUTE);
+        let case = format!("{by_others}: us {us:?}, eu {eu:?}, ap {ap:?}");
+        assert_eq!(site.state.data.runs.len(), usize::from(starts), "{case}");
+    }
+}
+
+#[test]
+fn an_evacuation_starts_when_the_last_witness_agrees() {
+    let mut site = watched_by_three(true);
+    for id in [1, 2] {
+        site.see_as(AgentId(id), "s", &["eu"], ObserverState::Down);
+    }
+    assert_eq!((site.serves("s0"), site.state.data.runs.len()), ("us".into(), 0));
+    site.see_as(AgentId(3), "s", &["eu"], ObserverState::Down);
+    assert_eq!(site.state.data.runs.len(), 1);
 }
 
 #[test]
