@@ -2,6 +2,7 @@
 //! under a policy that keeps a network where it is, and under one that sends it to what is nearest.
 
 mod nearest;
+mod rerouted;
 
 use std::net::Ipv4Addr;
 use std::path::Path;

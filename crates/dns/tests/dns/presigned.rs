@@ -10,7 +10,7 @@ use holdfast_core::seam::Clock;
 use holdfast_core::signing::{SigningChange, ZoneKey};
 use holdfast_core::spec::{Denial, KeyAlgorithm};
 use holdfast_dns::{
-    AnswersSource, Presigner, Publisher, ReplySettings, Responder, SigningContext, lkg,
+    AnswersSource, Peer, Presigner, Publisher, ReplySettings, Responder, SigningContext, lkg,
     signing_channel,
 };
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
@@ -159,6 +159,40 @@ fn a_failover_makes_no_signature_for_those_who_ask() {
         server.ask("never.heard.of.example.test", 1);
         assert_eq!(server.count("asked") > 0, denial == Denial::Compact);
     }
+}
+
+#[test]
+fn the_route_of_a_region_is_signed_beforehand_and_reaches_nobody_else() {
+    let mut server = PresignedServer::new();
+    let mut group = Group::new(Denial::Nsec3, &zone_key(KeyAlgorithm::Ed25519, 7));
+    group.reroute("198.51.100.0/24");
+    server.publish(&mut group);
+    server.sign();
+    (1..=2).for_each(|agent| group.report(agent, &["e1", "e2"]));
+    group.pass(Duration::from_secs(2));
+    server.publish(&mut group);
+    ask_services(&mut server);
+    let elsewhere = Peer { address: ([203, 0, 113, 9], 40_000).into(), ..udp() };
+    let mut hosts = |service: &str, kind: u16, peer: Peer| {
+        let wire = query(&format!("{service}.example.test"), kind);
+        let mut found = std::collections::BTreeSet::new();
+        for _ in 0..16 {
+            let reply = exchange(&mut server.responder, &wire, peer).expect("an answer");
+            let has = |host: &u8| reply.windows(4).any(|bytes| *bytes == [192, 0, 2, *host]);
+            found.extend((1..=4).filter(has));
+        }
+        Vec::from_iter(found)
+    };
+    // Addresses, and the hints of the HTTPS record; `www` is a CNAME.
+    for (name, kind) in [("shop", 1), ("shop", 65), ("www", 1)] {
+        let both = [udp(), elsewhere].map(|peer| hosts(name, kind, peer));
+        assert_eq!(both, [[3, 4], [1, 2]], "{name} {kind}");
+    }
+    for service in ["any", "one"] {
+        assert_eq!(hosts(service, 1, udp()), [3, 4], "{service}");
+        assert_eq!(hosts(service, 1, elsewhere), [1, 2, 3, 4], "{service}");
+    }
+    assert_eq!(server.count("asked"), 0);
 }
 
 #[test]

@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::id::PoolName;
+use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
 use holdfast_core::overrides::{Order, Scope};
 use holdfast_core::signing::{SigningChange, ZoneKey};
 use holdfast_core::spec::{
-    Address, Check, CheckKind, Denial, Dnssec, Endpoint, FailoverRules, HeartbeatCheck, NameServer,
-    Policy, Pool, Quorum, Record, RecordData, Service, ServiceBinding, ServiceContext, ServiceDns,
-    Soa, Zone,
+    Address, Check, CheckKind, ClientRegion, Denial, Dnssec, Endpoint, FailoverRules,
+    HeartbeatCheck, Match, NameServer, Policy, Pool, Quorum, Record, RecordData, Reroute, Service,
+    ServiceBinding, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
 use holdfast_core::{
-    Actor, CheckName, Command, EndpointName, Entry, GroupId, ServiceId, State, Timestamp, View,
+    Actor, AgentId, BootId, CheckName, Command, EndpointName, Entry, GroupId, ServiceId, State,
+    Timestamp, View,
 };
 
 use crate::fixture::name;
@@ -113,6 +115,50 @@ impl Group {
             group.apply(Command::ApplyService { service, if_revision: None });
         }
         group
+    }
+
+    /// Has agents 1 and 2 in `ap` and agent 3 in `eu` probe the services, which reroute the clients of `ap`.
+    pub(crate) fn reroute(&mut self, clients: &str) {
+        self.apply(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        for (id, region) in [(1, "ap"), (2, "ap"), (3, "eu")] {
+            let name = format!("a{id}").parse().expect("a label");
+            let region = region.parse().expect("a label");
+            self.apply(Command::AdmitAgent { id: AgentId(id), name, region, observer: true });
+        }
+        for status in self.view().services.values() {
+            let mut service = Service::clone(&status.spec);
+            let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+            service.checks[0].kind = CheckKind::Tcp(tcp);
+            let matches = vec![Match::Network(clients.parse().expect("a network"))];
+            let region = "ap".parse().expect("a label");
+            let regions = vec![ClientRegion { region, matches, at: None }];
+            service.failover.reroute = Some(Box::new(Reroute { regions, after: SECOND }));
+            self.apply(Command::ApplyService { service, if_revision: None });
+        }
+        (1..=3).for_each(|agent| self.report(agent, &[]));
+    }
+
+    /// Has an agent see these endpoints down, and all others up.
+    pub(crate) fn report(&mut self, agent: u64, down: &[&str]) {
+        let mut observations = Vec::new();
+        for (id, status) in self.view().services.iter() {
+            for one in &status.endpoints {
+                let (endpoint, check) = (one.endpoint.clone(), one.checks[0].check.clone());
+                let is_down = down.contains(&endpoint.as_str());
+                observations.push(Observation {
+                    target: Target { service: id.clone(), endpoint, check },
+                    fingerprint: one.checks[0].fingerprint,
+                    state: if is_down { ObserverState::Down } else { ObserverState::Up },
+                    failure: None,
+                    latency: Duration::ZERO,
+                    since: Timestamp(0),
+                    abstention: None,
+                });
+            }
+        }
+        let (agent, boot, sequence) = (AgentId(agent), BootId(1), self.state.index());
+        let report = Report { agent, boot, sequence, extent: Extent::WHOLE, observations };
+        self.apply(Command::RecordObservations(report));
     }
 
     fn apply(&mut self, command: Command) {

@@ -102,3 +102,6 @@ impl RecordSet {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
