@@ -60,6 +60,17 @@ impl Lab {
         format!("{}-br", self.name)
     }
 
+    /// The namespace of the bridge, which has no address.
+    pub fn switch(&self) -> Host {
+        Host { namespace: self.bridge(), address: Ipv4Addr::UNSPECIFIED }
+    }
+
+    /// The bridge's port to the host with this address.
+    pub fn port_of(&self, address: Ipv4Addr) -> Result<String> {
+        let place = self.hosts.iter().position(|host| host.address == address);
+        Ok(format!("p{}", place.with_context(|| format!("no host at {address}"))? + 1))
+    }
+
     /// Adds a host.
     pub fn host(&mut self, name: &str, address: Ipv4Addr) -> Result<Host> {
         let (namespace, bridge) = (format!("{}-{name}", self.name), self.bridge());

@@ -24,16 +24,26 @@ pub type Layout = [(&'static str, usize, usize)];
 
 /// Starts the agents of a layout, without region groups. The zone of the tests belongs to the global group.
 pub fn scene(layout: &Layout) -> Result<Scene> {
+    let agents: usize = layout.iter().map(|(_, agents, _)| agents).sum();
+    scene_with(layout, if agents < MANY { BRISK_TIMERS } else { CALM_TIMERS }, |_| Ok(()))
+}
+
+/// The same with these lines of `[raft]`. `before` sees the cluster before any agent runs.
+pub fn scene_with(
+    layout: &Layout,
+    timers: &'static str,
+    before: impl FnOnce(&Cluster) -> Result<()>,
+) -> Result<Scene> {
     let seats = layout
         .iter()
         .flat_map(|&(region, agents, voters)| (0..agents).map(move |one| (region, one < voters)));
     let (regions, votes): (Vec<&'static str>, Vec<bool>) = seats.unzip();
     ensure!(regions.len() <= MOST_AGENTS, "a scene has addresses for {MOST_AGENTS} agents");
     let learners = (0..votes.len()).filter(|&place| !votes[place]).collect();
-    let timers = if regions.len() < MANY { BRISK_TIMERS } else { CALM_TIMERS };
     Scene::around(|lab, dir| {
         let mut cluster = Cluster::prepare(lab, dir, &regions)?;
         cluster.arrange(learners, timers)?;
+        before(&cluster)?;
         cluster.launch(&Build::under_test()?)
     })
 }

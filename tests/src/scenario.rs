@@ -191,7 +191,7 @@ pub fn staged<T>(mut scene: Scene, story: impl FnOnce(&mut Scene) -> Result<T>) 
 }
 
 /// The ends of all agents' logs.
-fn logs(dir: &Path) -> String {
+pub fn logs(dir: &Path) -> String {
     let mut text = String::new();
     for name in (1..).map(|number| format!("a{number}")).take_while(|name| dir.join(name).is_dir())
     {

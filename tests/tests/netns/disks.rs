@@ -110,7 +110,7 @@ fn await_whole_chain_at(cluster: &Cluster, place: usize) -> Result<()> {
 
 /// A small file system over a directory.
 #[derive(Debug)]
-pub(crate) struct SmallDisk(PathBuf);
+pub(crate) struct SmallDisk(pub(crate) PathBuf);
 
 impl SmallDisk {
     /// Moves a directory of an agent, which must not run, onto a file system of so much.

@@ -12,6 +12,7 @@ mod backup_files;
 mod bad_input;
 mod bad_requests;
 mod certificates;
+mod chaos;
 mod clients;
 mod console;
 mod copies;

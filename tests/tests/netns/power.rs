@@ -40,7 +40,7 @@ impl Disk {
         Ok(disk)
     }
 
-    fn mount(&self) -> Result<()> {
+    pub(crate) fn mount(&self) -> Result<()> {
         must(
             "mount",
             ["-o".as_ref(), "loop".as_ref(), self.image.as_os_str(), self.directory.as_os_str()],
@@ -53,13 +53,13 @@ impl Disk {
     }
 
     /// What the disk would have if the power went now.
-    fn copy(&self) -> Result<()> {
+    pub(crate) fn copy(&self) -> Result<()> {
         let words = ["--sparse=always".as_ref(), self.image.as_os_str()];
         must("cp", words.into_iter().chain([self.cut().as_os_str()])).map(drop)
     }
 
     /// Goes on with the last copy; the agent must not run.
-    fn restore(&self) -> Result<()> {
+    pub(crate) fn restore(&self) -> Result<()> {
         must("umount", [&self.directory])?;
         std::fs::rename(self.cut(), &self.image)?;
         self.mount()

@@ -1,0 +1,170 @@
+//! How fast both tiers fail over, with default timers, probes every 5 s, and a delay line between the regions.
+//!
+//! It prints what it measures beside the goals, and fails only if a failover does not happen. The endpoints lie in `eu`. A
+//! time runs from the fault to the first new DNS answer, so it is no shorter than that to the decision.
+
+use std::net::Ipv4Addr;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use hickory_proto::op::Query;
+use hickory_proto::rr::{Name, RData, RecordType};
+use holdfast_check::GLOBAL;
+use holdfast_tests::manifest::{Service, ZONE};
+use holdfast_tests::regions::{self, service_in, zone_of};
+use holdfast_tests::scenario::logs;
+use holdfast_tests::site::HTTP;
+use holdfast_tests::{Scene, dns, poll};
+use tokio::time::Instant;
+
+use super::net::{DelayLine, Drops};
+use super::stage::{FREELY, LIMIT, REGIONS, check_at_rest};
+use super::{let_pass, setting};
+
+const INTERVAL: Duration = Duration::from_secs(5);
+/// Between two rounds of questions.
+const ASK_EVERY: Duration = Duration::from_millis(10);
+/// Each service with its group and its check.
+const SERVICES: [(&str, &str, &str); 3] = [
+    ("region", "eu", "type: http, path: /, interval: 5s"),
+    ("region-timeout-1s", "eu", "type: http, path: /, interval: 5s, timeout: 1s"),
+    ("global", GLOBAL, "type: http, path: /, interval: 5s"),
+];
+
+fn set(scene: &Scene) -> Result<()> {
+    REGIONS.into_iter().try_for_each(|region| scene.form_group(region))?;
+    scene.give_zone("eu")?;
+    let endpoints = [("a", scene.eu.address(), HTTP), ("b", scene.us.address(), HTTP)];
+    for (name, group, check) in SERVICES {
+        let service = Service { name, endpoints: &endpoints, check, failover: FREELY };
+        let text = if group == GLOBAL { service.to_yaml() } else { service_in(group, &service) };
+        scene.cluster.apply(&text)?;
+    }
+    Ok(())
+}
+
+/// Waits until all services are at rest, and then for a random part of an interval.
+fn rest(scene: &Scene) -> Result<()> {
+    for (name, group, _) in SERVICES {
+        poll::until("rest", LIMIT, || check_at_rest(scene, group, name, "a"))?;
+    }
+    let_pass(INTERVAL + INTERVAL.mul_f64(rand::random()));
+    Ok(())
+}
+
+fn answers(server: Ipv4Addr, name: &Name, expected: Ipv4Addr) -> bool {
+    let query = dns::query(Query::query(name.clone(), RecordType::A));
+    let is_it = |data: &RData| matches!(data, RData::A(address) if address.0 == expected);
+    let reply = dns::over_udp((server, 53).into(), query, Duration::from_millis(200));
+    reply.is_ok_and(|reply| reply.answers.iter().any(|record| is_it(&record.data)))
+}
+
+/// For each of these services, the seconds from a fault until one of its group's living agents answers `b`.
+fn time(
+    scene: &Scene,
+    services: &[(&str, &str, &str)],
+    living: &[usize],
+    fault: Instant,
+) -> Result<Vec<f64>> {
+    let mut watched = Vec::new();
+    for &(name, group, _) in services {
+        let (zone, places) = match group {
+            GLOBAL => (ZONE.to_owned(), living.to_vec()),
+            _ => (zone_of(group), scene.places_in(group)),
+        };
+        watched.push((
+            Name::from_ascii(format!("{name}.{zone}."))?,
+            scene.addresses_of(&places),
+            None,
+        ));
+    }
+    let expected = scene.us.address();
+    scene.cluster.client.inside(|| {
+        while watched.iter().any(|(_, _, took)| took.is_none()) {
+            ensure!(fault.elapsed() < LIMIT, "no failover within {LIMIT:?}: {watched:?}");
+            for (name, servers, took) in watched.iter_mut().filter(|(_, _, took)| took.is_none()) {
+                let has_moved = servers.iter().any(|server| answers(*server, name, expected));
+                *took = has_moved.then(|| fault.elapsed().as_secs_f64());
+            }
+            std::thread::park_timeout(ASK_EVERY);
+        }
+        Ok(())
+    })?;
+    Ok(watched.into_iter().filter_map(|(_, _, took)| took).collect())
+}
+
+/// Prints and returns p50 and p99 of one column, by nearest rank.
+fn tell(what: &str, trials: &[Vec<f64>], column: usize, goal: &str) -> [f64; 2] {
+    let mut times: Vec<f64> = trials.iter().map(|trial| trial[column]).collect();
+    times.sort_by(f64::total_cmp);
+    let [p50, p99] = [50, 99].map(|percent| times[(times.len() * percent).div_ceil(100) - 1]);
+    println!("{what:<52} p50 {p50:5.2} s  p99 {p99:5.2} s  (n {}) {goal}", times.len());
+    [p50, p99]
+}
+
+fn lay(scene: &Scene, milliseconds: u64) -> Result<DelayLine> {
+    let sites = [("eu", scene.eu.address()), ("eu", scene.us.address())];
+    let line = DelayLine::lay(scene, Duration::from_millis(milliseconds), &sites)?;
+    println!("round trip between regions: {:.0?}", line.measured);
+    Ok(line)
+}
+
+fn endpoint_fails(scene: &mut Scene, trials: usize) -> Result<()> {
+    let (line, all) = (lay(scene, 150)?, scene.cluster.running());
+    let (mut refused, mut swallowed) = (Vec::new(), Vec::new());
+    for _ in 0..trials {
+        rest(scene)?;
+        let fault = Instant::now();
+        scene.eu.kill()?;
+        refused.push(time(scene, &SERVICES, &all, fault)?);
+        scene.eu.revive()?;
+        rest(scene)?;
+        let (fault, hole) = (Instant::now(), Drops::black_hole(&scene.eu.host)?);
+        swallowed.push(time(scene, &SERVICES, &all, fault)?);
+        hole.lift()?;
+    }
+    for (fault, times, goal) in
+        [("refused", refused, "goal 3 s"), ("black hole", swallowed, "goal 5 s")]
+    {
+        let region = tell(&format!("{fault}: region"), &times, 0, goal);
+        tell(&format!("{fault}: region, with timeout 1s"), &times, 1, goal);
+        let global = tell(&format!("{fault}: global"), &times, 2, "");
+        let [p50, p99] = [global[0] - region[0], global[1] - region[1]];
+        println!("{fault}: global adds {p50:+.2} s to p50 and {p99:+.2} s to p99; goal 0.5 s");
+    }
+    line.lift().map(drop)
+}
+
+/// The agents of `eu` fall silent with the global leader among them, and the endpoint refuses.
+fn region_dies(scene: &mut Scene, trials: usize) -> Result<()> {
+    let line = lay(scene, 100)?;
+    let (dead, living) = (scene.places_in("eu"), scene.places_outside("eu"));
+    let mut times = Vec::new();
+    for _ in 0..trials {
+        if scene.cluster.leader()? != 0 {
+            scene.cluster.cli(&["cluster", "transfer-leader", "a1", "--yes"])?.ok()?;
+        }
+        rest(scene)?;
+        ensure!(scene.cluster.leader()? == 0, "the leader has left eu");
+        let fault = Instant::now();
+        dead.iter().try_for_each(|&place| scene.cluster.pause(place))?;
+        scene.eu.kill()?;
+        times.push(time(scene, &SERVICES[2..], &living, fault)?);
+        dead.iter().try_for_each(|&place| scene.cluster.kill9(place))?;
+        scene.eu.revive()?;
+        scene.cluster.revive()?;
+    }
+    tell("a region dies with the global leader", &times, 0, "goal 5 s");
+    line.lift().map(drop)
+}
+
+/// `HOLDFAST_TRIALS` says how often each fault is measured.
+#[test]
+fn failovers_of_both_tiers_are_timed_long() -> Result<()> {
+    let trials = setting("HOLDFAST_TRIALS")?.unwrap_or(3_usize).max(1);
+    let mut scene = regions::scene_with(&REGIONS.map(|region| (region, 3, 1)), "", |_| Ok(()))?;
+    let told = set(&scene)
+        .and_then(|()| endpoint_fails(&mut scene, trials))
+        .and_then(|()| region_dies(&mut scene, trials));
+    told.map_err(|error| anyhow::anyhow!("{error:#}{}", logs(scene.dir())))
+}
