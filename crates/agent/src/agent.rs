@@ -114,7 +114,7 @@ pub struct RunningAgent {
     pub(crate) switchboard: Arc<Switchboard>,
     /// What it knows of its other tier.
     pub(crate) tiers: Tiers,
-    peers: Peers,
+    pub(crate) peers: Peers,
     /// Zones that primaries told other agents of.
     pub(crate) notices: Arc<Notices>,
     /// Whom it asks whether it is cut off.
@@ -247,6 +247,7 @@ impl RunningAgent {
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
         crate::placing::begin(&agent.tasks, &agent.group, config);
         crate::courier::begin(&agent, config);
+        crate::feed::begin(&agent, config);
         agent.begin_forming(config);
         agent.enter(&config.node.region);
         Ok(agent)

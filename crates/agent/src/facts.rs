@@ -76,6 +76,8 @@ pub(crate) struct Sources {
     pub(crate) certificate: Option<Arc<Renewal>>,
     /// What came of the questions to Prometheus.
     pub(crate) indicators: Indicators,
+    /// What knows the lanes of DNS.
+    pub(crate) waits: Option<crate::feed::Waits>,
     /// Its offline orders and its spool.
     pub(crate) offline: Desk,
     /// The region tier below this one.
@@ -86,6 +88,11 @@ impl AgentFacts {
     /// Facts of these sources.
     pub(crate) fn new(sources: Sources) -> Self {
         Self { sources: Arc::new(sources), checkpoint_problems: Arc::default() }
+    }
+
+    /// What knows the lanes of DNS.
+    pub(crate) fn waits(&self) -> Option<crate::feed::Waits> {
+        self.sources.waits.clone()
     }
 
     /// Where clients of DNS are.

@@ -30,6 +30,7 @@ mod effects;
 mod facts;
 mod failovers;
 mod freshness;
+mod feed;
 mod gate;
 mod handover;
 mod hooks;

@@ -332,6 +332,7 @@ impl Inside<'_> {
             started_at: self.started_at,
             certificate,
             indicators,
+            waits: agent.waits(),
             offline: Desk::open(&self.offline, agent, config),
             region: self.region.facts.clone(),
         });

@@ -335,6 +335,10 @@ pub(crate) fn last_known_good(config: &AgentConfig) -> PathBuf {
 }
 
 impl NodeFacts for AgentFacts {
+    fn answering(&self) -> Option<Arc<dyn holdfast_api::node::Answering>> {
+        Some(Arc::new(self.waits()?))
+    }
+
     fn place(&self, address: IpAddr) -> Option<Place> {
         self.geo().place(address)
     }

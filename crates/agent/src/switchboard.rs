@@ -21,6 +21,7 @@ use holdfast_wire::peer::{
 };
 
 use crate::drills::Drilling;
+use crate::feed::Feed;
 use crate::observatory::Observatory;
 use crate::observe::heartbeats::Heartbeats;
 use crate::observe::hub::Hub;
@@ -58,12 +59,14 @@ pub(crate) struct Switchboard {
     agent: AgentId,
     groups: Groups,
     parts: OnceLock<Parts>,
+    /// The feed, on the global tier.
+    pub(crate) feed: OnceLock<Arc<Feed>>,
 }
 
 impl Switchboard {
     /// Takes Raft's messages at once, the others once [`Switchboard::connect`] was called.
     pub(crate) fn new(cluster: String, agent: AgentId, groups: Groups) -> Self {
-        Self { cluster, agent, groups, parts: OnceLock::new() }
+        Self { cluster, agent, groups, parts: OnceLock::new(), feed: OnceLock::new() }
     }
 
     /// Connects the parts; once.
@@ -76,6 +79,12 @@ impl Switchboard {
     /// Checks that no drill has cut this agent off.
     fn admit(&self, message: &Message) -> Result<(), PeerRefusal> {
         self.parts.get().map_or(Ok(()), |parts| parts.drilling.cut.admit(message))
+    }
+
+    async fn of_feed(&self, sender: &Sender, message: &Message) -> Result<Bytes, PeerRefusal> {
+        self.check(sender, message)?;
+        let starting = || PeerRefusal::new(RefusalReason::StartingUp, "the feed does not run yet");
+        self.feed.get().ok_or_else(starting)?.handle(message).await
     }
 
     fn check(&self, sender: &Sender, message: &Message) -> Result<&Parts, PeerRefusal> {
@@ -123,6 +132,7 @@ impl PeerHandler for Switchboard {
             MessageKind::DrillLease | MessageKind::OwnLookup => {
                 of_drill(&self.check(sender, &message)?.drilling, &message).await
             }
+            MessageKind::Lane | MessageKind::Applied => self.of_feed(sender, &message).await,
             MessageKind::Report => {
                 let parts = self.check(sender, &message)?;
                 let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;

@@ -17,6 +17,7 @@ use holdfast_wire::peer::{Message, PeerHandler, PeerRefusal, Sender, WireError};
 use tokio::sync::watch;
 
 use crate::agent::{AgentSeams, RunningAgent};
+use crate::feed::{Feed, Waits};
 use crate::switchboard::Switchboard;
 use crate::tasks::Tasks;
 
@@ -51,6 +52,7 @@ pub struct GlobalTier {
     pub(crate) storage: Storage,
     /// The region tier, while it runs.
     region: watch::Sender<Option<RegionTier>>,
+    feed: Option<Arc<Feed>>,
 }
 
 /// What one tier knows of the other.
@@ -92,7 +94,19 @@ impl RunningAgent {
             publisher: self.tiers.publisher.clone(),
             storage: self.tiers.storage.clone(),
             region: self.tiers.below.clone(),
+            feed: self.switchboard.feed.get().cloned(),
         }
+    }
+
+    /// Lets the feed take its messages.
+    pub(crate) fn connect_feed(&self, feed: Arc<Feed>) {
+        self.switchboard.feed.get_or_init(|| feed);
+    }
+
+    /// What this tier's API asks the feed, which the global tier runs.
+    pub(crate) fn waits(&self) -> Option<Waits> {
+        let feed = self.global().map_or(self.switchboard.feed.get(), |it| it.feed.as_ref());
+        Some(Waits { feed: feed?.clone(), group: self.group.id() })
     }
 
     /// What takes messages of other agents, for both tiers.

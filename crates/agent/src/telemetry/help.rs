@@ -35,6 +35,8 @@ pub(super) fn describe() {
         (crate::alterations::ALTERED, "1 for a day after the audit store was found altered"),
         (crate::checkpoints::FAILING, "Stores that did not take the last checkpoint"),
         (crate::checkpoints::LAST_WRITTEN, "Time of the last checkpoint that a store has taken"),
+        (crate::feed::LANE_INDEX, "Log index of a region group from which DNS answers"),
+        (crate::feed::LANE_AGE, "Time since DNS was known to have a region group's newest answers"),
         ("holdfast_state_divergent_peers", "Agents whose state differs from this agent's"),
         ("holdfast_audit_spool_batches", "Batches of audit records on their way to the store"),
         ("holdfast_audit_spool_bytes", "Bytes of audit records on their way to the store"),

@@ -1,0 +1,245 @@
+//! The feed: every agent gets the answers of the region groups that it is not in.
+//!
+//! ```text
+//! agents of region eu ══long polls══▶ Lane ─▶ DNS of an agent in us
+//! any other agent ════ if none of them is heard ════╝
+//! ```
+//!
+//! An agent polls up to five agents of each region at once. So it needs no time to find out that
+//! one is dead, or has lost its leader. Its own region's lane is fed only while its own group
+//! does not fill it, such as after it has joined or lost its log. Every agent gives what it has.
+//!
+//! The messages belong to the global group, so only its members are heard. Without a region group
+//! nothing is sent.
+//!
+//! Invariant: a lane is dropped only if the register has had its group, and has it no more. A
+//! view of the global group that is behind drops nothing.
+
+mod applied;
+mod follow;
+mod lane;
+mod snapshots;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_consensus::Group;
+use holdfast_core::regions::RegionGroup;
+use holdfast_core::{AgentId, GroupId, View};
+use holdfast_dns::{AnswersSource, Publisher};
+use holdfast_wire::feed::{AskApplied, AskLane, LaneNews};
+use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason};
+use tokio::sync::{Semaphore, watch};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use self::applied::Waits;
+use self::lane::Lane;
+use crate::agent::RunningAgent;
+use crate::config::AgentConfig;
+use crate::peers::Peers;
+use crate::tiers::RegionTier;
+
+/// The metric of the index that a lane serves.
+pub(crate) const LANE_INDEX: &str = "holdfast_dns_region_view_index";
+/// The metric of the time since a lane was known to be up to date.
+pub(crate) const LANE_AGE: &str = "holdfast_dns_region_view_age_seconds";
+
+/// The most agents of a region that are polled: as many as may vote in it.
+const MOST_SOURCES: usize = 5;
+/// The most requests of other agents that wait here at once.
+const MOST_HELD: usize = 4096;
+/// The time between two looks at the own region's group.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The time without a leader after which an agent is fed its own region's answers.
+const OUT_OF_TOUCH: Duration = Duration::from_secs(3);
+
+/// Gives and takes the answers of region groups.
+#[derive(Debug)]
+pub(crate) struct Feed {
+    cluster: String,
+    /// This agent's name and region.
+    me: (String, String),
+    serves_dns: bool,
+    /// The global group.
+    group: Group,
+    peers: Peers,
+    publisher: Publisher,
+    answers: AnswersSource,
+    home: watch::Receiver<Option<RegionTier>>,
+    lanes: Mutex<BTreeMap<GroupId, Arc<Lane>>>,
+    held: Semaphore,
+    cancel: CancellationToken,
+}
+
+/// Starts the task `feed`, if this is the global tier.
+pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
+    if agent.global().is_some() {
+        return;
+    }
+    let feed = Arc::new(Feed {
+        cluster: config.cluster.id.clone(),
+        me: (config.node.name.to_string(), config.node.region.to_string()),
+        serves_dns: !config.listen.dns.is_empty(),
+        group: agent.group.clone(),
+        peers: agent.peers.clone(),
+        publisher: agent.as_global().publisher,
+        answers: agent.answers.clone(),
+        home: agent.region(),
+        lanes: Mutex::default(),
+        held: Semaphore::new(MOST_HELD),
+        cancel: agent.tasks.cancel_token(),
+    });
+    agent.connect_feed(feed.clone());
+    agent.tasks.supervise("feed", move || feed.clone().run());
+}
+
+/// The tasks that fill lanes, each with the agents that it polls.
+type Followers = BTreeMap<GroupId, (Vec<AgentId>, AbortHandle)>;
+
+impl Feed {
+    /// Keeps a follower running for each lane that needs one.
+    async fn run(self: Arc<Self>) {
+        let (mut tasks, mut followers) = (JoinSet::new(), Followers::new());
+        let mut views = self.group.steady_view();
+        loop {
+            let view = views.borrow_and_update().clone();
+            self.drop_removed(&view);
+            let wanted = view.region_groups.values().filter_map(|entry| self.look_at(entry));
+            self.arrange(wanted.collect(), &mut followers, &mut tasks);
+            let is_idle = view.region_groups.is_empty();
+            tokio::select! {
+                biased;
+                () = self.cancel.cancelled() => break,
+                changed = views.changed() => if changed.is_err() { break },
+                () = tokio::time::sleep(LOOK_EVERY), if !is_idle => {}
+            }
+        }
+        tasks.shutdown().await;
+        self.cancel.cancelled().await;
+    }
+
+    fn arrange(
+        &self,
+        wanted: Vec<(Arc<Lane>, Vec<AgentId>)>,
+        followers: &mut Followers,
+        tasks: &mut JoinSet<()>,
+    ) {
+        followers.retain(|group, (sources, task)| {
+            let is_wanted = wanted.iter().any(|(lane, now)| lane.id == *group && now == sources);
+            if !is_wanted {
+                task.abort();
+            }
+            is_wanted && !task.is_finished()
+        });
+        while tasks.try_join_next().is_some() {}
+        for (lane, sources) in wanted {
+            followers.entry(lane.id).or_insert_with(|| {
+                (sources.clone(), tasks.spawn(follow::follow(lane, self.peers.clone(), sources)))
+            });
+        }
+    }
+
+    /// Measures a group's lane, and returns it with the agents to poll if it has to be fed.
+    fn look_at(&self, entry: &RegionGroup) -> Option<(Arc<Lane>, Vec<AgentId>)> {
+        let lane = self.lane_of(entry);
+        let is_home = entry.region.as_str() == self.me.1;
+        if is_home && self.is_in_touch(entry.id) {
+            lane.note_home();
+        }
+        lane.measure();
+        if is_home && lane.home_within(OUT_OF_TOUCH) {
+            return None;
+        }
+        let status = self.group.status();
+        let status = status.borrow();
+        let there = status.members.iter().filter(|member| member.region == entry.region.as_str());
+        let there = there.map(|member| member.id).filter(|id| !self.peers.is_self(*id));
+        Some((lane, there.take(MOST_SOURCES).collect()))
+    }
+
+    /// Tells whether this agent hears the leader of its region's group, and serves what that decides.
+    fn is_in_touch(&self, group: GroupId) -> bool {
+        let home = self.home.borrow();
+        home.as_ref().filter(|tier| tier.group.id() == group).is_some_and(|tier| {
+            let view = tier.group.view().borrow().clone();
+            let is_member = view.members.contains(&self.peers.me());
+            let status = tier.group.status().borrow().clone();
+            let served = tier.answers.current().map(|served| served.position());
+            let is_live =
+                served.is_some_and(|it| it.live && it.generation == view.answers.generation);
+            is_member && is_live && status.leader.is_some() && status.quorum_ok
+        })
+    }
+
+    fn lanes(&self) -> MutexGuard<'_, BTreeMap<GroupId, Arc<Lane>>> {
+        self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn lane_of(&self, entry: &RegionGroup) -> Arc<Lane> {
+        let make = || {
+            let pair = self.publisher.lane(entry.id);
+            if entry.region.as_str() != self.me.1 {
+                pair.0.mark_foreign();
+            }
+            Arc::new(Lane::new(&self.cluster, entry.region.as_str(), pair))
+        };
+        self.lanes().entry(entry.id).or_insert_with(make).clone()
+    }
+
+    /// The lane of a group in the register, as this agent knows it.
+    fn registered(&self, group: GroupId) -> Option<Arc<Lane>> {
+        let view = self.group.view().borrow().clone();
+        view.ownership.group(group).map(|entry| self.lane_of(entry))
+    }
+
+    fn drop_removed(&self, view: &View) {
+        for group in self.answers.groups().into_iter().filter(|group| is_removed(view, *group)) {
+            tracing::info!(
+                group = group.0,
+                "a region group was removed, and its answers are dropped"
+            );
+            self.publisher.drop_lane(group);
+            if let Some(lane) = self.lanes().remove(&group) {
+                lane.end_measuring();
+            }
+        }
+    }
+
+    /// Answers a message of a member. It may wait for news, until this agent stops.
+    pub(crate) async fn handle(&self, message: &Message) -> Result<Bytes, PeerRefusal> {
+        let refusal = |reason, why: &str| PeerRefusal::new(reason, why);
+        let malformed = |error: holdfast_wire::DecodeError| {
+            refusal(RefusalReason::Malformed, &error.to_string())
+        };
+        let Ok(_place) = self.held.try_acquire() else {
+            return Err(refusal(RefusalReason::Busy, "too many requests wait; ask again"));
+        };
+        let answer = async {
+            if message.kind == MessageKind::Applied {
+                let ask = AskApplied::decode(&message.body).map_err(malformed)?;
+                return Ok(self.applied(ask).await.encode());
+            }
+            let ask = AskLane::decode(&message.body).map_err(malformed)?;
+            let lane = self.registered(ask.group).ok_or("it does not know the group yet");
+            let news = match lane {
+                Ok(lane) => lane.give(ask).await,
+                Err(why) => Err(why),
+            };
+            news.map(LaneNews::encode).map_err(|why| refusal(RefusalReason::StartingUp, why))
+        };
+        let answer = self.cancel.run_until_cancelled(answer).await;
+        let stops = || Err(refusal(RefusalReason::StartingUp, "the agent stops"));
+        answer.unwrap_or_else(stops).map(Bytes::from)
+    }
+}
+
+/// Tells whether the register has had a group, and has it no more. Ids are never used again.
+fn is_removed(view: &View, group: GroupId) -> bool {
+    let ownership = &view.ownership;
+    group.is_regional() && group.0 <= ownership.last_group && ownership.group(group).is_none()
+}
