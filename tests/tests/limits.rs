@@ -311,6 +311,12 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("cli/src/command/ui/facts.rs", "MOST_RECORDS", "")],
     ),
     ("services", &[(APPLY, "service.rs/MAX_SERVICES", "")]),
+    ("bytes of a moving zone with its services", &[("core/src/log/regions.rs", "MOST_BYTES", "")]),
+    (
+        "zones that are frozen in a group at once",
+        &[("core/src/log/regions.rs", "MOST_RELEASES", "")],
+    ),
+    ("apexes that have ever moved", &[("core/src/log/regions.rs", "MOST_OWNERS", "")]),
     ("zones", &[(APPLY, "zone.rs/MAX_ZONES", "")]),
     ("members", &[("core/src/log/membership.rs", "MAX_MEMBERS", "")]),
     ("TSIG keys", &[("core/src/zone/tsig.rs", "MAX_KEYS", "")]),

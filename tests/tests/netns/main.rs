@@ -30,6 +30,7 @@ mod kubernetes;
 mod leaders;
 mod lost_directories;
 mod lost_majority;
+mod moving;
 mod objectives;
 mod observers;
 mod offline;

@@ -100,6 +100,7 @@ impl State {
             return refused(problem, format!("move zone {other}, or choose an apex beside it"));
         }
         self.check_aliases(apex)?;
+        self.check_dependencies(apex)?;
         self.services_within(apex).iter().try_for_each(|id| self.check_service_may_move(id))?;
         let leaving = self.declarations_within(apex);
         for (user, state) in &self.data.resources {
@@ -134,6 +135,28 @@ impl State {
                     record.name, record.data
                 );
                 return refused(problem, "replace it by a CNAME, or by addresses");
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no hard dependency crosses the zone's border: plans order their waves by these.
+    fn check_dependencies(&self, apex: &DnsName) -> Result<(), Rejection> {
+        let leaving = self.services_within(apex);
+        for (id, service) in &self.data.services {
+            let hard = service.spec.context.depends_on.iter().filter(|need| !need.soft);
+            let mut needed = hard.map(|need| &need.service);
+            let crosses = |other: &&ServiceId| {
+                self.data.services.contains_key(other)
+                    && leaving.contains(*other) != leaving.contains(id)
+            };
+            if let Some(other) = needed.find(crosses) {
+                let problem =
+                    format!("service {id} depends on {other}, which would be in another group");
+                return refused(
+                    problem,
+                    "mark it `soft`, or remove it: no plan or alert follows it there",
+                );
             }
         }
         Ok(())

@@ -164,6 +164,21 @@ fn a_zone_stays_while_something_is_tied_to_it() {
 }
 
 #[test]
+fn only_a_soft_dependency_may_cross_the_border() {
+    let mut state = Two::new().global;
+    apply(&mut state, declare_zone(bare("other.test")));
+    for soft in [false, true] {
+        let mut other = Service { id: named("other"), ..service() };
+        other.dns.name = named("shop.other.test");
+        other.context.depends_on.push(crate::spec::Dependency { service: shop(), soft });
+        apply(&mut state, declare(other));
+        for zone in [apex(), named("other.test")] {
+            assert_eq!(state.check_release(&zone, EU).is_ok(), soft, "{zone}");
+        }
+    }
+}
+
+#[test]
 fn a_proof_counts_only_for_its_addressee_and_its_parcel() {
     let mut two = Two::new();
     apply(&mut two.global, release(&apex(), EU));
