@@ -41,6 +41,8 @@ use crate::refusal::Refusal;
 pub const GROUP_METADATA: &str = "holdfast-group";
 /// In a request, the object whose owner is to answer, such as `service/shop`.
 pub const ABOUT_METADATA: &str = "holdfast-about";
+/// In a request, a service that it declares, and that no other group may have.
+const DECLARES_METADATA: &str = "holdfast-declares";
 /// In every answer, the names of the region groups with commas between them, where there are any.
 pub const GROUPS_METADATA: &str = "holdfast-groups";
 
@@ -86,18 +88,23 @@ impl Router {
         Arc::clone(&self.global.view().borrow())
     }
 
-    /// The region group that is to answer; `None` for the global one. Errors: there is no such.
+    /// The region group that is to answer; `None` for the global one. Errors: none can.
     async fn choose(&self, headers: &HeaderMap, due: Due) -> Result<Option<RegionGroup>, Refusal> {
         let text = |name| headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()));
-        match (text(GROUP_METADATA), text(ABOUT_METADATA)) {
-            (Some(name), _) if name == GLOBAL_NAME => Ok(None),
-            (Some(name), _) => self.named(&name, due).await.map(Some),
+        let chosen = match (text(GROUP_METADATA), text(ABOUT_METADATA)) {
+            (Some(name), _) if name == GLOBAL_NAME => None,
+            (Some(name), _) => Some(self.named(&name, due).await?),
             (None, Some(about)) if !headers.contains_key(CALLER_METADATA) => {
                 let owner = self.owner(&about, due).await?;
-                Ok(self.registered(owner))
+                self.registered(owner)
             }
-            (None, _) => Ok(None),
+            (None, _) => None,
+        };
+        if let Some(service) = text(DECLARES_METADATA) {
+            let group = chosen.as_ref().map_or(GroupId::GLOBAL, |group| group.id);
+            self.check_alone(&service, group, due).await?;
         }
+        Ok(chosen)
     }
 
     fn registered(&self, id: GroupId) -> Option<RegionGroup> {

@@ -10,6 +10,8 @@
 //! What [`Client::call`] does not do: wait and go round again. A quorum that is missing is told at once. [`Client::settle`]
 //! does, for changes: as long as it is not known whether one was made, and where the cluster has answered this command before.
 
+mod aim;
+
 use std::error::Error as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -52,6 +54,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Request, Response, Status};
 use tonic_types::StatusExt as _;
 
+use self::aim::Aim;
 use crate::context::{Connection, Security};
 use crate::exit::Exit;
 use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
@@ -117,6 +120,7 @@ pub(crate) struct Client {
     as_of: AsOf,
     /// What is said of each change.
     note: Option<ChangeNote>,
+    aim: Aim,
 }
 
 #[derive(Debug, Clone)]
@@ -220,6 +224,7 @@ impl Client {
             is_limited: false,
             as_of: AsOf::default(),
             note: None,
+            aim: Aim::default(),
         })
     }
 
@@ -237,13 +242,15 @@ impl Client {
 
     /// A client of another member alone, with time of its own: at most `limit`.
     pub(crate) fn only(&self, member: &str, limit: Duration) -> Result<Self, Failure> {
-        Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))
+        let client = Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))?;
+        Ok(Self { aim: self.aim.clone(), ..client })
     }
 
     /// A client of those members alone for which `stays` holds, with time of its own.
     pub(crate) fn among(&self, stays: impl Fn(&str) -> bool) -> Result<Self, Failure> {
         let client = Self::new(self.connection.retain(stays), self.request_id, self.timeout)?;
-        Ok(Self { is_limited: self.is_limited, as_of: self.as_of.clone(), ..client })
+        let (as_of, aim) = (self.as_of.clone(), self.aim.clone());
+        Ok(Self { is_limited: self.is_limited, as_of, aim, ..client })
     }
 
     /// A client over the same connections, with time of its own: for calls that are under way at once.
@@ -261,6 +268,7 @@ impl Client {
             is_limited: self.is_limited,
             as_of: self.as_of.clone(),
             note: self.note.clone(),
+            aim: self.aim.clone(),
         }
     }
 
@@ -353,6 +361,7 @@ impl Client {
         let mut request = Request::new(message);
         let number = self.request_id().parse().expect("a UUID is ASCII");
         request.metadata_mut().insert(REQUEST_HEADER, number);
+        self.address(request.metadata_mut());
         if let Some(note) = &self.note {
             let note = MetadataValue::from_bytes(&note.encode_to_vec());
             request.metadata_mut().insert_bin(NOTE_HEADER, note);
@@ -418,6 +427,7 @@ impl Client {
             let is_final = |said: &&Status| !(passes_over(said) || is_open && is_busy(said));
             if let Some(status) = status.as_ref().filter(is_final) {
                 let failure = Failure::refused(what, status).request(self.request_id);
+                let failure = self.with_other_groups(failure);
                 return Err(failure.tried(passed.tried));
             }
             passed.add(&self.members[place].address, status, (limit, speaks_tls));
@@ -434,9 +444,17 @@ impl Client {
         let member = &self.members[place];
         let limit = self.attempt_limit(left);
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
-        let said = tokio::time::timeout(limit, attempt(member.channel(&self.connection.security)))
-            .await
-            .ok();
+        let channel = member.channel(&self.connection.security);
+        let asking = async {
+            self.check_group(channel.clone()).await?;
+            attempt(channel).await
+        };
+        let said = tokio::time::timeout(limit, asking).await.ok();
+        match &said {
+            Some(Ok(response)) => self.hear(response.metadata()),
+            Some(Err(status)) => self.hear(status.metadata()),
+            None => {}
+        }
         let speaks_tls = match &said {
             Some(Ok(_)) => false,
             Some(Err(status)) => self.needs_tls(&member.address, Some(status)).await,

@@ -14,7 +14,7 @@ use serde::Deserialize;
 
 use crate::failure::Failure;
 use crate::following::Following;
-use crate::options::Options;
+use crate::options::{Options, parse_group};
 use crate::saved;
 
 /// The most members that are asked one after the other.
@@ -30,6 +30,9 @@ pub(crate) struct ContextFile {
     /// Speak without TLS.
     #[serde(default)]
     pub plaintext: bool,
+    /// The group that answers, as `--in` names it.
+    #[serde(default, rename = "in")]
+    pub group: Option<String>,
     /// Paths of the PEM files, relative to this file.
     #[serde(default)]
     pub tls: ContextTls,
@@ -91,6 +94,8 @@ pub(crate) struct Connection {
     pub members: Vec<String>,
     /// How to prove who asks.
     pub security: Security,
+    /// The group that is to answer, if one is named.
+    pub group: Option<String>,
 }
 
 impl ContextFile {
@@ -162,20 +167,25 @@ impl Connection {
         let plaintext = options.plaintext || context.plaintext && !flags_name_files;
         let security = if plaintext { Security::Plaintext } else { mutual(tls, now)? };
         members.iter().try_for_each(|member| check_plaintext(member, &security))?;
-        Ok(Self { members, security })
+        let group = options.in_group.clone().filter(|name| !name.is_empty());
+        let group = group.or(context.group).filter(|name| !name.is_empty());
+        if let Some(name) = &group {
+            parse_group(name).map_err(Failure::usage)?;
+        }
+        Ok(Self { members, security, group })
     }
 
     /// The same, with another member alone.
     pub(crate) fn only(&self, member: &str) -> Result<Self, Failure> {
         check_address(member)?;
         check_plaintext(member, &self.security)?;
-        Ok(Self { members: vec![member.to_owned()], security: self.security.clone() })
+        Ok(Self { members: vec![member.to_owned()], ..self.clone() })
     }
 
     /// The same, with those members alone for which `stays` holds.
     pub(crate) fn retain(&self, stays: impl Fn(&str) -> bool) -> Self {
         let members = self.members.iter().filter(|member| stays(member)).cloned().collect();
-        Self { members, security: self.security.clone() }
+        Self { members, ..self.clone() }
     }
 }
 

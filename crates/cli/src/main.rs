@@ -15,6 +15,7 @@ mod events;
 mod exit;
 mod failure;
 mod following;
+mod groups;
 mod manifest;
 mod number;
 mod options;
@@ -39,11 +40,13 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::error::ContextKind;
-use clap::{CommandFactory as _, Parser as _};
+use clap::{CommandFactory as _, FromArgMatches as _};
 use holdfast_core::pem;
 
 use crate::cli::Cli;
 use crate::exit::Exit;
+use crate::options::Options;
+use crate::session::Session;
 
 /// Many small allocations that one thread makes and another frees: glibc spends a quarter of an agent's time on them.
 #[global_allocator]
@@ -58,8 +61,10 @@ fn threads() -> usize {
 }
 
 fn main() -> ExitCode {
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
+    let parsed = Cli::command().try_get_matches();
+    let parsed = parsed.and_then(|line| Ok((Options::from_arg_matches(&line)?, line)));
+    let (options, line) = match parsed {
+        Ok(parsed) => parsed,
         // The parser's error would quote the key.
         Err(error) if pem::holds_key(&error.to_string()) => {
             output::note(&format!("error: {}", pem::NO_FILE));
@@ -97,8 +102,8 @@ fn main() -> ExitCode {
             return Exit::Error.into();
         }
     };
-    match runtime.block_on(command::run(cli)) {
-        Ok(code) => code,
+    match runtime.block_on(groups::run(&line, Session::new(options), command::run)) {
+        Ok(exit) => exit.into(),
         Err(failure) => {
             if !failure.is_quiet() {
                 output::note(&failure.to_string());

@@ -35,6 +35,9 @@ pub(crate) struct Options {
         value_name = "HOST:PORT"
     )]
     pub endpoint: Vec<String>,
+    /// Group to ask: global, or a region [default: the owner of what the command names; all groups for a list].
+    #[arg(long = "in", global = true, env = "HOLDFAST_IN", value_name = "GROUP", value_parser = parse_group)]
+    pub in_group: Option<String>,
     /// PEM file with the certificate authorities to trust.
     #[arg(long, global = true, env = "HOLDFAST_CA", value_name = "FILE", value_parser = file())]
     pub ca: Option<PathBuf>,
@@ -74,6 +77,14 @@ impl Options {
 /// Takes an empty name as well: an empty variable is an unset one.
 fn file() -> impl TypedValueParser<Value = PathBuf> {
     OsStringValueParser::new().map(PathBuf::from)
+}
+
+/// Takes an empty name as well: an empty variable is an unset one.
+pub(crate) fn parse_group(text: &str) -> Result<String, String> {
+    if text.is_empty() || holdfast_core::RegionName::new(text).is_ok() {
+        return Ok(text.to_owned());
+    }
+    Err(format!("{text:?} is no name of a group; write global, or a region such as eu"))
 }
 
 fn parse_request_id(text: &str) -> Result<RequestId, String> {

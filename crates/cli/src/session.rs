@@ -26,6 +26,8 @@ pub(crate) struct Session {
     pub terminal: bool,
     /// Client whose connections it uses, where many commands run in one process.
     pub shared: Option<Client>,
+    /// The object whose owner is asked, such as `service/shop`.
+    pub about: Option<String>,
 }
 
 impl Session {
@@ -33,7 +35,13 @@ impl Session {
     pub(crate) fn new(options: Options) -> Self {
         let out = Output::standard(options.output);
         let terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
-        Self { options, out, terminal, shared: None }
+        Self { options, out, terminal, shared: None, about: None }
+    }
+
+    /// The same command with a client of one group; what it prints is held back.
+    pub(crate) fn holding(&self, group: Client) -> Self {
+        let (options, out) = (self.options.clone(), self.out.holding(group.as_of().clone()));
+        Self { options, out, terminal: self.terminal, shared: Some(group), about: None }
     }
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
@@ -48,7 +56,7 @@ impl Session {
             }
         };
         let client = if self.options.timeout.is_some() { client.limited() } else { client };
-        Ok(client.with_as_of(self.out.as_of.clone()))
+        Ok(client.about(self.about.clone()).with_as_of(self.out.as_of.clone()))
     }
 
     /// Makes sure that somebody wants this: by `--yes`, or by asking on a terminal. `action` is such as

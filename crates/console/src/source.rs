@@ -29,6 +29,8 @@ pub struct ClusterPulse {
     pub operator: String,
     /// Last index of the log that the asked agent has applied.
     pub index: u64,
+    /// Number that changes with the logs of the region groups.
+    pub regions: u64,
     /// Time on this machine.
     pub now_ms: u64,
     /// Reason why answers may be old; `None` if a quorum confirms them.

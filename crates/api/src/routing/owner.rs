@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use holdfast_core::heritage::Descent;
+use holdfast_core::id::NameError;
 use holdfast_core::regions::RegionGroup;
 use holdfast_core::resource::ResourceKey;
 use holdfast_core::view::Answers;
@@ -25,7 +26,7 @@ use tonic::codegen::http::Response;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
 
-use super::{ABOUT_METADATA, Due, GROUP_METADATA, Router, refused};
+use super::{ABOUT_METADATA, DECLARES_METADATA, Due, GROUP_METADATA, Router, refused};
 use crate::agreement::freshen;
 use crate::refusal::Refusal;
 
@@ -98,6 +99,11 @@ impl Known {
     }
 }
 
+/// What an answer says about the existence of what was asked for.
+fn exists<T>(answer: Result<T, Status>) -> Option<bool> {
+    answer.map_or_else(|status| (status.code() == Code::NotFound).then_some(false), |_| Some(true))
+}
+
 impl Router {
     fn known(&self) -> Known {
         let global = self.view();
@@ -138,6 +144,41 @@ impl Router {
         Ok(holders.first().copied().unwrap_or(GroupId::GLOBAL))
     }
 
+    /// Errors: a service that is new to `group` is in another one.
+    pub(super) async fn check_alone(&self, id: &str, group: GroupId, due: Due) -> Result<(), Refusal> {
+        let unusable = |error: NameError| Refusal::field(DECLARES_METADATA, error.to_string());
+        let object = Object::Service(id.parse().map_err(unusable)?);
+        let other = || {
+            let holders = self.known().holders(&object);
+            holders.first().copied().filter(|_| !holders.contains(&group))
+        };
+        let Some(suspect) = other() else { return Ok(()) };
+        // It may have been deleted a moment ago.
+        let within = SEARCH.min(due.left() / 3);
+        match (self.guests.get(suspect), self.registered(suspect)) {
+            (Some(guest), _) => freshen(&*guest.agreement, within).await,
+            (None, None) => freshen(&*self.global, within).await,
+            (None, Some(foreign)) => {
+                let has = tokio::time::timeout(within, self.has(&foreign, &object, due)).await;
+                if has == Ok(Some(false)) {
+                    return Ok(());
+                }
+            }
+        }
+        let Some(other) = other() else { return Ok(()) };
+        let view = self.view();
+        let (there, here) = (view.ownership.name_of(other), view.ownership.name_of(group));
+        Err(Refusal::new(
+            Code::AlreadyExists,
+            "SERVICE_ELSEWHERE",
+            format!("service {id} is in group {there}, and this would declare another in group {here}"),
+            format!(
+                "choose another id, move its zone with `holdfast zone move`, or delete it first: \
+                 holdfast service delete {id} --in {there}"
+            ),
+        ))
+    }
+
     /// Asks each group in reach whether it has an object, which may be new.
     async fn search(&self, object: &Object, due: Due) -> BTreeSet<GroupId> {
         let (view, within) = (self.view(), SEARCH.min(due.left() / 3));
@@ -162,7 +203,7 @@ impl Router {
             Object::Service(id) => {
                 let asked = pb::GetServiceRequest { service: id.to_string(), ..Default::default() };
                 let mut client = RegistryServiceClient::new(line);
-                Some(client.get_service(self.own_request(group, asked)).await.is_ok())
+                exists(client.get_service(self.own_request(group, asked)).await)
             }
             Object::Order(id) => {
                 let asked = self.own_request(group, pb::ListOverridesRequest::default());
@@ -174,7 +215,7 @@ impl Router {
                 let asked =
                     pb::GetResourceRequest { key: Some(key.to_proto()), ..Default::default() };
                 let mut client = ResourceServiceClient::new(line);
-                Some(client.get_resource(self.own_request(group, asked)).await.is_ok())
+                exists(client.get_resource(self.own_request(group, asked)).await)
             }
             Object::Resource(_) | Object::Name(_) => None,
         }

@@ -67,7 +67,7 @@ async fn ask_within(
     members: Vec<String>,
     timeout: Duration,
 ) -> Result<Answer<pb::GetStatusResponse>, Failure> {
-    let connection = Connection { members, security: Security::Plaintext };
+    let connection = Connection { members, security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), timeout).expect("usable");
     let message = pb::GetStatusRequest::default();
     client
@@ -146,7 +146,7 @@ async fn a_frozen_member_holds_no_command_up() {
 #[tokio::test]
 async fn a_member_that_failed_later_is_passed_over_and_none_is_waited_for_beyond_patience() {
     let members = vec![serve(Fixed(Ok("a1"))).await, serve(Fixed(Ok("a2"))).await];
-    let connection = Connection { members, security: Security::Plaintext };
+    let connection = Connection { members, security: Security::Plaintext, group: None };
     let minute = Duration::from_secs(60);
     let mut client = Client::new(connection, RequestId(7), minute).expect("usable");
     for expected in ["a1", "a2", "a1"] {
@@ -217,7 +217,7 @@ impl Member for Busy {
 
 /// Asks these members until the outcome is known or the time is over.
 async fn settle(members: Vec<String>, timeout: Duration) -> Result<(), Failure> {
-    let connection = Connection { members, security: Security::Plaintext };
+    let connection = Connection { members, security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), timeout).expect("usable").apart();
     let asked = client.settle("apply shop", async |channel| {
         status(channel).get_status(client.request(pb::GetStatusRequest::default())).await
@@ -270,7 +270,7 @@ fn a_lost_connection_leaves_open_what_a_reason_and_a_refused_one_do_not() {
 
 #[tokio::test]
 async fn a_cluster_that_never_answered_is_not_waited_for() {
-    let connection = Connection { members: vec![nobody().await], security: Security::Plaintext };
+    let connection = Connection { members: vec![nobody().await], security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), Duration::from_secs(60)).expect("usable");
     let asked = client.settle("apply shop", async |channel| {
         status(channel).get_status(client.request(pb::GetStatusRequest::default())).await
@@ -287,7 +287,7 @@ fn dates_of_http_are_read() {
 
 #[test]
 fn parts_of_a_request_have_numbers_of_their_own() {
-    let connection = Connection { members: vec![], security: Security::Plaintext };
+    let connection = Connection { members: vec![], security: Security::Plaintext, group: None };
     let client =
         Client::new(connection, RequestId(u128::MAX), Duration::from_secs(1)).expect("usable");
     assert_eq!(client.request_id_of_part(0), client.request_id());

@@ -9,6 +9,7 @@
 //! `--request-id` and the same files does nothing twice. How many are sent at once says [`batch`].
 
 mod account;
+mod aim;
 mod batch;
 mod bindings;
 mod doubts;
@@ -19,7 +20,6 @@ mod send;
 
 use std::path::PathBuf;
 
-use holdfast_core::revision::DeclarationKey;
 use holdfast_core::spec::{RecoveryObjectives, Redundancy, Zone};
 use holdfast_wire::pb::v1 as pb;
 
@@ -33,7 +33,9 @@ use crate::survey::knowing;
 use crate::words;
 
 use batch::Sent;
+use prune::Surplus;
 
+pub(crate) use aim::client_for;
 pub(crate) use bindings::{Outdone, outdone};
 pub(crate) use doubts::{MAX_ASKED, missing_key, too_slow, without_target};
 pub(crate) use files::{Values, documents, name_of, sorted};
@@ -142,7 +144,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             files::check_folders(&args.file)?;
             prune::surplus(&client, &args.owner, &documents, args.prune_any).await?
         }
-        false => Vec::new(),
+        false => Surplus::default(),
     };
     let condition = (args.if_revision, validate_only);
     let Came { mut applied, deleted, stopped } =
@@ -217,17 +219,17 @@ fn note_of(args: &Args, client: &Client) -> pb::ChangeNote {
 async fn carry_out(
     client: &Client,
     documents: &[Manifest],
-    surplus: &[DeclarationKey],
+    surplus: &Surplus,
     condition: Condition,
 ) -> Came {
     let (_, validate_only) = condition;
     let sent = send::all(client, documents, condition).await;
     let is_refused = sent.iter().flatten().any(Result::is_err);
     let deletions: Vec<Sent<()>> = match is_refused || validate_only {
-        true => surplus.iter().map(|_| None).collect(),
+        true => surplus.keys.iter().map(|_| None).collect(),
         false => prune::delete(client, surplus).await,
     };
-    let ends = account::of((documents, &sent), (surplus, &deletions));
+    let ends = account::of((documents, &sent), (&surplus.keys, &deletions));
     let mut came = Came::default();
     for outcome in sent.into_iter().flatten() {
         match outcome {
@@ -235,7 +237,7 @@ async fn carry_out(
             Err(failure) => drop(came.stopped.get_or_insert(failure)),
         }
     }
-    for (key, outcome) in surplus.iter().zip(deletions) {
+    for (key, outcome) in surplus.keys.iter().zip(deletions) {
         match outcome {
             Some(Err(failure)) => drop(came.stopped.get_or_insert(failure)),
             None if is_refused || !validate_only => {}
@@ -253,6 +255,7 @@ pub(crate) async fn declare(
     note: &history::Note,
     session: &Session,
 ) -> Outcome {
+    let client = &client_for(client, document, &[]);
     let mut applied = [send::one(client, document, 0, (None, false)).await?];
     let documents = std::slice::from_ref(document);
     bindings::judge(client, documents, &mut applied).await;
@@ -264,7 +267,7 @@ pub(crate) async fn declare(
 
 /// Whether the cluster would change anything if this were declared. Errors: it would refuse it, or no member answers.
 pub(crate) async fn would_change(client: &Client, document: &Manifest) -> Result<bool, Failure> {
-    Ok(send::one(&client.apart(), document, 0, (None, true)).await?.changed)
+    Ok(send::one(&client_for(client, document, &[]), document, 0, (None, true)).await?.changed)
 }
 
 /// Declares one zone and says what came of it. `client` sends `note` with the change.
@@ -275,6 +278,7 @@ pub(crate) async fn declare_zone(
     session: &Session,
 ) -> Outcome {
     let (_, validate_only) = condition;
+    let client = &client.apart().about(Some(format!("name/{}", zone.name)));
     let applied = send::zone(client, zone, 0, condition).await?;
     let waits = applied.changed && !validate_only;
     let trial = if waits { Trial::of(client, note).await } else { None };

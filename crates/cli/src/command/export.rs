@@ -2,7 +2,10 @@
 //!
 //! They are documents in YAML, or with `-o json` a list in JSON.
 
+use std::collections::BTreeSet;
+
 use holdfast_core::Timestamp;
+use holdfast_core::heritage::Descent;
 use holdfast_core::spec::{Service, Zone};
 use holdfast_wire::Convert;
 use holdfast_wire::pb::v1 as pb;
@@ -13,8 +16,9 @@ use crate::command::events::moment;
 use crate::command::{apply, history, resources, service, zone};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::groups::{in_all, unanswered};
 use crate::manifest::{self, Format, Manifest, ManifestError};
-use crate::output::Format as Form;
+use crate::output::{Format as Form, note};
 use crate::session::{Outcome, Session};
 
 /// Arguments of `export`.
@@ -39,11 +43,57 @@ pub(crate) enum Language {
     Json,
 }
 
-/// Prints the manifests.
+/// What one group has declared, and the names of what it does not keep any more.
+type Declared = (Vec<Manifest>, Vec<String>);
+
+/// Prints the manifests of all groups. Errors: some are missing, after the others are printed.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let mut client = session.client()?;
+    let client = session.client()?;
+    let mut parts = in_all(&client, async |group: Client| declared(args, group).await).await;
+    let (_, first) = parts.remove(0);
+    let (mut manifests, mut forgotten) = first?;
+    let (is_joined, mut silent) = (!parts.is_empty(), Vec::new());
+    let global: BTreeSet<_> = manifests.iter().map(apply::name_of).collect();
+    for (group, part) in parts {
+        match part {
+            Ok((more, gone)) => {
+                manifests.extend(more.into_iter().filter(|one| is_own(one, &group, &global)));
+                forgotten.extend(gone);
+            }
+            Err(failure) => silent.push(unanswered(&group, &failure)),
+        }
+    }
+    if is_joined || args.at.is_some() {
+        manifests = apply::sorted(manifests);
+    }
+    let printed = print_all(session, &manifests)?;
+    if !silent.is_empty() {
+        let message = format!("the export is not whole: {}", silent.join("; "));
+        return Err(Failure::new(Exit::Unavailable, message).next("holdfast status"));
+    }
+    if forgotten.is_empty() {
+        return Ok(printed);
+    }
+    let message = format!("not kept any more, and missing in the export: {}", forgotten.join(", "));
+    Err(Failure::error(message).next("look for them in a backup, or in your repository"))
+}
+
+/// Whether a region group has declared this itself. Says so where `apply` would not bring it back there.
+fn is_own(document: &Manifest, group: &str, global: &BTreeSet<(&str, String)>) -> bool {
+    let Manifest::Resource(resource) = document else { return true };
+    match Descent::of(resource.spec.kind()) {
+        Descent::Own => true,
+        Descent::Shared if !global.contains(&apply::name_of(document)) => {
+            note(&format!("! {} is of group {group} alone: apply it with --in {group}", resource.key()));
+            true
+        }
+        Descent::Shared | Descent::Global => false,
+    }
+}
+
+async fn declared(args: &Args, mut client: Client) -> Result<Declared, Failure> {
     if let Some(at) = args.at {
-        return export_at(&client, at, session).await;
+        return history::declared_at(&client, at.0).await;
     }
     let mut manifests = Vec::new();
     if args.namespace.is_none() {
@@ -62,18 +112,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             manifests.push(Manifest::Resource(resources::resource(&entry)?));
         }
     }
-    print_all(session, &manifests)
-}
-
-/// Prints what was declared at a time. Errors: some of it is not kept any more.
-async fn export_at(client: &Client, at: Timestamp, session: &Session) -> Outcome {
-    let (manifests, forgotten) = history::declared_at(client, at.0).await?;
-    let printed = print_all(session, &apply::sorted(manifests))?;
-    if forgotten.is_empty() {
-        return Ok(printed);
-    }
-    let message = format!("not kept any more, and missing in the export: {}", forgotten.join(", "));
-    Err(Failure::error(message).next("look for them in a backup, or in your repository"))
+    Ok((manifests, Vec::new()))
 }
 
 pub(crate) fn print_all(session: &Session, manifests: &[Manifest]) -> Outcome {

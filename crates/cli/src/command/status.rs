@@ -27,6 +27,8 @@ use crate::words;
 pub(crate) use self::labels::details;
 pub(crate) use self::summary::summary;
 
+/// Why there is nothing to show for some matchers.
+pub(crate) const NO_MATCH: &str = "no service matches";
 /// What observers cannot judge is told on so many lines.
 const MAX_ABSTENTIONS: usize = 5;
 /// Most pauses of regions and services that are told.
@@ -84,7 +86,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let pending = history::pending(&client, pb::Consistency::Stale).await;
     let pending = pending.map(|answer| answer.value).unwrap_or_default();
     if answer.services.is_empty() && !args.matchers.is_empty() {
-        return Err(Failure::error("no service matches").next("holdfast service owners"));
+        return Err(Failure::error(NO_MATCH).next("holdfast service owners"));
     }
     let page = page(&answer, cluster.as_ref(), Seen { now, stale });
     let off = safety::switches_off(&client).await.into_iter();

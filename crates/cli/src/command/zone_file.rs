@@ -93,7 +93,7 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
 /// Says line by line what a file has otherwise than the zone.
 pub(crate) async fn diff(args: &DiffArgs, session: &Session) -> Outcome {
     let zone = read_and_note(&args.file, args.zone.as_ref())?;
-    let client = session.client()?;
+    let client = session.client()?.about(Some(format!("name/{}", zone.name)));
     let lines = match existing(zone::get(&client, zone.name.as_str(), false).await)? {
         Some(stored) => {
             let next = next_serial(stored.serial, zone.soa.serial);

@@ -107,6 +107,7 @@ async fn serve_console(cluster: &Cluster, options: &Options) -> Result<Console> 
         cert: None,
         key: None,
         plaintext: false,
+        in_group: None,
         ..options.clone()
     };
     Ok(Console::start(&options, &ui::Args::default()).await?)

@@ -4,6 +4,7 @@
 //! complete; the table is what people need of it, and `wide` shows the rest. Colour appears on a terminal only.
 
 mod capture;
+mod joined;
 pub(crate) mod json;
 mod shown;
 mod table;
@@ -15,6 +16,7 @@ use std::sync::{Arc, OnceLock};
 use serde_json::Value;
 
 pub(crate) use capture::captured;
+pub(crate) use joined::GroupPart;
 pub(crate) use shown::{SECRET, fact, shown, turns};
 pub(crate) use table::{Cell, Column, Table, Tone};
 pub(crate) use tree::tree;
@@ -46,7 +48,7 @@ impl Format {
 }
 
 /// A part of a page as people see it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 enum Block {
     Text(String),
     Warning(String),
@@ -65,16 +67,18 @@ struct Screen {
 }
 
 /// What a command has to show.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Page {
     data: Value,
     blocks: Vec<Block>,
+    /// What csv prints of a page of several groups.
+    rows: Option<Table>,
 }
 
 impl Page {
     /// A page with this data for programs, and nothing for people yet.
     pub(crate) fn new(data: Value) -> Self {
-        Self { data, blocks: Vec::new() }
+        Self { data, blocks: Vec::new(), rows: None }
     }
 
     /// A page with one line for people.
@@ -146,11 +150,15 @@ impl Page {
         lines
     }
 
-    fn csv(&self) -> Result<String, Failure> {
-        let table = self.blocks.iter().find_map(|block| match block {
+    fn first_table(&self) -> Option<&Table> {
+        self.blocks.iter().find_map(|block| match block {
             Block::Table(table) | Block::Rows(table) => Some(table),
             Block::Text(_) | Block::Warning(_) => None,
-        });
+        })
+    }
+
+    fn csv(&self) -> Result<String, Failure> {
+        let table = self.rows.as_ref().or_else(|| self.first_table());
         table.map(Table::csv).ok_or_else(|| {
             Failure::usage("this command has no rows to print as csv").next("use -o json")
         })
@@ -196,6 +204,8 @@ pub(crate) struct Output {
     screen: Screen,
     /// Told with the data.
     pub as_of: AsOf,
+    /// Takes its pages, where they are not printed at once.
+    held: Option<joined::Held>,
 }
 
 impl Output {
@@ -204,12 +214,12 @@ impl Output {
         let wanted = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let terminal = io::stdout().is_terminal();
         let screen = Screen { colour: wanted && terminal, terminal };
-        Self { format, screen, as_of: AsOf::default() }
+        Self { format, screen, as_of: AsOf::default(), held: None }
     }
 
     /// Prints a page.
     pub(crate) fn page(&self, page: &Page) -> Result<(), Failure> {
-        if capture::keep_page(page) {
+        if self.hold(page) || capture::keep_page(page) {
             return Ok(());
         }
         let text = match (self.as_of.get(), &page.data) {
@@ -218,7 +228,7 @@ impl Output {
             {
                 let mut data = data.clone();
                 data.insert("as_of".to_owned(), as_of.clone());
-                Page { data: data.into(), blocks: Vec::new() }.render(self.format, false)
+                Page::new(data.into()).render(self.format, false)
             }
             _ => page.render_for(self.format, self.screen),
         };

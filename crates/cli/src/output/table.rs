@@ -116,7 +116,7 @@ impl Column {
 }
 
 /// Rows under titles.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Table {
     columns: Vec<Column>,
     rows: Vec<Vec<Cell>>,
@@ -133,6 +133,18 @@ impl Table {
         let cells: Vec<Cell> = cells.into_iter().collect();
         debug_assert_eq!(cells.len(), self.columns.len(), "a cell for each column");
         self.rows.push(cells);
+    }
+
+    /// The rows of equal tables of several groups, with the group in a last column.
+    pub(super) fn of_groups(tables: Vec<(String, Self)>) -> Option<Self> {
+        let columns = tables.first()?.1.columns.iter().cloned();
+        let mut all = Self::new(columns.chain([Column::new("IN")]));
+        for (group, table) in tables {
+            let rows = table.rows.into_iter().filter(|row| row.len() + 1 == all.columns.len());
+            let rows: Vec<Vec<Cell>> = rows.map(|row| [row, vec![Cell::new(&group)]].concat()).collect();
+            all.rows.extend(rows);
+        }
+        Some(all)
     }
 
     /// Whether there are no rows.

@@ -2,8 +2,10 @@
 //!
 //! A set has the name that `--owner` gives. What others declared is never touched. An empty folder, or a wrong one, would delete
 //! everything, so a run that would delete much is refused unless it is told to.
+//!
+//! A set may lie in several groups. Each is asked, and nothing is sent unless all answer.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_core::resource::ResourceKind;
 use holdfast_core::revision::DeclarationKey;
@@ -14,10 +16,20 @@ use super::batch::Sent;
 use crate::client::{Client, resources};
 use crate::command::{resources as declared, service, zone};
 use crate::failure::Failure;
+use crate::groups::{in_all, unanswered};
 use crate::manifest::Manifest;
 
 /// Of a set, one part in so many may go without a word.
 const MOST_PART: usize = 5;
+
+/// What a run deletes.
+#[derive(Debug, Default)]
+pub(super) struct Surplus {
+    /// In the order in which they are deleted.
+    pub keys: Vec<DeclarationKey>,
+    /// The groups in which each declaration of the set is.
+    groups: BTreeMap<String, Vec<String>>,
+}
 
 /// What the set has beside these documents, in the order in which it is deleted. Errors: it is too much.
 pub(super) async fn surplus(
@@ -25,15 +37,31 @@ pub(super) async fn surplus(
     owner: &str,
     documents: &[Manifest],
     however_many: bool,
-) -> Result<Vec<DeclarationKey>, Failure> {
+) -> Result<Surplus, Failure> {
     let message = pb::ListOwnedRequest { owner: owner.to_owned(), ..Default::default() };
-    let answer = client.call(format!("list what belongs to {owner}"), async |channel| {
-        resources(channel).list_owned(client.request(message.clone())).await
-    });
-    let owned = answer.await?.value.names;
+    let list = async |group: Client| {
+        let answer = group.call(format!("list what belongs to {owner}"), async |channel| {
+            resources(channel).list_owned(group.request(message.clone())).await
+        });
+        answer.await.map(|answer| answer.value.names)
+    };
+    let (mut owned, mut groups) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
+    for (place, (group, names)) in in_all(client, list).await.into_iter().enumerate() {
+        let names = names.map_err(|failure| match place {
+            0 => failure,
+            _ => Failure::new(failure.exit(), format!("cannot prune: {}", unanswered(&group, &failure)))
+                .next("apply without --prune, or prune each group that answers with --in GROUP"),
+        })?;
+        for name in names {
+            if !groups.contains_key(&name) {
+                owned.push(name.clone());
+            }
+            groups.entry(name).or_default().push(group.clone());
+        }
+    }
     let declared: BTreeSet<String> = documents.iter().map(|one| key_of(one).to_string()).collect();
     let surplus = select(&owned, &declared, however_many);
-    surplus.map_err(|(gone, all)| {
+    surplus.map(|keys| Surplus { keys, groups }).map_err(|(gone, all)| {
         let message = format!(
             "{gone} of the {all} declarations that belong to {owner} are not in these files, and would be deleted"
         );
@@ -64,7 +92,7 @@ fn select(
     Ok(keys)
 }
 
-fn key_of(document: &Manifest) -> DeclarationKey {
+pub(super) fn key_of(document: &Manifest) -> DeclarationKey {
     match document {
         Manifest::Zone(zone) => DeclarationKey::Zone(zone.name.clone()),
         Manifest::Service(service) => DeclarationKey::Service(service.id.clone()),
@@ -73,12 +101,13 @@ fn key_of(document: &Manifest) -> DeclarationKey {
 }
 
 /// Deletes one after the other, until one is not deleted. A plan in use is tried again after the other plans.
-pub(super) async fn delete(client: &Client, keys: &[DeclarationKey]) -> Vec<Sent<()>> {
+pub(super) async fn delete(client: &Client, surplus: &Surplus) -> Vec<Sent<()>> {
+    let keys = &surplus.keys;
     let is_plan = |place: usize| matches!(&keys[place], DeclarationKey::Resource(key) if key.kind == ResourceKind::Plan);
     let mut came: Vec<Sent<()>> = keys.iter().map(|_| None).collect();
     let mut places: VecDeque<usize> = (0..keys.len()).collect();
     while let Some(place) = places.pop_front() {
-        let outcome = delete_one(&client.apart(), &keys[place]).await;
+        let outcome = delete_in_groups(client, surplus, &keys[place]).await;
         let is_in_use = outcome.as_ref().is_err_and(|failure| failure.reason() == Some("IN_USE"));
         if is_in_use && is_plan(place) && came[place].is_none() {
             let plans = places.iter().take_while(|next| is_plan(**next)).count();
@@ -89,6 +118,13 @@ pub(super) async fn delete(client: &Client, keys: &[DeclarationKey]) -> Vec<Sent
         came[place] = Some(outcome);
     }
     came
+}
+
+async fn delete_in_groups(client: &Client, surplus: &Surplus, key: &DeclarationKey) -> Result<(), Failure> {
+    for group in surplus.groups.get(&key.to_string()).into_iter().flatten() {
+        delete_one(&client.in_group(group), key).await?;
+    }
+    Ok(())
 }
 
 async fn delete_one(client: &Client, key: &DeclarationKey) -> Result<(), Failure> {

@@ -13,7 +13,7 @@ use prost::Message as _;
 use super::batch::{self, Sent};
 use super::doubts::{self, Floor};
 use super::files::rank;
-use super::{Applied, Condition};
+use super::{Applied, Condition, client_for};
 use crate::client::{Client, registry, resources};
 use crate::failure::Failure;
 use crate::manifest::Manifest;
@@ -31,7 +31,7 @@ pub(super) async fn all(
 ) -> Vec<Sent<Applied>> {
     let send = async |document: &Manifest, part| {
         // Each has the whole time for itself.
-        one(&client.apart(), document, part, condition).await
+        one(&client_for(client, document, documents), document, part, condition).await
     };
     let mut sent: Vec<Sent<Applied>> = Vec::with_capacity(documents.len());
     for kind in documents.chunk_by(|one, next| rank(one) == rank(next)) {
@@ -55,7 +55,8 @@ async fn judge_targets(client: &Client, documents: &[Manifest], sent: &mut [Sent
         if let (Manifest::Zone(zone), Some(Ok(applied))) = (document, sent)
             && applied.changed
         {
-            let told = doubts::without_target(client, zone, &services, &mut left).await;
+            let owner = client_for(client, document, &[]);
+            let told = doubts::without_target(&owner, zone, &services, &mut left).await;
             applied.warnings.extend(told);
         }
     }

@@ -12,6 +12,7 @@ use super::{Note, pending};
 use crate::client::Client;
 use crate::clock;
 use crate::failure::Failure;
+use crate::groups::in_all;
 use crate::output::Page;
 use crate::words;
 
@@ -33,11 +34,13 @@ impl Trial {
         let within = note.confirm_within?;
         let (id, mut client) = (client.request_id(), client.apart());
         client.hurry(PATIENCE);
-        let left = match pending(&client, pb::Consistency::Linearizable).await {
+        let look = async |group: Client| pending(&group, pb::Consistency::Linearizable).await;
+        let left = in_all(&client, look).await.into_iter().filter_map(|(_, answer)| match answer {
             Ok(answer) => left(&answer.value, &id, answer.date.unwrap_or_else(clock::now)),
             // Nobody says better.
             Err(_) => Some(within),
-        };
+        });
+        let left = left.min();
         Some(Self { id, left })
     }
 

@@ -8,11 +8,40 @@ use crate::client::Client;
 use crate::clock;
 use crate::command::history;
 use crate::failure::Failure;
+use crate::groups::{in_all, unanswered};
 use crate::output::{Cell, shown};
 use crate::survey::{Margin, leader_view};
 
-/// Reads the status of the cluster, and of the services that fulfil all matchers.
+/// Reads the status of the cluster, and of the services of all groups that fulfil all matchers.
 pub(crate) async fn summary(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, Failure> {
+    let mut parts = in_all(client, async |group: Client| of_group(&group, matchers).await).await;
+    let (_, first) = parts.remove(0);
+    let mut all = first?;
+    for (name, part) in parts {
+        let part = match part {
+            Ok(part) => part,
+            Err(failure) => {
+                all.warnings.push(shown(&unanswered(&name, &failure)).into_owned());
+                continue;
+            }
+        };
+        all.alerts += part.alerts;
+        all.pauses += part.pauses + usize::from(part.is_paused && !all.is_paused);
+        all.warnings.extend(part.warnings.iter().map(|text| format!("group {name}: {text}")));
+        all.services.extend(part.services.into_iter().map(|row| {
+            let gap = if row.notes.is_empty() { "" } else { "; " };
+            ServiceRow { notes: format!("in group {name}{gap}{}", row.notes), ..row }
+        }));
+        match (&mut all.journeys, part.journeys) {
+            (Some(table), Some(more)) => table.rows.extend(more.rows),
+            (none @ None, more) => *none = more,
+            (Some(_), None) => {}
+        }
+    }
+    Ok(all)
+}
+
+async fn of_group(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, Failure> {
     let matchers = matchers.iter().map(|text| labels::matcher(text).map_err(Failure::usage));
     let args = Args { matchers: matchers.collect::<Result<_, _>>()?, ..Args::default() };
     let (answer, stale) = fetch(client, &args, true).await?;

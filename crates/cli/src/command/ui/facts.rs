@@ -21,13 +21,14 @@ const MOST_RECORDS: u32 = 200;
 
 /// Reads a service, and with `history` its past.
 pub(super) async fn facts(
-    client: &mut Client,
+    client: &Client,
     id: &str,
     history: bool,
 ) -> Result<ServiceFacts, Failure> {
     let id: ServiceId = id.parse().map_err(|error| {
         Failure::usage(format!("cannot show service {id:?}: {error}")).next("holdfast status")
     })?;
+    let client = &mut client.apart().about(Some(format!("service/{id}")));
     let entry = service::get(client, &id, false).await?.service.unwrap_or_default();
     let (spec, status) = (entry.spec.unwrap_or_default(), entry.status.unwrap_or_default());
     let reason = service::explained(client, (&id, None), false).await?.reason.unwrap_or_default();

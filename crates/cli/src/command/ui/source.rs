@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::{CommandFactory as _, FromArgMatches as _};
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use holdfast_console::{
     ClusterPulse, ClusterSummary, ConsoleSource, Grafana, Printed, ServiceFacts,
 };
@@ -27,6 +28,7 @@ use crate::command::{
 };
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::groups;
 use crate::options::{Options, RequestId};
 use crate::output::{Format, captured};
 use crate::reading::{age_in_words, note_age, seek_quorum};
@@ -37,6 +39,8 @@ use crate::survey::cluster_of;
 const RENEW_AFTER: Duration = Duration::from_secs(300);
 /// How long one member may take to say how far it is.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a region group may take to say the same.
+const GLANCE: Duration = Duration::from_secs(1);
 
 /// The cluster as the console sees it.
 #[derive(Debug)]
@@ -123,10 +127,12 @@ impl Source {
         if operator.is_none() && seen.quorum {
             operator = own_name(&client).await;
         }
+        let regions = progress_of_regions(&client).await;
         let pulse = ClusterPulse {
             cluster: seen.cluster.clone(),
             operator: operator.clone().unwrap_or_default(),
             index: seen.applied_index,
+            regions,
             now_ms: clock::now().0,
             doubt: (!seen.quorum).then(|| age_in_words(&seen).trim_start_matches("! ").to_owned()),
         };
@@ -150,7 +156,7 @@ impl ConsoleSource for Source {
     }
 
     fn service(&self, id: &str, history: bool) -> Result<ServiceFacts, String> {
-        Ok(self.wait(async { facts(&mut self.session(None).client()?, id, history).await })?.0)
+        Ok(self.wait(async { facts(&self.session(None).client()?, id, history).await })?.0)
     }
 
     fn run(&self, words: &[String]) -> Result<Printed, String> {
@@ -161,14 +167,15 @@ impl ConsoleSource for Source {
             .unwrap_or_else(PoisonError::into_inner)
             .try_get_matches_from_mut(line);
         // The rest of the parser's error is about the usage on a terminal.
-        let cli = parsed.and_then(|matches| Cli::from_arg_matches(&matches)).map_err(|error| {
+        let parsed = parsed.and_then(|line| Ok((Options::from_arg_matches(&line)?, line)));
+        let (options, line) = parsed.map_err(|error| {
             let error = error.to_string();
             error.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ").to_owned()
         })?;
         let work = async {
-            let mut session = self.session(cli.options.request_id);
-            session.options.yes |= cli.options.yes;
-            run(cli.command, &session).await
+            let mut session = self.session(options.request_id);
+            session.options.yes |= options.yes;
+            groups::run(&line, session, run).await
         };
         Ok(self.wait(work)?.1)
     }
@@ -196,6 +203,15 @@ async fn run(command: Command, session: &Session) -> Outcome {
         _ => return Err(Failure::usage("the console does not run this command")),
     };
     work.await
+}
+
+/// Returns the sum of the log indexes of the region groups in reach, which changes with each of them.
+async fn progress_of_regions(client: &Client) -> u64 {
+    let index = async |name: String| {
+        let seen = tokio::time::timeout(GLANCE, cluster_of(&client.in_group(&name), false)).await;
+        seen.ok()?.ok().map(|seen| seen.value.applied_index)
+    };
+    join_all(client.other_groups().into_iter().map(index)).await.into_iter().flatten().sum()
 }
 
 /// Returns the name that agents read from our certificate: empty if they do not say, `None` if none answers.

@@ -1,0 +1,121 @@
+//! Which group a client asks, and what the agents have said of the groups.
+//!
+//! The agent finds the owner of an object, and names the region groups with every answer. So a
+//! cluster without any costs no further request, and an older agent ignores all of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use holdfast_core::ServiceId;
+use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_wire::pb::v1 as pb;
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+
+use super::{Client, cluster};
+use crate::failure::Failure;
+
+/// The header that names the group that is to answer.
+const GROUP_HEADER: &str = "holdfast-group";
+/// The header that names the object whose owner is to answer.
+const ABOUT_HEADER: &str = "holdfast-about";
+/// The header that names a service which no other group may have.
+const DECLARES_HEADER: &str = "holdfast-declares";
+/// The header in which agents name the region groups.
+const GROUPS_HEADER: &str = "holdfast-groups";
+
+/// What a client's requests are about, and what it has heard.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Aim {
+    /// Such as `service/shop`. It counts where no group is named.
+    about: Option<String>,
+    declares: Option<String>,
+    /// The region groups, as the last answer that named any has them.
+    heard: Arc<watch::Sender<Vec<String>>>,
+}
+
+impl Client {
+    /// A client of the group of this name, with time of its own.
+    pub(crate) fn in_group(&self, name: &str) -> Self {
+        let mut client = self.apart();
+        client.connection.group = Some(name.to_owned());
+        // Each group has its own members that answer well.
+        client.preferred = Arc::new(AtomicUsize::new(self.preferred.load(Ordering::Relaxed)));
+        client.answered = Arc::new(AtomicBool::new(self.answered.load(Ordering::Relaxed)));
+        client
+    }
+
+    /// Asks the owner of an object, such as `service/shop`, unless a group is named.
+    #[must_use]
+    pub(crate) fn about(mut self, object: Option<String>) -> Self {
+        self.aim.about = object;
+        self
+    }
+
+    /// Is refused where another group than the asked one has this service.
+    #[must_use]
+    pub(crate) fn declaring(mut self, service: &ServiceId) -> Self {
+        self.aim.declares = Some(service.to_string());
+        self
+    }
+
+    /// The group that is named, if one is.
+    pub(crate) fn group(&self) -> Option<&str> {
+        self.connection.group.as_deref()
+    }
+
+    /// The region groups that its answers so far have named; none where a group is named.
+    pub(crate) fn other_groups(&self) -> Vec<String> {
+        if self.group().is_some() { Vec::new() } else { self.aim.heard.borrow().clone() }
+    }
+
+    /// Waits until an answer names region groups.
+    pub(crate) async fn groups_heard(&self) {
+        // The sender is a part of `self`, so this cannot fail.
+        let _ = self.aim.heard.subscribe().wait_for(|groups| !groups.is_empty()).await;
+    }
+
+    /// Says where else to look for what only the global group was asked for.
+    pub(super) fn with_other_groups(&self, failure: Failure) -> Failure {
+        let others = self.other_groups();
+        if !failure.is_about_absence() || others.is_empty() || self.aim.about.is_some() {
+            return failure;
+        }
+        failure.also(format!("if a region group has it ({}), add --in GROUP", others.join(", ")))
+    }
+
+    pub(super) fn address(&self, metadata: &mut MetadataMap) {
+        let Aim { about, declares, .. } = &self.aim;
+        let group = &self.connection.group;
+        for (header, value) in [(GROUP_HEADER, group), (ABOUT_HEADER, about), (DECLARES_HEADER, declares)] {
+            if let Some(value) = value.as_deref().and_then(|value| value.parse().ok()) {
+                metadata.insert(header, value);
+            }
+        }
+    }
+
+    pub(super) fn hear(&self, metadata: &MetadataMap) {
+        if let Some(groups) = metadata.get(GROUPS_HEADER).and_then(|value| value.to_str().ok()) {
+            self.aim.heard.send_replace(groups.split(',').map(str::to_owned).collect());
+        }
+    }
+
+    /// Makes sure that a member knows of groups: an older one would act in the global group instead.
+    pub(super) async fn check_group(&self, channel: Channel) -> Result<(), Status> {
+        let Some(group) = self.group().filter(|group| *group != GLOBAL_NAME) else { return Ok(()) };
+        if !self.aim.heard.borrow().is_empty() {
+            return Ok(());
+        }
+        let request = self.request(pb::GetClusterRequest::default());
+        let answer = cluster(channel).get_cluster(request).await?;
+        self.hear(answer.metadata());
+        if answer.metadata().contains_key(GROUP_HEADER) {
+            return Ok(());
+        }
+        Err(Status::unimplemented(format!(
+            "there is no group {group}: the agent runs an older program, which has only the global one"
+        )))
+    }
+}

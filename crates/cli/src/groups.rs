@@ -1,0 +1,180 @@
+//! Brings each command to its groups: one cluster, whatever agent is asked.
+//!
+//! ```text
+//! command line ─┬─ --in GROUP ─────────────────▶ that group
+//!               ├─ names a service, zone, name ▶ its owner, which the agent finds
+//!               ├─ a list, a pause of all ─────▶ every group at once ─▶ one page
+//!               └─ anything else ──────────────▶ the global group
+//! ```
+//!
+//! Commands know nothing of this. A list runs once for each group, and its pages are joined.
+//! `apply`, `diff` and `export` have many objects, and aim at each themselves.
+
+mod reach;
+
+use std::time::Duration;
+
+use clap::{ArgMatches, FromArgMatches as _};
+use futures_util::future::{join, join_all};
+use holdfast_core::regions::GLOBAL_NAME;
+use tokio_util::sync::CancellationToken;
+
+use self::reach::{Reach, reach_of};
+use crate::cli::{Cli, Command};
+use crate::client::Client;
+use crate::command::status::NO_MATCH;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{AsOf, GroupPart, Page, note};
+use crate::session::{Outcome, Session};
+use crate::survey::cluster_of;
+
+/// How long the global group may take before an agent is asked which other groups there are.
+const SLOW: Duration = Duration::from_millis(300);
+/// How long a region group may take to show that it is there.
+const PRESENT_WITHIN: Duration = Duration::from_millis(2500);
+
+/// Runs a parsed command line in the groups that it concerns. `execute` runs it in one.
+pub(crate) async fn run(
+    line: &ArgMatches,
+    mut session: Session,
+    execute: impl AsyncFn(Command, &Session) -> Outcome,
+) -> Outcome {
+    let once = async |session: &Session| {
+        let cli = Cli::from_arg_matches(line).map_err(|error| Failure::usage(error.to_string()))?;
+        Box::pin(execute(cli.command, session)).await
+    };
+    let changes = match reach_of(line) {
+        Reach::Global => return once(&session).await,
+        Reach::Owner(object) => {
+            session.about = Some(object);
+            return once(&session).await;
+        }
+        Reach::All { changes } => changes,
+    };
+    let client = session.client()?;
+    session.shared = Some(client.apart());
+    if client.group().is_some() {
+        return once(&session).await;
+    }
+    let mut parts = in_all(&client, async |group: Client| {
+        let own = session.holding(group);
+        Ok((once(&own).await, own.out))
+    })
+    .await;
+    if parts.len() == 1
+        && let Some((_, Ok((outcome, out)))) = parts.pop()
+    {
+        out.release()?;
+        return outcome;
+    }
+    let parts = parts.into_iter().map(|(name, came)| match came {
+        Ok((outcome, out)) => (GroupPart::of(name, &out), outcome),
+        Err(failure) => (GroupPart::empty(name), Err(failure)),
+    });
+    let is_strict = reach::leaf(line).1.try_get_one::<bool>("exit_code").ok().flatten() == Some(&true);
+    conclude(parts.collect(), &session, (changes, is_strict))
+}
+
+/// Does work in the global group, and beside it in each region group. Returns what came of it, the global group first.
+///
+/// Where the client names a group, that is the only one.
+pub(crate) async fn in_all<T>(
+    client: &Client,
+    work: impl AsyncFn(Client) -> Result<T, Failure>,
+) -> Vec<(String, Result<T, Failure>)> {
+    let done = CancellationToken::new();
+    let first = async {
+        let came = work(client.apart()).await;
+        done.cancel();
+        (client.group().unwrap_or(GLOBAL_NAME).to_owned(), came)
+    };
+    let regions = async {
+        done.run_until_cancelled(learn_groups(client)).await;
+        join_all(client.other_groups().into_iter().map(async |name: String| {
+            let came = match present(client, &name).await {
+                Ok(group) => work(group).await,
+                Err(failure) => Err(failure),
+            };
+            (name, came)
+        }))
+        .await
+    };
+    let (first, regions) = join(first, regions).await;
+    std::iter::once(first).chain(regions).collect()
+}
+
+/// Waits until region groups are known. A global group without a quorum does not delay that.
+async fn learn_groups(client: &Client) {
+    let asking = async {
+        tokio::time::sleep(SLOW).await;
+        if client.group().is_none() {
+            // Any answer names them.
+            let _ = cluster_of(&client.in_group(GLOBAL_NAME), false).await;
+        }
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        () = client.groups_heard() => {}
+        () = asking => {}
+    }
+}
+
+/// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
+async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
+    let group = client.in_group(name).with_as_of(AsOf::default());
+    let Ok(seen) = tokio::time::timeout(PRESENT_WITHIN, cluster_of(&group, false)).await else {
+        let message = format!("no answer within {}ms", PRESENT_WITHIN.as_millis());
+        return Err(Failure::new(Exit::Unavailable, message));
+    };
+    seen.map(|_| group.apart())
+}
+
+/// The line that names a group without an answer.
+pub(crate) fn unanswered(name: &str, failure: &Failure) -> String {
+    match failure.exit() {
+        Exit::Unavailable => format!(
+            "group {name} does not answer ({}); ask one of its agents: --endpoint HOST:PORT --in {name}",
+            failure.message()
+        ),
+        _ => format!("group {name}: {}", failure.message()),
+    }
+}
+
+/// Prints the pages of all groups as one, and says how the command ends.
+fn conclude(
+    came: Vec<(GroupPart, Outcome)>,
+    session: &Session,
+    (changes, is_strict): (bool, bool),
+) -> Outcome {
+    // What one group lacks, such as a pause to end or a service that matches, another may have.
+    let lacks = |failure: &Failure| {
+        failure.is_about_absence() || failure.message() == NO_MATCH
+    };
+    if came.iter().all(|(_, outcome)| outcome.is_err()) {
+        let failures = came.into_iter().filter_map(|(_, outcome)| outcome.err());
+        return failures.min_by_key(lacks).map_or(Ok(Exit::Success), Err);
+    }
+    let (mut parts, mut exit, mut failed) = (Vec::new(), Exit::Success, None);
+    for (mut part, outcome) in came {
+        match outcome {
+            Ok(Exit::Success) => {}
+            Ok(other) => exit = other,
+            Err(failure) if lacks(&failure) => continue,
+            Err(failure) => {
+                part.problem = Some(unanswered(&part.name, &failure));
+                if changes || failure.exit() != Exit::Unavailable {
+                    failed.get_or_insert(failure.fact("group:", part.name.clone()));
+                } else if is_strict {
+                    exit = Exit::Differs;
+                }
+            }
+        }
+        parts.push(part);
+    }
+    if !session.out.format.is_text() {
+        parts.iter().filter_map(|part| part.problem.as_ref()).for_each(|text| note(&format!("! {text}")));
+    }
+    session.out.page(&Page::joined(parts))?;
+    failed.map_or(Ok(exit), Err)
+}
