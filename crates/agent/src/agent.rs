@@ -248,6 +248,7 @@ impl RunningAgent {
         crate::placing::begin(&agent.tasks, &agent.group, config);
         crate::courier::begin(&agent, config);
         crate::feed::begin(&agent, config);
+        crate::inherit::begin(&agent, config);
         agent.begin_forming(config);
         agent.enter(&config.node.region);
         Ok(agent)

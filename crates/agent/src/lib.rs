@@ -35,6 +35,7 @@ mod gate;
 mod handover;
 mod hooks;
 mod http;
+mod inherit;
 mod keyring;
 mod lag;
 mod late;

@@ -242,7 +242,8 @@ impl Client {
 
     /// A client of another member alone, with time of its own: at most `limit`.
     pub(crate) fn only(&self, member: &str, limit: Duration) -> Result<Self, Failure> {
-        let client = Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))?;
+        let client =
+            Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))?;
         Ok(Self { aim: self.aim.clone(), ..client })
     }
 

@@ -72,7 +72,8 @@ pub(crate) async fn run(
         Ok((outcome, out)) => (GroupPart::of(name, &out), outcome),
         Err(failure) => (GroupPart::empty(name), Err(failure)),
     });
-    let is_strict = reach::leaf(line).1.try_get_one::<bool>("exit_code").ok().flatten() == Some(&true);
+    let is_strict =
+        reach::leaf(line).1.try_get_one::<bool>("exit_code").ok().flatten() == Some(&true);
     conclude(parts.collect(), &session, (changes, is_strict))
 }
 
@@ -148,9 +149,7 @@ fn conclude(
     (changes, is_strict): (bool, bool),
 ) -> Outcome {
     // What one group lacks, such as a pause to end or a service that matches, another may have.
-    let lacks = |failure: &Failure| {
-        failure.is_about_absence() || failure.message() == NO_MATCH
-    };
+    let lacks = |failure: &Failure| failure.is_about_absence() || failure.message() == NO_MATCH;
     if came.iter().all(|(_, outcome)| outcome.is_err()) {
         let failures = came.into_iter().filter_map(|(_, outcome)| outcome.err());
         return failures.min_by_key(lacks).map_or(Ok(Exit::Success), Err);
@@ -173,7 +172,10 @@ fn conclude(
         parts.push(part);
     }
     if !session.out.format.is_text() {
-        parts.iter().filter_map(|part| part.problem.as_ref()).for_each(|text| note(&format!("! {text}")));
+        parts
+            .iter()
+            .filter_map(|part| part.problem.as_ref())
+            .for_each(|text| note(&format!("! {text}")));
     }
     session.out.page(&Page::joined(parts))?;
     failed.map_or(Ok(exit), Err)

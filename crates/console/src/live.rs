@@ -34,7 +34,9 @@ impl Live {
             }
             let source = Arc::clone(source);
             let news = match tokio::task::spawn_blocking(move || source.pulse()).await {
-                Ok(Ok(pulse)) => format!("{} {}", pulse.index + pulse.regions, pulse.doubt.is_none()),
+                Ok(Ok(pulse)) => {
+                    format!("{} {}", pulse.index + pulse.regions, pulse.doubt.is_none())
+                }
                 Ok(Err(_)) | Err(_) => "silent".to_owned(),
             };
             if *self.0.borrow() != news {

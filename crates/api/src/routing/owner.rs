@@ -145,7 +145,12 @@ impl Router {
     }
 
     /// Errors: a service that is new to `group` is in another one.
-    pub(super) async fn check_alone(&self, id: &str, group: GroupId, due: Due) -> Result<(), Refusal> {
+    pub(super) async fn check_alone(
+        &self,
+        id: &str,
+        group: GroupId,
+        due: Due,
+    ) -> Result<(), Refusal> {
         let unusable = |error: NameError| Refusal::field(DECLARES_METADATA, error.to_string());
         let object = Object::Service(id.parse().map_err(unusable)?);
         let other = || {
@@ -171,7 +176,9 @@ impl Router {
         Err(Refusal::new(
             Code::AlreadyExists,
             "SERVICE_ELSEWHERE",
-            format!("service {id} is in group {there}, and this would declare another in group {here}"),
+            format!(
+                "service {id} is in group {there}, and this would declare another in group {here}"
+            ),
             format!(
                 "choose another id, move its zone with `holdfast zone move`, or delete it first: \
                  holdfast service delete {id} --in {there}"

@@ -89,7 +89,9 @@ impl Client {
     pub(super) fn address(&self, metadata: &mut MetadataMap) {
         let Aim { about, declares, .. } = &self.aim;
         let group = &self.connection.group;
-        for (header, value) in [(GROUP_HEADER, group), (ABOUT_HEADER, about), (DECLARES_HEADER, declares)] {
+        for (header, value) in
+            [(GROUP_HEADER, group), (ABOUT_HEADER, about), (DECLARES_HEADER, declares)]
+        {
             if let Some(value) = value.as_deref().and_then(|value| value.parse().ok()) {
                 metadata.insert(header, value);
             }

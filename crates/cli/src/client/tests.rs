@@ -270,7 +270,8 @@ fn a_lost_connection_leaves_open_what_a_reason_and_a_refused_one_do_not() {
 
 #[tokio::test]
 async fn a_cluster_that_never_answered_is_not_waited_for() {
-    let connection = Connection { members: vec![nobody().await], security: Security::Plaintext, group: None };
+    let connection =
+        Connection { members: vec![nobody().await], security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), Duration::from_secs(60)).expect("usable");
     let asked = client.settle("apply shop", async |channel| {
         status(channel).get_status(client.request(pb::GetStatusRequest::default())).await

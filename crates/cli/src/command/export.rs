@@ -84,7 +84,10 @@ fn is_own(document: &Manifest, group: &str, global: &BTreeSet<(&str, String)>) -
     match Descent::of(resource.spec.kind()) {
         Descent::Own => true,
         Descent::Shared if !global.contains(&apply::name_of(document)) => {
-            note(&format!("! {} is of group {group} alone: apply it with --in {group}", resource.key()));
+            note(&format!(
+                "! {} is of group {group} alone: apply it with --in {group}",
+                resource.key()
+            ));
             true
         }
         Descent::Shared | Descent::Global => false,

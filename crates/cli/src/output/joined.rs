@@ -139,14 +139,18 @@ mod tests {
 
     #[test]
     fn every_format_has_all_groups_and_names_the_silent_one() {
-        let silent = GroupPart { problem: Some("us is away".into()), ..GroupPart::empty("us".into()) };
+        let silent =
+            GroupPart { problem: Some("us is away".into()), ..GroupPart::empty("us".into()) };
         let page = Page::joined(vec![part("global", "www", 9), part("eu", "shop", 4), silent]);
         let shown = |format| page.render(format, false).expect("printable");
         assert_eq!(
             shown(Format::Table),
             "group global\nSERVICE\nwww\n\ngroup eu\nSERVICE\nshop\n\ngroup us\n! us is away\n"
         );
-        assert_eq!(shown(Format::Csv).lines().collect::<Vec<_>>(), ["service,in", "www,global", "shop,eu"]);
+        assert_eq!(
+            shown(Format::Csv).lines().collect::<Vec<_>>(),
+            ["service,in", "www,global", "shop,eu"]
+        );
         let data: Value = serde_json::from_str(&shown(Format::Json)).expect("JSON");
         let expected = json!({
             "services": [{ "id": "www" }, { "id": "shop", "in": "eu" }],

@@ -141,7 +141,8 @@ impl Table {
         let mut all = Self::new(columns.chain([Column::new("IN")]));
         for (group, table) in tables {
             let rows = table.rows.into_iter().filter(|row| row.len() + 1 == all.columns.len());
-            let rows: Vec<Vec<Cell>> = rows.map(|row| [row, vec![Cell::new(&group)]].concat()).collect();
+            let rows: Vec<Vec<Cell>> =
+                rows.map(|row| [row, vec![Cell::new(&group)]].concat()).collect();
             all.rows.extend(rows);
         }
         Some(all)

@@ -49,8 +49,11 @@ pub(super) async fn surplus(
     for (place, (group, names)) in in_all(client, list).await.into_iter().enumerate() {
         let names = names.map_err(|failure| match place {
             0 => failure,
-            _ => Failure::new(failure.exit(), format!("cannot prune: {}", unanswered(&group, &failure)))
-                .next("apply without --prune, or prune each group that answers with --in GROUP"),
+            _ => Failure::new(
+                failure.exit(),
+                format!("cannot prune: {}", unanswered(&group, &failure)),
+            )
+            .next("apply without --prune, or prune each group that answers with --in GROUP"),
         })?;
         for name in names {
             if !groups.contains_key(&name) {
@@ -120,7 +123,11 @@ pub(super) async fn delete(client: &Client, surplus: &Surplus) -> Vec<Sent<()>> 
     came
 }
 
-async fn delete_in_groups(client: &Client, surplus: &Surplus, key: &DeclarationKey) -> Result<(), Failure> {
+async fn delete_in_groups(
+    client: &Client,
+    surplus: &Surplus,
+    key: &DeclarationKey,
+) -> Result<(), Failure> {
     for group in surplus.groups.get(&key.to_string()).into_iter().flatten() {
         delete_one(&client.in_group(group), key).await?;
     }
