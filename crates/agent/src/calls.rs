@@ -68,6 +68,7 @@ impl CallsDoor {
         self,
         group: &Group,
         facts: &AgentFacts,
+        guests: holdfast_api::Guests,
         stop: CancellationToken,
     ) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
         let Self { listener, config, tls, clock } = self;
@@ -75,6 +76,7 @@ impl CallsDoor {
             agreement: Arc::new(group.clone()),
             facts: Arc::new(facts.clone()),
             clock: clock.clone(),
+            guests,
         };
         async move {
             if let Some(listener) = listener {

@@ -374,7 +374,7 @@ impl Inside<'_> {
         servers.spawn(serve_peers(peer_listener, &agent, tls, peers_stop.clone()));
         let parts = ApiParts { tls, clock: self.clock.clone(), sealer, guests };
         servers.spawn(serve_api(api_listener, &agent, &facts, parts, serving.clone()));
-        servers.spawn(calls.serve(&agent.group, &facts, serving.clone()));
+        servers.spawn(calls.serve(&agent.group, &facts, host.guests.clone(), serving.clone()));
         if let Some(listener) = http_listener {
             servers.spawn(serve_http(listener, facts, serving.clone()));
         }

@@ -238,7 +238,7 @@ struct Access {
     agreement: Arc<dyn Consensus>,
     offline: Arc<dyn OfflineDesk>,
     /// Present if the group is a region's.
-    heir: Option<Heir>,
+    heir: Option<Arc<Heir>>,
     recorded: Mutex<BTreeMap<(String, Verb), Instant>>,
 }
 
@@ -246,7 +246,7 @@ impl AccessLayer {
     pub(crate) fn new(
         agreement: Arc<dyn Consensus>,
         offline: Arc<dyn OfflineDesk>,
-        heir: Option<Heir>,
+        heir: Option<Arc<Heir>>,
     ) -> Self {
         Self(Arc::new(Access { agreement, offline, heir, recorded: Mutex::default() }))
     }

@@ -51,6 +51,7 @@ struct House {
 pub(crate) struct Guest {
     pub(crate) name: Arc<str>,
     pub(crate) agreement: Arc<dyn Consensus>,
+    pub(crate) heir: Arc<Heir>,
     service: Services,
     /// Held by each answer under way.
     at_work: watch::Receiver<()>,
@@ -101,9 +102,11 @@ impl Guests {
             let closing = CancellationToken::new();
             let context = Context::new(deps, Arc::clone(&feed), closing.clone());
             let context = Context { tls: config.tls, ..context };
-            let service = services(&context, global)?;
+            let agent = context.deps.facts.identity().name;
+            let heir = Arc::new(Heir::new(global, Arc::clone(&agreement), agent));
+            let service = services(&context, Arc::clone(&heir))?;
             let (idle, at_work) = watch::channel(());
-            guests.all().insert(id, Guest { name, agreement, service, at_work });
+            guests.all().insert(id, Guest { name, agreement, heir, service, at_work });
             let stay = Stay { guests, id, closing };
             let following = async {
                 feed.follow(views).await;
@@ -149,9 +152,8 @@ impl Guests {
     }
 }
 
-fn services(context: &Context, global: Arc<dyn Consensus>) -> Result<Services, ApiServerError> {
-    let Deps { agreement, offline, facts, .. } = &context.deps;
-    let heir = Heir::new(global, Arc::clone(agreement), facts.identity().name);
+fn services(context: &Context, heir: Arc<Heir>) -> Result<Services, ApiServerError> {
+    let Deps { agreement, offline, .. } = &context.deps;
     let access = AccessLayer::new(Arc::clone(agreement), Arc::clone(offline), Some(heir));
     let bounded = IntakeLayer::default().layer(routes(context)?.prepare());
     Ok(BoxCloneSyncService::new(access.layer(ExplainLayer.layer(bounded))))

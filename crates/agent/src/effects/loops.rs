@@ -82,6 +82,7 @@ async fn a_cluster_refuses_the_alerts_that_it_sent_and_takes_those_of_others() {
         agreement: Arc::new(group.clone()),
         facts: Arc::new(Prod),
         clock: Arc::new(SystemClock),
+        guests: holdfast_api::Guests::default(),
     };
     // The digest is that of `printf secret | sha256sum`.
     let digest = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b".to_owned();

@@ -57,6 +57,7 @@ pub(super) fn write(
     let mut mentioned = mentioned.into_iter();
     let first = mentioned.next().map(|first| first.notification(view, manual));
     let further = mentioned.by_ref().take(MOST_LISTED).map(|one| one.further(view)).collect();
+    let first = first.map(|first| in_its_group(first, view, cluster));
     let key = format!("{cluster}/{}", to.group);
     Notification {
         id: format!("{}/{key}", letter.number),
@@ -73,6 +74,16 @@ pub(super) fn write(
         more: mentioned.count(),
         ..first.unwrap_or_default()
     }
+}
+
+/// Has the command of a notification ask the region group that sends it, as `CLUSTER/REGION`.
+fn in_its_group(notification: Notification, view: &View, sender: &str) -> Notification {
+    let parts = sender.rsplit_once('/').filter(|_| view.answers.group.is_regional());
+    let Some((_, region)) = parts else { return notification };
+    let command = notification
+        .command
+        .map(|command| command.replace("holdfast ", &format!("holdfast --in {region} ")));
+    Notification { command, ..notification }
 }
 
 /// Writes the notification about a change, for which nobody is called.

@@ -16,15 +16,17 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use futures_util::future::join_all;
 use holdfast_core::alert::AlertKey;
 use holdfast_core::{Command, Timestamp, View};
+use holdfast_wire::command::Proposal;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
 use serde::Deserialize;
 use url::form_urlencoded;
 
-use super::Calls;
 use super::callers::Caller;
 use super::problem::Problem;
 use super::report::moment;
+use super::{AGREED_WITHIN, Calls, agree};
+use crate::agreement::Consensus;
 
 /// The most alerts that one call acknowledges.
 const MOST_ALERTS: usize = 200;
@@ -170,8 +172,9 @@ impl Calls {
     /// already keeps it.
     async fn acknowledge(&self, program: &str, answered: &Answered) -> Result<(), Problem> {
         let withdraw = answered.deed == Deed::Unacknowledged;
-        let view = self.latest();
-        let told = told_as(&view, &self.deps.facts.identity().cluster, &answered.key);
+        let (group, label) = self.teller_of(&answered.key).await?;
+        let view = Arc::clone(&group.view().borrow());
+        let told = told_as(&view, &label, &answered.key);
         let waits = told.into_iter().filter(|key| {
             let alert = view.alerts.get(key).filter(|alert| alert.since <= answered.at + BEHIND);
             alert.is_some_and(|alert| alert.acknowledged.is_some() == withdraw)
@@ -184,9 +187,37 @@ impl Calls {
         };
         let changes = waits.take(MOST_ALERTS).map(|key| {
             let (key, comment) = (key.clone(), comment.clone());
-            self.change(&caller, None, Command::AcknowledgeAlert { key, comment, withdraw })
+            let command = Command::AcknowledgeAlert { key, comment, withdraw };
+            agree(&*group, Proposal { request_id: None, actor: caller.0.clone(), command })
         });
         join_all(changes).await.into_iter().collect()
+    }
+
+    /// Returns the group that has told of alerts under a key, and the name with which its keys begin.
+    ///
+    /// Errors: it is another region's, or lacks the latest rights.
+    async fn teller_of(&self, key: &str) -> Result<(Arc<dyn Consensus>, String), Problem> {
+        let (global, cluster) = (self.latest(), self.deps.facts.identity().cluster);
+        let is_global = !told_as(&global, &cluster, key).is_empty();
+        for entry in global.region_groups.values().filter(|_| !is_global) {
+            let (region, label) = (&entry.region, format!("{cluster}/{}", entry.region));
+            match self.deps.guests.get(entry.id) {
+                Some(guest) => {
+                    let view = Arc::clone(&guest.agreement.view().borrow());
+                    if !told_as(&view, &label, key).is_empty() {
+                        guest.heir.catch_up(AGREED_WITHIN).await?;
+                        return Ok((guest.agreement, label));
+                    }
+                }
+                None if key.starts_with(&format!("{label}/")) => {
+                    return Err(Problem::not_found(format!(
+                        "group {region} has this alert; call an agent there, or use `holdfast alert ack`"
+                    )));
+                }
+                None => {}
+            }
+        }
+        Ok((Arc::clone(&self.deps.agreement), cluster))
     }
 }
 

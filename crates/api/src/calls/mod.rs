@@ -108,6 +108,8 @@ pub struct CallsDeps {
     pub facts: Arc<dyn NodeFacts>,
     /// Wall time, from which alerts last for as long as their reports hold.
     pub clock: Arc<dyn Clock>,
+    /// The region groups of this agent, whose alerts are acknowledged here too.
+    pub guests: crate::Guests,
 }
 
 impl std::fmt::Debug for CallsDeps {
@@ -238,8 +240,12 @@ impl Calls {
         command: Command,
     ) -> Result<(), Problem> {
         let proposal = Proposal { request_id, actor: caller.0.clone(), command };
-        let outcome = self.deps.agreement.propose(proposal, AGREED_WITHIN).await?;
-        outcome.result.map_err(Refusal::from)?;
-        Ok(())
+        agree(&*self.deps.agreement, proposal).await
     }
+}
+
+async fn agree(group: &dyn Consensus, proposal: Proposal) -> Result<(), Problem> {
+    let outcome = group.propose(proposal, AGREED_WITHIN).await?;
+    outcome.result.map_err(Refusal::from)?;
+    Ok(())
 }

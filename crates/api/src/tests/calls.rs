@@ -68,7 +68,12 @@ impl Called {
         let node = Node::start().await;
         begin(&node);
         let all = deps(&node.replica);
-        let deps = CallsDeps { agreement: all.agreement, facts: all.facts, clock: all.clock };
+        let deps = CallsDeps {
+            agreement: all.agreement,
+            facts: all.facts,
+            clock: all.clock,
+            guests: crate::Guests::default(),
+        };
         let digest = HEXLOWER.encode(digest(&SHA256, b"secret").as_ref());
         let config = CallsConfig {
             callers: vec![CallerToken { name: "prometheus".to_owned(), digest }],
