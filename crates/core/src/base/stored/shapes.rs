@@ -560,8 +560,8 @@ const SHAPES: &[Shape] = shapes! {
         credentials @14
         backups @14
         audit_base @14
-        inheritance @15
         ownership @15
+        inheritance @15
         removals @15 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
