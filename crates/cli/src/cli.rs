@@ -12,7 +12,7 @@ use crate::command::{
     agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
     demo, dns, doctor, drill, endpoint, events, exclusion, export, freeze, gate, incident,
     maintenance, man, overrides, page, pause, policy, report, resources, safety, secret, service,
-    settings, silence, slo, status, tsig, zone,
+    settings, silence, slo, status, tsig, wait_applied, zone,
 };
 use crate::manifest;
 use crate::options::Options;
@@ -157,6 +157,8 @@ pub(crate) enum Command {
     /// Show DNS answers and their propagation, and lower TTLs.
     #[command(subcommand)]
     Dns(dns::Args),
+    /// Wait until DNS answers from a change, on one agent or on all; exits with 4 if it does not in time.
+    WaitApplied(wait_applied::Args),
     /// Show the latest events, and with `--follow` each new one.
     Events(events::Args),
     /// Find faults, and show the next step for each.

@@ -27,6 +27,7 @@ mod hanging;
 mod hooks;
 mod kdig;
 mod kubernetes;
+mod lanes;
 mod leaders;
 mod lost_directories;
 mod lost_majority;

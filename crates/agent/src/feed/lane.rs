@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::snapshots::{Snapshot, Snapshots, content_of};
-use super::{LANE_AGE, LANE_INDEX};
+use super::{LANE_AGE, LANE_INDEX, LOOK_EVERY};
 
 /// The longest time for which a source holds a poll.
 pub(super) const POLL: Duration = Duration::from_secs(10);
@@ -287,6 +287,12 @@ impl Lane {
     /// The age, or the time for which this agent has tried in vain.
     fn unconfirmed_for(&self) -> Duration {
         self.age().unwrap_or_else(|| self.begun.elapsed())
+    }
+
+    /// Has the answers marked as stale from this age on, not counting the wait for the next poll.
+    pub(super) fn keep_fresh(&self, bound: Duration) {
+        let left = self.age().map(|age| (bound + POLL + 2 * LOOK_EVERY).saturating_sub(age));
+        self.publisher.keep_fresh(left.unwrap_or_default());
     }
 
     /// Says that the answers may be old, if that is so.

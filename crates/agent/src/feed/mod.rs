@@ -65,6 +65,8 @@ pub(crate) struct Feed {
     /// This agent's name and region.
     me: (String, String),
     serves_dns: bool,
+    /// The age from which answers are marked as stale, if there is one.
+    stale_after: Option<Duration>,
     /// The global group.
     group: Group,
     peers: Peers,
@@ -85,6 +87,7 @@ pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
         cluster: config.cluster.id.clone(),
         me: (config.node.name.to_string(), config.node.region.to_string()),
         serves_dns: !config.listen.dns.is_empty(),
+        stale_after: config.dns.stale_after,
         group: agent.group.clone(),
         peers: agent.peers.clone(),
         publisher: agent.as_global().publisher,
@@ -152,6 +155,9 @@ impl Feed {
             lane.note_home();
         }
         lane.measure();
+        if let Some(bound) = self.stale_after.filter(|_| !is_home) {
+            lane.keep_fresh(bound);
+        }
         if is_home && lane.home_within(OUT_OF_TOUCH) {
             return None;
         }

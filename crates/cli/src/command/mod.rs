@@ -61,6 +61,7 @@ pub(crate) mod tsig;
 pub(crate) mod ui;
 pub(crate) mod upgrade;
 pub(crate) mod version;
+pub(crate) mod wait_applied;
 pub(crate) mod zone;
 pub(crate) mod zone_dnssec;
 mod zone_file;
@@ -116,6 +117,7 @@ pub(crate) async fn run(command: Command, session: &Session) -> Outcome {
         Command::Audit(args) => audit::run(args, session).await,
         Command::Report(args) => report::run(args, session).await,
         Command::Dns(args) => dns::run(args, session).await,
+        Command::WaitApplied(args) => wait_applied::run(&args, session).await,
         Command::Events(args) => events::run(args, session).await,
         Command::Doctor(args) => doctor::run(&args, session).await,
         Command::Coverage(args) => coverage::run(&args, session).await,

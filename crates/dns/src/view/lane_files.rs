@@ -44,13 +44,22 @@ impl LastKnownGood {
 pub(crate) struct LaneFiles {
     source: AnswersSource,
     global: LastKnownGood,
+    /// The lanes at the start. One of them may be dropped before this task runs.
+    restored: BTreeMap<GroupId, AnswersSource>,
     writers: BTreeMap<GroupId, (CancellationToken, JoinHandle<()>)>,
     on_disk: watch::Sender<BTreeMap<GroupId, OnDisk>>,
 }
 
 impl LaneFiles {
     pub(crate) fn new(source: AnswersSource, global: LastKnownGood) -> Self {
-        Self { source, global, writers: BTreeMap::new(), on_disk: watch::Sender::default() }
+        let restored = lanes_of(&source);
+        Self {
+            source,
+            global,
+            restored,
+            writers: BTreeMap::new(),
+            on_disk: watch::Sender::default(),
+        }
     }
 
     /// A channel with the status of each lane's file.
@@ -61,9 +70,14 @@ impl LaneFiles {
     /// Follows the lanes until `shutdown`, and then waits for their last writes.
     pub(crate) async fn run(mut self, shutdown: CancellationToken) {
         let mut changes = self.source.lane_changes();
+        for (group, lane) in std::mem::take(&mut self.restored) {
+            self.begin_writer(group, lane, &shutdown);
+        }
         loop {
             let is_last = shutdown.is_cancelled();
-            self.begin_writers(&shutdown);
+            for (group, lane) in lanes_of(&self.source) {
+                self.begin_writer(group, lane, &shutdown);
+            }
             self.end_writers().await;
             if is_last {
                 break;
@@ -76,15 +90,13 @@ impl LaneFiles {
         }
     }
 
-    fn begin_writers(&mut self, shutdown: &CancellationToken) {
-        for group in self.source.groups() {
-            let is_new = group != GroupId::GLOBAL && !self.writers.contains_key(&group);
-            let Some(lane) = self.source.of_group(group).filter(|_| is_new) else { continue };
+    fn begin_writer(&mut self, group: GroupId, lane: AnswersSource, shutdown: &CancellationToken) {
+        self.writers.entry(group).or_insert_with(|| {
             let writer = LkgWriter::new(lane, self.global.of_lane(group));
             self.on_disk.send_modify(|all| drop(all.insert(group, writer.on_disk())));
             let stop = shutdown.child_token();
-            self.writers.insert(group, (stop.clone(), tokio::spawn(writer.run(stop))));
-        }
+            (stop.clone(), tokio::spawn(writer.run(stop)))
+        });
     }
 
     async fn end_writers(&mut self) {
@@ -98,6 +110,12 @@ impl LaneFiles {
             let _ = tokio::task::spawn_blocking(move || remove(path)).await;
         }
     }
+}
+
+/// The lanes of region groups.
+fn lanes_of(source: &AnswersSource) -> BTreeMap<GroupId, AnswersSource> {
+    let groups = source.groups().into_iter().filter(|group| group.is_regional());
+    groups.filter_map(|group| Some((group, source.of_group(group)?))).collect()
 }
 
 fn remove(path: PathBuf) {

@@ -3,12 +3,16 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
+use std::sync::Arc;
 
 use hickory_proto::rr::RecordType;
 
+use holdfast_core::GroupId;
 use holdfast_core::spec::{Denial, KeyAlgorithm};
+use holdfast_dns::{Responder, channel};
 
 use crate::fixture::{exchange, query, responder, udp};
+use crate::lanes::Of;
 use crate::signed::{Later, query as signed_query, responders, sealing, signed, zone_key};
 
 /// The system's allocator, and how often this thread has asked it.
@@ -88,4 +92,26 @@ fn plain_questions_allocate_nothing() {
     responder.acquire();
     exchange(&mut responder, &unheard, udp()).expect("an answer");
     assert_ne!(ALLOCATIONS.get(), before, "the count sees what the handler allocates");
+}
+
+#[test]
+fn plain_questions_allocate_nothing_with_several_lanes() {
+    let ((publisher, source), eu) = (channel(), GroupId(2));
+    // The lack of a third group's zone makes every question look for its lane.
+    let global = Of::group(GroupId::GLOBAL, 1).zone("hf.test", 1).owner("us.test", GroupId(3), 1);
+    global.publish(&publisher);
+    Of::group(eu, 1).zone("eu.test", 2).owner("eu.test", eu, 1).publish(&publisher);
+    let mut responder = Responder::new(source, Arc::default(), Arc::default());
+    let owners = ["shop.hf.test.", "SHOP.eu.test.", "no.eu.test.", "elsewhere.test."];
+    let wires = owners.map(|owner| query(owner, RecordType::A, Some(1232)));
+    let mut reply = Vec::with_capacity(1232);
+    let mut answer_all = || {
+        responder.acquire();
+        assert!(wires.iter().all(|wire| responder.respond(wire, udp(), &mut reply)));
+        responder.release();
+    };
+    answer_all();
+    let before = ALLOCATIONS.get();
+    (0..100).for_each(|_| answer_all());
+    assert_eq!(ALLOCATIONS.get(), before);
 }

@@ -14,6 +14,7 @@ mod equal;
 mod file;
 mod fixture;
 mod flags;
+mod lanes;
 mod leases;
 mod options;
 mod presigned;

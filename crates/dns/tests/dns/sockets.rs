@@ -68,7 +68,7 @@ pub(crate) async fn started(config: DnsConfig) -> Running {
 }
 
 /// Sends a datagram and waits for the next one.
-async fn exchange_udp(server: SocketAddr, wires: &[Vec<u8>]) -> Message {
+pub(crate) async fn exchange_udp(server: SocketAddr, wires: &[Vec<u8>]) -> Message {
     let socket = UdpSocket::bind((server.ip(), 0)).await.expect("a socket");
     socket.connect(server).await.expect("connects");
     for wire in wires {

@@ -14,6 +14,7 @@ mod evidence;
 mod expiry;
 mod hearing;
 mod indicators;
+mod lanes;
 mod newcomers;
 mod offline;
 mod placement;
@@ -114,6 +115,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(checks::disks(&survey));
     findings.extend(checks::replicas(&survey));
     findings.extend(evidence::judge(&survey));
+    findings.extend(lanes::judge(&survey));
     findings.extend(offline::judge(&offline::ask(&client, &survey).await));
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);

@@ -164,3 +164,33 @@ fn a_retransmission_is_done_once_and_told_the_same() {
     }
     assert!(stage.texts_at(WWW).is_empty(), "the third was the first again");
 }
+
+#[test]
+fn an_update_goes_to_the_group_that_owns_the_zone_and_is_refused_in_other_regions() {
+    let (stage, eu) = (Stage::new(None), GroupId(2));
+    let owner = holdfast_core::regions::ZoneOwner { group: eu, epoch: 1, held: true };
+    let mut answers = (**stage.source.current().expect("a view").agreed()).clone();
+    (answers.group, answers.owners) = (eu, Arc::new([(name("example.test"), owner)].into()));
+    let code_at = |is_foreign: bool| {
+        let (global, source) = channel();
+        let publisher = global.lane(eu).0;
+        if is_foreign {
+            publisher.mark_foreign();
+        }
+        publisher.publish(Arc::new(answers.clone()));
+        let streams: Arc<dyn crate::Streams> = stage.transfers.clone();
+        let settings = crate::ReplySettings { streams: Some(streams), ..Default::default() };
+        let mut responder = crate::Responder::new(source, Arc::new(settings), Arc::default());
+        responder.acquire();
+        let peer = Peer { address: ([198, 51, 100, 9], 40_000).into(), transport: Transport::Tcp };
+        let mut replies = responder.stream(&signed(add(1)), peer).expect("it is an update");
+        let reply = replies.next().now_or_never().flatten().expect("a reply at once");
+        Message::from_vec(&reply).expect("a message").metadata.response_code
+    };
+    assert_eq!(code_at(false), ResponseCode::ServFail, "the global group does not get it");
+    stage.transfers.lead_updates_of(eu, Some(Box::new(Arc::clone(&stage.model))));
+    assert_eq!(code_at(true), ResponseCode::Refused);
+    assert!(stage.texts_at(WWW).is_empty());
+    assert_eq!(code_at(false), ResponseCode::NoError);
+    assert_eq!(stage.texts_at(WWW), ["192.0.2.1"]);
+}

@@ -1,0 +1,22 @@
+//! Whether each agent has recent answers of every region group.
+
+use super::Finding;
+use super::checks::answered;
+use crate::output::shown;
+use crate::survey::Survey;
+
+/// Finds agents whose answers of a region group have not been confirmed for long.
+pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (member, answer) in answered(survey) {
+        let name = &member.listed.name;
+        for problem in answer.node.iter().flat_map(|node| &node.lane_problems) {
+            let next = format!(
+                "see whether the group has a leader (`holdfast cluster status --in GROUP`), and whether \
+                 {name} reaches the peer port of its agents"
+            );
+            findings.push(Finding::warning("dns", format!("{name} {}", shown(problem)), next));
+        }
+    }
+    findings
+}
