@@ -35,6 +35,7 @@ mod moving;
 mod objectives;
 mod observers;
 mod offline;
+mod one_front;
 mod one_writer;
 mod orders;
 mod packages;

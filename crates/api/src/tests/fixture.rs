@@ -72,6 +72,10 @@ pub(super) struct Replica {
     pub(super) behind: AtomicBool,
     /// Records on their way to the store, while they are held up.
     held_up: Mutex<Option<Vec<Batch>>>,
+    /// The agent that it says it is.
+    pub(super) agent: Mutex<(AgentId, &'static str)>,
+    /// The members that it lists, where these are others than itself alone.
+    pub(super) listed: Mutex<Option<Vec<GroupMember>>>,
 }
 
 /// Records, and the index that they reach.
@@ -79,7 +83,11 @@ type Batch = (Vec<Record>, u64);
 
 impl Replica {
     fn new() -> Self {
-        let mut state = State::new(GroupId(1));
+        Self::of(GroupId::GLOBAL)
+    }
+
+    pub(super) fn of(group: GroupId) -> Self {
+        let mut state = State::new(group);
         let members = BTreeMap::from([(AgentId(1), joining(1))]);
         state.take_membership(0, members, BTreeSet::from([AgentId(1)]), false);
         let view = state.view();
@@ -99,6 +107,8 @@ impl Replica {
             commands: Mutex::default(),
             behind: AtomicBool::new(false),
             held_up: Mutex::default(),
+            agent: Mutex::new((AgentId(1), "eu-1")),
+            listed: Mutex::default(),
         }
     }
 
@@ -214,8 +224,9 @@ impl Consensus for Replica {
 
     fn overview(&self) -> GroupOverview {
         let state = self.state.lock().expect("not poisoned");
+        let listed = self.listed.lock().expect("not poisoned").clone();
         GroupOverview {
-            group: GroupId(1),
+            group: state.snapshot().group,
             generation: 0,
             role: MemberRole::Leader,
             leader: Some(AgentId(1)),
@@ -225,16 +236,18 @@ impl Consensus for Replica {
             dismissed: false,
             log_end: LogEnd { term: 1, index: state.index() },
             former: vec!["eu-9".to_owned()],
-            members: vec![GroupMember {
-                id: AgentId(1),
-                name: "eu-1".to_owned(),
-                region: "eu".to_owned(),
-                peer_address: "127.0.0.1:7443".to_owned(),
-                api_address: "127.0.0.1:7444".to_owned(),
-                voter: true,
-                matched_index: None,
-                last_heard: None,
-            }],
+            members: listed.unwrap_or_else(|| {
+                vec![GroupMember {
+                    id: AgentId(1),
+                    name: "eu-1".to_owned(),
+                    region: "eu".to_owned(),
+                    peer_address: "127.0.0.1:7443".to_owned(),
+                    api_address: "127.0.0.1:7444".to_owned(),
+                    voter: true,
+                    matched_index: None,
+                    last_heard: None,
+                }]
+            }),
             requested: requested_in(&state),
             joint: state.snapshot().membership.joint,
             committed_index: state.index(),
@@ -370,10 +383,11 @@ impl NodeFacts for Replica {
     }
 
     fn identity(&self) -> NodeIdentity {
+        let (id, name) = *self.agent.lock().expect("not poisoned");
         NodeIdentity {
             cluster: "demo".to_owned(),
-            id: AgentId(1),
-            name: "eu-1".to_owned(),
+            id,
+            name: name.to_owned(),
             region: "eu".to_owned(),
             version: "0.1.0".to_owned(),
             addresses: Addresses::default(),
@@ -486,12 +500,17 @@ impl Node {
         Self::serving(replica, ApiConfig::default()).await
     }
 
-    async fn serving(replica: Arc<Replica>, config: ApiConfig) -> Self {
+    pub(super) async fn serving(replica: Arc<Replica>, config: ApiConfig) -> Self {
+        let deps = deps(&replica);
+        Self::with(replica, config, deps).await
+    }
+
+    pub(super) async fn with(replica: Arc<Replica>, config: ApiConfig, deps: Deps) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let port = listener.local_addr().expect("it is bound").port();
         let (stop, stopped) = oneshot::channel::<()>();
         let shutdown = async move { drop(stopped.await) };
-        let served = tokio::spawn(serve(listener, config, deps(&replica), shutdown));
+        let served = tokio::spawn(serve(listener, config, deps, shutdown));
         Self { replica, port, stop: Some(stop), served }
     }
 

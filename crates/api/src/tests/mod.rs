@@ -13,6 +13,7 @@ mod check_secrets;
 mod connections;
 mod dry_runs;
 mod fixture;
+mod groups;
 mod health;
 mod hidden_secrets;
 mod hooks;

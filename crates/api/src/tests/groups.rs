@@ -1,0 +1,340 @@
+//! Two agents, of which one serves the group of its region: every request reaches its group, and
+//! no region group is more open than the global one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::alert::Severity;
+use holdfast_core::courier::errands;
+use holdfast_core::elevation::AccessChange;
+use holdfast_core::heritage::Heritage;
+use holdfast_core::id::IncidentId;
+use holdfast_core::incident::{IncidentChange, NewIncident};
+use holdfast_core::regions::{RegionChange, ZoneMove};
+use holdfast_core::{Actor, ActorKind, AgentId, Command, GroupId, State, View};
+use holdfast_wire::Convert as _;
+use holdfast_wire::ca::{Authority, CertificateRole};
+use holdfast_wire::command::Proposal;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
+use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
+use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
+use holdfast_wire::tls::LiveTls;
+use prost::Message as _;
+use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataValue;
+use tonic::transport::Channel;
+use tonic::{Code, Request, Status};
+
+use super::access::{binding, person};
+use super::fixture::{Node, Replica, apply, apply_zone, deps, id, service};
+use super::refusals::check;
+use super::trust::{authority, material};
+use crate::agreement::{AgreementError, AgreementErrorKind, Consensus as _, GroupMember};
+use crate::{ABOUT_METADATA, ApiConfig, GROUP_METADATA, GROUPS_METADATA, Guests};
+
+const EU: GroupId = GroupId(2);
+
+/// `near` is eu-1 and serves group eu, which owns example.test with the service shop. `far` is us-1.
+struct Pair {
+    authority: Authority,
+    global: Arc<Replica>,
+    region: Arc<Replica>,
+    near: Node,
+    far: Node,
+    /// Ends the region group at `near`.
+    leave: CancellationToken,
+    _certificates: [LiveTls; 2],
+}
+
+fn decide(replica: &Replica, actor: Actor, command: Command) -> u64 {
+    let outcome = replica.apply(Proposal { request_id: None, actor, command });
+    outcome.result.expect("it is possible");
+    outcome.index
+}
+
+fn view(replica: &Replica) -> Arc<View> {
+    replica.view().borrow().clone()
+}
+
+fn member(id: u64, name: &str, node: &Node) -> GroupMember {
+    GroupMember {
+        id: AgentId(id),
+        name: name.to_owned(),
+        region: name[..2].to_owned(),
+        peer_address: String::new(),
+        api_address: format!("127.0.0.1:{}", node.port),
+        voter: true,
+        matched_index: None,
+        last_heard: None,
+    }
+}
+
+/// A request with one line of metadata.
+fn with<T>((key, value): (&'static str, &str), message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert(key, value.parse().expect("ASCII"));
+    request
+}
+
+fn in_eu<T>(message: T) -> Request<T> {
+    with((GROUP_METADATA, "eu"), message)
+}
+
+fn shop() -> pb::GetServiceRequest {
+    pb::GetServiceRequest { service: "shop".to_owned(), ..Default::default() }
+}
+
+fn pause_request() -> pb::PauseAutomationRequest {
+    pb::PauseAutomationRequest { request_id: id(), reason: "racks".to_owned(), lasting_ms: 60_000 }
+}
+
+/// Pauses group eu, and returns the log index of that.
+async fn pause(channel: Channel, request: pb::PauseAutomationRequest) -> Result<u64, Status> {
+    let answer = OverrideServiceClient::new(channel).pause_automation(in_eu(request)).await?;
+    Ok(answer.into_inner().index)
+}
+
+fn no_quorum() -> AgreementError {
+    AgreementError { kind: AgreementErrorKind::NoQuorum, message: "it is cut off".to_owned() }
+}
+
+impl Pair {
+    /// The region group has inherited nothing yet, so its own bindings let everybody do everything.
+    async fn start() -> Self {
+        let (authority, guests) = (authority("demo"), Guests::default());
+        let (global, region) = (Arc::new(Replica::of(GroupId::GLOBAL)), Arc::new(Replica::of(EU)));
+        for replica in [&global, &region] {
+            let version = State::LOGIC_VERSION;
+            decide(replica, Actor::system(), Command::RaiseLogicVersion { version });
+        }
+        let live = ["eu-1", "us-1"]
+            .map(|name| LiveTls::new(material(&authority, CertificateRole::Agent, name)));
+        let config = |live: &LiveTls, guests: Guests| ApiConfig {
+            tls: Some(live.server()),
+            guests,
+            ..ApiConfig::default()
+        };
+        let near = Node::serving(Arc::clone(&global), config(&live[0], guests.clone())).await;
+        let facts = Arc::new(Replica::of(GroupId::GLOBAL));
+        *facts.agent.lock().expect("not poisoned") = (AgentId(2), "us-1");
+        let far_deps = crate::Deps { facts, ..deps(&global) };
+        let far =
+            Node::with(Arc::clone(&global), config(&live[1], Guests::default()), far_deps).await;
+        *global.listed.lock().expect("not poisoned") =
+            Some(vec![member(1, "eu-1", &near), member(2, "us-1", &far)]);
+        let leave = CancellationToken::new();
+        let stop = leave.clone().cancelled_owned();
+        tokio::spawn(guests.host("eu", EU, ApiConfig::default(), deps(&region), stop));
+        let pair = Self { authority, global, region, near, far, leave, _certificates: live };
+        pair.declare().await;
+        pair
+    }
+
+    async fn declare(&self) {
+        let root = self.person(&self.near, "root").await;
+        let mut registry = RegistryServiceClient::new(root.clone());
+        registry.apply_zone(apply_zone()).await.expect("it is possible");
+        registry.apply_service(apply(service("shop"))).await.expect("it is possible");
+        let region = "eu".parse().expect("a name");
+        decide(&self.global, Actor::system(), Command::ChangeRegion(RegionChange::Add { region }));
+        let release = ZoneMove::Release { apex: "example.test".parse().expect("a name"), to: EU };
+        decide(&self.global, Actor::system(), Command::MoveZone(release));
+        for _ in 0..2 {
+            for (group, command) in errands(&view(&self.global), &view(&self.region)) {
+                let replica = if group == EU { &self.region } else { &self.global };
+                decide(replica, Actor::system(), command);
+            }
+        }
+        assert!(view(&self.global).services.is_empty(), "the zone has moved");
+        let mut resources = ResourceServiceClient::new(root);
+        for (name, role) in [("root", "admin"), ("olga", "operator"), ("vera", "viewer")] {
+            let binding = binding(name, role, &format!("user:{name}"));
+            resources.apply_resource(binding).await.expect("anybody may so far");
+        }
+        self.unbind("people");
+    }
+
+    fn unbind(&self, name: &str) {
+        let key = format!("binding/{name}").parse().expect("a key");
+        decide(&self.global, Actor::system(), Command::DeleteResource { key, if_revision: None });
+    }
+
+    async fn person(&self, node: &Node, name: &str) -> Channel {
+        person(node, &self.authority, name).await
+    }
+
+    fn paused_by(&self) -> Option<String> {
+        view(&self.region).pause.as_ref().map(|pause| pause.actor.clone())
+    }
+}
+
+#[tokio::test]
+async fn every_agent_answers_for_a_region_group_and_finds_the_owner() {
+    let pair = Pair::start().await;
+    for node in [&pair.near, &pair.far] {
+        let mut client = RegistryServiceClient::new(pair.person(node, "vera").await);
+        for aim in [
+            (GROUP_METADATA, "eu"),
+            (ABOUT_METADATA, "service/shop"),
+            (ABOUT_METADATA, "name/shop.example.test"),
+        ] {
+            let answer = client.get_service(with(aim, shop())).await.expect("group eu has it");
+            let told = |key| answer.metadata().get(key).and_then(|value| value.to_str().ok());
+            assert_eq!((told(GROUP_METADATA), told(GROUPS_METADATA)), (Some("eu"), Some("eu")));
+        }
+        let unknown = client.get_service(with((GROUP_METADATA, "mars"), shop())).await;
+        let unknown = unknown.expect_err("there is no such group");
+        check(&unknown, Code::NotFound, "UNKNOWN_GROUP", "the groups are: global, eu");
+        let zone = pb::GetZoneRequest { zone: "example.test".to_owned(), ..Default::default() };
+        let astray = client.get_zone(zone).await.expect_err("the global group is asked");
+        check(&astray, Code::NotFound, "NOT_FOUND", "ask there, with --in eu");
+    }
+}
+
+#[tokio::test]
+async fn a_change_that_is_passed_on_is_made_once_in_the_name_of_its_caller() {
+    let pair = Pair::start().await;
+    let request = pause_request();
+    let first = pause(pair.person(&pair.far, "olga").await, request.clone()).await;
+    let again = pause(pair.person(&pair.near, "olga").await, request).await;
+    assert_eq!(first.expect("she is an operator"), again.expect("it is a repetition"));
+    assert_eq!(pair.paused_by().as_deref(), Some("olga"));
+    assert_eq!(view(&pair.global).pause, None);
+}
+
+#[tokio::test]
+async fn a_region_group_that_has_inherited_nothing_is_not_open() {
+    let pair = Pair::start().await;
+    for node in [&pair.near, &pair.far] {
+        let mut stranger = RegistryServiceClient::new(pair.person(node, "sam").await);
+        let denied = stranger.get_service(in_eu(shop())).await.expect_err("he has no role");
+        check(&denied, Code::PermissionDenied, "PERMISSION_DENIED", "user:sam");
+    }
+    let pair = Pair::start().await;
+    // Only `apply` judges this, in the region's log.
+    let mut viewer = ResourceServiceClient::new(pair.person(&pair.near, "vera").await);
+    let denied = viewer.apply_resource(in_eu(binding("mine", "admin", "user:vera"))).await;
+    check(
+        &denied.expect_err("she only reads"),
+        Code::PermissionDenied,
+        "PERMISSION_DENIED",
+        "vera",
+    );
+    let denied = pause(pair.person(&pair.far, "vera").await, pause_request()).await;
+    check(
+        &denied.expect_err("she only reads"),
+        Code::PermissionDenied,
+        "PERMISSION_DENIED",
+        "vera",
+    );
+    assert_eq!(pair.paused_by(), None);
+}
+
+#[tokio::test]
+async fn a_withdrawn_right_stays_gone_and_a_region_has_no_bindings_of_its_own() {
+    let pair = Pair::start().await;
+    let older = Heritage::due(&view(&pair.global), &view(&pair.region)).expect("it has none");
+    pair.unbind("olga");
+    let mut root = ResourceServiceClient::new(pair.person(&pair.far, "root").await);
+    let own = root.apply_resource(in_eu(binding("olga", "operator", "user:olga"))).await;
+    check(
+        &own.expect_err("it inherits"),
+        Code::PermissionDenied,
+        "PERMISSION_DENIED",
+        "--in global",
+    );
+
+    decide(&pair.region, Actor::new(ActorKind::Agent, "eu-2"), Command::Inherit(Box::new(older)));
+    let command = Command::Pause { reason: "racks".to_owned(), lasting: Duration::from_secs(60) };
+    assert!(pair.region.may(&Actor::new(ActorKind::Person, "olga"), &command).is_err());
+    assert_eq!(view(&pair.region).rights, view(&pair.global).rights);
+    assert_eq!(Heritage::due(&view(&pair.global), &view(&pair.region)), None);
+}
+
+#[tokio::test]
+async fn a_lockdown_holds_in_a_region_that_is_cut_off() {
+    let pair = Pair::start().await;
+    let root = || Actor::new(ActorKind::Person, "root");
+    let (title, services) = ("orders fail".to_owned(), BTreeSet::new());
+    let new = NewIncident { title, severity: Severity::Error, services, began_at: None };
+    let id = IncidentId(decide(&pair.global, root(), Command::OpenIncident(new)));
+    let change = IncidentChange::Assign { role: "commander".into(), person: "root".into() };
+    decide(&pair.global, root(), Command::ChangeIncident { id, change });
+    let (lasting, reason) = (Duration::from_secs(3600), "theft".to_owned());
+    let lock = AccessChange::Lock { incident: id, lasting, reason };
+    decide(&pair.global, root(), Command::ChangeAccess(lock));
+    pair.global.quorum.send_replace(false);
+    *pair.global.broken.lock().expect("not poisoned") = Some(no_quorum());
+
+    let denied = pause(pair.person(&pair.near, "olga").await, pause_request()).await;
+    check(&denied.expect_err("it is locked"), Code::PermissionDenied, "PERMISSION_DENIED", "theft");
+    pause(pair.person(&pair.near, "root").await, pause_request()).await.expect("he commands");
+}
+
+#[tokio::test]
+async fn only_a_member_speaks_for_another_caller() {
+    let pair = Pair::start().await;
+    let root = Actor::new(ActorKind::Person, "root").to_proto().encode_to_vec();
+    for (role, name) in [(CertificateRole::User, "us-1"), (CertificateRole::Agent, "ap-7")] {
+        let tls = material(&pair.authority, role, name).client(None);
+        let channel = pair.near.tls_channel(tls).await.expect("it is one of ours");
+        let mut request = in_eu(pause_request());
+        request.metadata_mut().insert_bin("holdfast-caller-bin", MetadataValue::from_bytes(&root));
+        let refused = OverrideServiceClient::new(channel).pause_automation(request).await;
+        check(&refused.expect_err("it is no member"), Code::PermissionDenied, "NOT_A_MEMBER", name);
+    }
+    assert_eq!(pair.paused_by(), None);
+}
+
+#[tokio::test]
+async fn streams_flow_through_another_agent_and_end_with_the_group() {
+    let pair = Pair::start().await;
+    let mut client = RegistryServiceClient::new(pair.person(&pair.far, "root").await);
+    let (endpoint, kind) = ("blue-1".to_owned(), "beat".to_owned());
+    let beat = pb::HeartbeatRequest { service: "shop".to_owned(), endpoint, check: kind };
+    let answers = client.heartbeat(in_eu(tokio_stream::iter([beat]))).await.expect("it is taken");
+    assert!(answers.into_inner().message().await.expect("it flows").expect("an answer").accepted);
+    assert_eq!(pair.region.beats.lock().expect("not poisoned").len(), 1);
+
+    let watch = client.watch_services(in_eu(pb::WatchServicesRequest::default())).await;
+    let mut watch = watch.expect("it is taken").into_inner();
+    watch.message().await.expect("it flows").expect("it begins with what there is");
+    pair.leave.cancel();
+    let end = loop {
+        if let Err(end) = watch.message().await.map(|next| next.expect("it ends with a reason")) {
+            break end;
+        }
+    };
+    assert_eq!(end.code(), Code::Unavailable, "{end:?}");
+    // Neither agent serves the group now, and neither sends the request back to the other.
+    for node in [&pair.near, &pair.far] {
+        let refused = pause(pair.person(node, "olga").await, pause_request()).await;
+        check(
+            &refused.expect_err("nobody serves it"),
+            Code::Unavailable,
+            "GROUP_UNREACHABLE",
+            "eu",
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_service_is_not_declared_in_two_groups_and_twins_need_a_name() {
+    let pair = Pair::start().await;
+    let mut client = RegistryServiceClient::new(pair.person(&pair.near, "root").await);
+    let mut zone = apply_zone();
+    let other = zone.zone.as_mut().expect("it has one");
+    (other.name, other.name_servers[0].name) = ("other.test".into(), "ns1.other.test".into());
+    client.apply_zone(zone).await.expect("it is the global group's");
+    let mut twin = service("shop");
+    twin.dns.as_mut().expect("it has one").name = "shop.other.test".to_owned();
+    let refused =
+        client.apply_service(with(("holdfast-declares", "shop"), apply(twin.clone()))).await;
+    check(&refused.expect_err("eu has it"), Code::AlreadyExists, "SERVICE_ELSEWHERE", "group eu");
+
+    client.apply_service(apply(twin)).await.expect("this client does not ask");
+    let open = client.get_service(with((ABOUT_METADATA, "service/shop"), shop())).await;
+    check(&open.expect_err("two have it"), Code::FailedPrecondition, "AMBIGUOUS", "global, eu");
+}
