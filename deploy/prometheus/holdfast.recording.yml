@@ -4,10 +4,11 @@ groups:
   - name: holdfast-dashboards
     rules:
       # An agent that is cut off keeps an old view, so services are taken from the agent that is furthest.
+      # The services of the global group, which has the number 1, have no label `group`.
       - record: instance:holdfast_raft_applied_index:newest
-        expr: topk by (job) (1, holdfast_raft_applied_index)
+        expr: label_replace(topk by (job, group) (1, holdfast_raft_applied_index), "group", "", "group", "1")
       - record: service_state:holdfast_service_state:newest
-        expr: max by (job, service, state) (holdfast_service_state and on (job, instance) instance:holdfast_raft_applied_index:newest)
+        expr: max by (job, service, state) (holdfast_service_state and on (job, instance, group) instance:holdfast_raft_applied_index:newest)
       - record: service:holdfast_service_state:rank
         expr: |
           sum by (job, service) (
@@ -16,10 +17,10 @@ groups:
             or 3 * service_state:holdfast_service_state:newest{state="down"}
           )
       - record: service_team:holdfast_service_info:newest
-        expr: max by (job, service, team) (holdfast_service_info and on (job, instance) instance:holdfast_raft_applied_index:newest)
+        expr: max by (job, service, team) (holdfast_service_info and on (job, instance, group) instance:holdfast_raft_applied_index:newest)
       # Every agent counts each failover.
       - record: cause:holdfast_failovers:increase1h
-        expr: max by (job, cause) (increase(holdfast_failovers_total[1h]))
+        expr: sum by (job, cause) (max by (job, group, cause) (increase(holdfast_failovers_total[1h])))
       - record: instance_rcode:holdfast_dns_queries:rate5m
         expr: sum by (job, instance, rcode) (rate(holdfast_dns_queries_total[5m]))
 
@@ -27,7 +28,7 @@ groups:
     rules:
       - record: part:holdfast_ready:any
         expr: |
-          max by (job, part) (holdfast_ready{part=~"quorum|dns"})
+          max by (job, part) (holdfast_ready{part=~"quorum|dns", group=""})
           or label_replace(0 * max by (job) (up{job="holdfast"}), "part", "quorum", "", "")
           or label_replace(0 * max by (job) (up{job="holdfast"}), "part", "dns", "", "")
       - record: result:holdfast_dns_queries:rate5m

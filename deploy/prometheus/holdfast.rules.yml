@@ -3,14 +3,14 @@ groups:
   - name: holdfast
     rules:
       - alert: HoldfastServiceDown
-        expr: ceil(quantile by (job) (0.5, holdfast_services_all_down)) > 0
+        expr: ceil(quantile by (job, group) (0.5, holdfast_services_all_down)) > 0
         for: 15s
         labels: { severity: critical }
         annotations:
           summary: "{{ $value }} services have no endpoint that is up"
           runbook: docs/runbooks/service-down.md
       - alert: HoldfastNoQuorum
-        expr: max by (job) (holdfast_ready{part="quorum"}) == 0
+        expr: max by (job, group) (holdfast_ready{part="quorum"}) == 0
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -23,7 +23,7 @@ groups:
           summary: "{{ $labels.instance }} answers {{ $value }} services by an offline order"
           runbook: docs/runbooks/offline-order.md
       - alert: HoldfastServiceUndecided
-        expr: ceil(quantile by (job) (0.5, holdfast_services_undecidable)) > 0 and on (job) max by (job) (holdfast_ready{part="quorum"}) == 1
+        expr: ceil(quantile by (job, group) (0.5, holdfast_services_undecidable)) > 0 and on (job, group) max by (job, group) (holdfast_ready{part="quorum"}) == 1
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -29,8 +29,10 @@ pub const NAME: &str = "shop.hf.test";
 pub const FAILOVER: Duration = Duration::from_secs(20);
 /// The regions of a cluster in one place.
 pub const ONE_REGION: [&str; 3] = ["lab"; 3];
-const EU: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 21);
-const US: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 22);
+/// Address of the site `eu`.
+pub const EU: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 21);
+/// Address of the site `us`.
+pub const US: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 22);
 
 /// A cluster of three, two sites and a service over them: `eu` first, `us` when it fails.
 #[derive(Debug)]

@@ -61,6 +61,7 @@ mod steering;
 mod stored;
 mod stores;
 mod survivors;
+mod tiers;
 mod told;
 mod traces;
 mod transfers;

@@ -2,6 +2,7 @@
 
 mod change;
 mod members;
+mod region_groups;
 mod status;
 pub(crate) mod token;
 

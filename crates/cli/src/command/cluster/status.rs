@@ -80,7 +80,7 @@ fn page(survey: &Survey, now: u64) -> Page {
         cluster.logic_version
     );
     let page = Page::new(data).text(head).warnings(warnings(survey)).table(table);
-    pace(cluster).into_iter().fold(page, Page::text)
+    super::region_groups::lines(survey).into_iter().chain(pace(cluster)).fold(page, Page::text)
 }
 
 /// The timers of the agent that told of the cluster, and its round trips to the others.
