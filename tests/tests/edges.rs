@@ -66,7 +66,17 @@ const EDGES: &[(&str, &[&str])] = &[
             "holdfast-core",
         ],
     ),
-    ("holdfast-sim", &["holdfast-agent", "holdfast-consensus", "holdfast-core", "holdfast-probe"]),
+    ("holdfast-model", &["holdfast-core"]),
+    (
+        "holdfast-sim",
+        &[
+            "holdfast-agent",
+            "holdfast-consensus",
+            "holdfast-core",
+            "holdfast-model",
+            "holdfast-probe",
+        ],
+    ),
     (
         "holdfast-tests",
         &[

@@ -72,9 +72,9 @@ impl RunVerdict {
 }
 
 /// What a child did.
-struct Ended {
-    verdict: RunVerdict,
-    output: Vec<u8>,
+pub(crate) struct Ended {
+    pub(crate) verdict: RunVerdict,
+    pub(crate) output: Vec<u8>,
 }
 
 /// Runs seeds until enough count, and prints a line for each. Errors: no process can be started; `false` where a seed
@@ -95,6 +95,10 @@ pub async fn run(batch: Batch) -> anyhow::Result<bool> {
             RunVerdict::Failed => {
                 failed += 1;
                 println!("  again: {}", again(seed, batch));
+                println!(
+                    "  fewer faults: cargo run -p holdfast-sim -- shrink {}",
+                    batch.flags(seed)
+                );
             }
         }
     }
@@ -137,13 +141,23 @@ fn again(seed: u64, batch: Batch) -> String {
 }
 
 async fn child(what: &str, seed: u64, batch: Batch) -> anyhow::Result<Ended> {
+    child_with(what, &batch.flags(seed), seed, batch.seconds).await
+}
+
+/// Runs a command of this program with the flags of a seed that has faults for so many seconds.
+pub(crate) async fn child_with(
+    what: &str,
+    flags: &str,
+    seed: u64,
+    seconds: u64,
+) -> anyhow::Result<Ended> {
     let program: PathBuf =
         std::env::current_exe().context("the path of this program is not known")?;
     let mut command = Command::new(program);
-    command.arg(what).args(batch.flags(seed).split(' '));
+    command.arg(what).args(flags.split(' '));
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::inherit()).kill_on_drop(true);
     let child = command.spawn().context("a process for one seed cannot be started")?;
-    let real = u32::try_from(batch.seconds).unwrap_or(u32::MAX).saturating_mul(REAL_PER_VIRTUAL);
+    let real = u32::try_from(seconds).unwrap_or(u32::MAX).saturating_mul(REAL_PER_VIRTUAL);
     let limit = REAL_AT_LEAST + Duration::from_secs(real.into());
     match tokio::time::timeout(limit, child.wait_with_output()).await {
         Ok(output) => {

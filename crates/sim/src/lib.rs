@@ -32,6 +32,8 @@ mod plan;
 mod reach;
 mod run;
 mod sabotage;
+pub mod shrink;
+pub mod soak;
 mod stage;
 mod trace;
 mod truth;

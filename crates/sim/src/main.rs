@@ -24,6 +24,20 @@ enum Command {
     Meta(Seeds),
     /// Runs one seed and prints its trace. `RUST_LOG` shows the agents' logs as well.
     Replay(Seed),
+    /// Runs a seed that fails, and leaves out every fault that the failure does not need.
+    Shrink(Seed),
+    /// Runs seeds of the agents and of the model of the core until the time is over.
+    Soak {
+        /// For how long, such as 8 or 0.5.
+        #[arg(long, value_parser = holdfast_sim::soak::hours)]
+        hours: std::time::Duration,
+        /// The first seed.
+        #[arg(long, default_value_t = 1)]
+        first: u64,
+        /// Runs at a time; as many as there are processors by default.
+        #[arg(long)]
+        jobs: Option<usize>,
+    },
     /// Runs one seed in this process and prints its line.
     #[command(hide = true)]
     One(Seed),
@@ -62,6 +76,9 @@ struct Seed {
     /// Puts a defect in on purpose, to see that it is found.
     #[arg(long, hide = true)]
     sabotage: Option<Sabotage>,
+    /// Runs only the faults at these places of the plan, from 0.
+    #[arg(long, value_delimiter = ',', num_args = 0..)]
+    keep: Option<Vec<usize>>,
 }
 
 fn main() -> anyhow::Result<ExitCode> {
@@ -72,6 +89,17 @@ fn main() -> anyhow::Result<ExitCode> {
             show_logs();
             return Ok(one(&seed, true));
         }
+        Command::Shrink(seed) if seed.keep.is_some() => {
+            eprintln!("shrink begins with all faults of the seed; leave out --keep");
+            return Ok(ExitCode::from(2));
+        }
+        Command::Shrink(seed) => {
+            let flags: Vec<String> = std::env::args().skip(2).collect();
+            holdfast_sim::shrink::run(&runtime()?, seed.options(false), &flags.join(" "))?
+        }
+        Command::Soak { hours, first, jobs } => {
+            runtime()?.block_on(holdfast_sim::soak::run(hours, first, processes(jobs)))?
+        }
         Command::One(seed) => return Ok(one(&seed, false)),
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -79,11 +107,22 @@ fn main() -> anyhow::Result<ExitCode> {
 
 impl Seeds {
     fn batch(&self) -> Batch {
-        let processors = || std::thread::available_parallelism().map_or(1, usize::from);
-        let jobs = self.jobs.unwrap_or_else(processors).max(1);
+        let jobs = processes(self.jobs);
         let Self { first, seeds, seconds, exclusive, .. } = *self;
         Batch { first, seeds, seconds, exclusive, jobs }
     }
+}
+
+impl Seed {
+    fn options(&self, show: bool) -> Options {
+        let Self { seed, seconds, exclusive, sabotage, .. } = *self;
+        Options { seed, seconds, exclusive, show, sabotage }
+    }
+}
+
+fn processes(jobs: Option<usize>) -> usize {
+    let processors = || std::thread::available_parallelism().map_or(1, usize::from);
+    jobs.unwrap_or_else(processors).max(1)
 }
 
 fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
@@ -91,9 +130,7 @@ fn runtime() -> anyhow::Result<tokio::runtime::Runtime> {
 }
 
 fn one(seed: &Seed, show: bool) -> ExitCode {
-    let Seed { seed, seconds, exclusive, sabotage } = *seed;
-    let options = Options { seed, seconds, exclusive, show, sabotage };
-    let report = holdfast_sim::run(options);
+    let report = holdfast_sim::run(seed.options(show), seed.keep.as_deref());
     println!("{report}");
     ExitCode::from(RunVerdict::of(&report) as u8)
 }

@@ -103,24 +103,30 @@ struct Measured {
     agreed: Duration,
 }
 
-/// Runs one seed. One per process.
-pub fn run(options: Options) -> RunReport {
+/// Runs one seed, with only the faults at the places `keep` if that is given. One per process.
+pub fn run(options: Options, keep: Option<&[usize]>) -> RunReport {
     let panics = Panics::hear();
     let mut seed = [0; 32];
     seed[..8].copy_from_slice(&options.seed.to_le_bytes());
     let mut builder = Builder::new_current_thread();
     builder.enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(&seed));
     let runtime = builder.build().expect("a runtime without I/O needs nothing of the system");
-    let report = runtime.block_on(holdfast_consensus::with_seed(options.seed, simulate(options)));
+    let plan = crate::shrink::keeping(plan_of(options), keep);
+    let report =
+        runtime.block_on(holdfast_consensus::with_seed(options.seed, simulate(options, plan)));
     drop(runtime);
     let failure = report.failure.clone().or_else(|| panics.first());
     RunReport { failure, ..report }
 }
 
-async fn simulate(options: Options) -> RunReport {
-    let trace = Trace::new(options.show);
+/// The plan that these options ask for.
+pub(crate) fn plan_of(options: Options) -> Plan {
     let draw = if options.exclusive { Plan::exclusive } else { Plan::new };
-    let plan = Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) };
+    Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) }
+}
+
+async fn simulate(options: Options, plan: Plan) -> RunReport {
+    let trace = Trace::new(options.show);
     note!(trace, "{plan}");
     let stage = Arc::new(Stage::new(plan, trace.clone()));
     let history = History::default();

@@ -103,3 +103,12 @@ fn a_cluster_that_does_not_come_together_is_found() {
 fn a_lease_that_never_ends_is_found() {
     finds("stopped-clocks", 7, "S6");
 }
+
+#[test]
+fn a_failure_shrinks_to_the_faults_that_it_needs() {
+    // Blind probers fail the run before its first fault.
+    let output = sim(&["shrink", "--seed", "7", "--sabotage", "blind-probers"]);
+    let text = text(&output);
+    assert!(output.status.code() == Some(1) && text.starts_with("0 of "), "{text}");
+    assert!(text.contains(" --keep\nFAILED") && text.contains("L1"), "{text}");
+}

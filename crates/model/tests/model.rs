@@ -1,0 +1,182 @@
+//! The model as it is used: seeds pass and repeat, every checker can fail, and a failure shrinks.
+
+use std::process::Command;
+
+use holdfast_model::ModelFault::{
+    BlackHole, Crash, CutRegion, Isolate, KillRegion, Loss, MoveZone, Overload, Pin, Refuse,
+    RegionVantage, Vantage,
+};
+use holdfast_model::shrink::property_of;
+use holdfast_model::{
+    ModelFault, ModelSabotage, ModelTotals, Offer, SECOND, Strike, Swarm, days, patterns, run,
+    speeds,
+};
+
+/// The first site of `shop`, and of `vault`, among all services.
+const SHOP: usize = 8;
+const VAULT: usize = 10;
+
+/// One agent in each region, with faults that begin and last in whole seconds.
+fn small(offer: Offer, faults: &[(u64, u64, ModelFault)]) -> Swarm {
+    let strike = |&(at, lasts, fault): &(u64, u64, ModelFault)| Strike {
+        at: at * SECOND,
+        lasts: lasts * SECOND,
+        fault,
+    };
+    Swarm {
+        agents: [1; 3],
+        interval_ms: 1000,
+        timeout_ms: 500,
+        lease_ms: 5000,
+        drift: true,
+        strikes: faults.iter().map(strike).collect(),
+        ..Swarm::calm(1, offer)
+    }
+}
+
+fn passes(swarm: &Swarm) -> ModelTotals {
+    let report = run(swarm, false);
+    assert!(report.failure.is_none() && report.missed.is_empty(), "{swarm}\n{report}");
+    report.totals
+}
+
+/// The run passes, and fails for this property with the sabotage.
+fn finds(property: &str, sabotage: ModelSabotage, swarm: &Swarm) {
+    passes(swarm);
+    let report = run(&Swarm { sabotage: Some(sabotage), ..swarm.clone() }, false);
+    assert_eq!(
+        report.failure.as_deref().map(property_of),
+        Some(property),
+        "{sabotage:?}: {report}"
+    );
+}
+
+#[test]
+fn each_checker_of_safety_can_fail() {
+    let refusal = (3, 6, Refuse { site: 0 });
+    let failover = small(Offer::Global, &[refusal]);
+    let restart = small(Offer::Global, &[refusal, (6, 1, Crash { agent: 2 })]);
+    finds(
+        "S1",
+        ModelSabotage::OtherOrder,
+        &small(Offer::Everything, &[(3, 1, Pin { site: VAULT + 1 })]),
+    );
+    finds("S2", ModelSabotage::LostDisk, &restart);
+    finds("S3", ModelSabotage::HastyObservers, &failover);
+    finds("S4", ModelSabotage::OldAnswers, &restart);
+    finds("S5", ModelSabotage::DeafServer, &small(Offer::Global, &[(3, 10, Refuse { site: 0 })]));
+    let cut = [(3, 20, CutRegion { region: 0 })];
+    finds("S6", ModelSabotage::StoppedClocks, &small(Offer::Everything, &cut));
+    finds("S7", ModelSabotage::MinorityCommits, &small(Offer::Global, &cut));
+    finds("S8", ModelSabotage::LostNames, &failover);
+    finds(
+        "S9",
+        ModelSabotage::IgnoredBudget,
+        &small(Offer::Global, &[refusal, (15, 1, Loss { permille: 500 })]),
+    );
+    finds("S13", ModelSabotage::OtherTime, &failover);
+}
+
+#[test]
+fn each_checker_of_liveness_can_fail() {
+    let hole = (3, 15, BlackHole { site: 0 });
+    finds("L1", ModelSabotage::BlindProbers, &small(Offer::Global, &[hole]));
+    finds(
+        "L2",
+        ModelSabotage::LoneWitness,
+        &small(Offer::Global, &[(10, 6, RegionVantage { region: 2 })]),
+    );
+    let alone = small(Offer::Regional, &[(2, 18, CutRegion { region: 0 }), hole]);
+    finds("L3", ModelSabotage::BlindProbers, &alone);
+    let crash = small(Offer::Global, &[(3, 1, Crash { agent: 2 })]);
+    finds("L4", ModelSabotage::ForgottenAnswers, &crash);
+    finds("L5", ModelSabotage::LastingFaults, &crash);
+}
+
+#[test]
+fn a_fault_that_nothing_meets_does_not_count() {
+    let swarm = small(Offer::Global, &[(3, 9, Crash { agent: 2 }), (5, 2, Vantage { agent: 2 })]);
+    assert_eq!(Vec::from_iter(run(&swarm, false).missed), ["Vantage"]);
+}
+
+#[test]
+fn a_writer_in_a_region_that_is_cut_off_has_stopped_before_the_next_one_begins() {
+    let totals = passes(&small(Offer::Everything, &[(3, 20, CutRegion { region: 0 })]));
+    assert_eq!((totals.grants, totals.expiries), (1, 1), "{totals}");
+}
+
+#[test]
+fn a_zone_has_one_owner_while_it_moves_there_and_back() {
+    let there =
+        [(3, 0, MoveZone { region: 1 }), (4, 4, Isolate { agent: 1 }), (4, 20, Refuse { site: 6 })];
+    let back = [
+        (16, 0, MoveZone { region: 1 }),
+        (17, 3, Crash { agent: 1 }),
+        (20, 5, Refuse { site: SHOP }),
+    ];
+    let totals = passes(&small(Offer::Everything, &[there, back].concat()));
+    assert_eq!(totals.zone_moves, 2, "{totals}");
+}
+
+#[test]
+fn one_observer_moves_nothing_while_the_others_cannot_judge() {
+    let late = [1, 2].map(|agent| (3, 20, Overload { agent }));
+    let swarm = small(Offer::Global, &[late[0], late[1], (10, 6, RegionVantage { region: 0 })]);
+    assert_eq!(passes(&swarm).verdicts_down, 0);
+}
+
+#[test]
+fn a_dead_region_with_the_leader_is_left() {
+    let totals = passes(&small(Offer::Global, &[(3, 20, KillRegion { region: 0 })]));
+    assert_eq!((totals.elections, totals.outages_ended), (1, [1, 0]), "{totals}");
+}
+
+#[test]
+fn seeds_pass_and_repeat() {
+    let swarms = [11, 2].map(|seed| Swarm::draw(seed, 20));
+    let reports = swarms.each_ref().map(|swarm| run(swarm, false));
+    assert_eq!(reports.each_ref().map(|report| &report.failure), [&None, &None]);
+    assert_ne!(reports[0].states, reports[1].states);
+    assert_eq!(run(&swarms[0], false), reports[0]);
+}
+
+#[test]
+fn one_command_shrinks_a_failure_and_prints_the_one_that_repeats_it() {
+    let model = |line: &str| {
+        let output =
+            Command::new(env!("CARGO_BIN_EXE_holdfast-model")).args(line.split(' ')).output();
+        let output = output.expect("the model starts");
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    let (code, shrunk) = model("shrink --seed 10 --seconds 10 --sabotage forgotten-answers");
+    assert!(code == Some(1) && shrunk.starts_with("1 of "), "{shrunk}");
+    let again = shrunk.lines().find_map(|line| line.split_once(" -- ")).expect("a command").1;
+    let (code, replayed) = model(again);
+    assert_eq!((code, replayed.lines().last()), (Some(1), shrunk.lines().last()));
+    assert_eq!(model("replay --seed 1 --keep 9999").0, Some(2));
+}
+
+#[test]
+fn every_pattern_of_observers_is_decided_as_the_manual_says() {
+    let count = patterns::all_patterns([2, 2, 1]).expect("all agree");
+    assert_eq!(count.moved + count.stayed, 512 + 3 * 64 + 3 * 8 + 1);
+    assert!(count.moved > 100 && count.stayed > 100, "{count:?}");
+}
+
+#[test]
+fn loss_and_faults_of_vantage_points_move_nothing() {
+    let totals = days::without_false_failover(1, 2).expect("no failover");
+    assert!(totals.opinions_down > 0, "{totals:?}");
+}
+
+#[test]
+fn observers_say_down_at_the_rate_of_the_formula() {
+    let [observers, _] = days::rates(1, 12, 2, false).expect("all properties hold");
+    assert!(observers.agrees(), "{observers}");
+}
+
+#[test]
+fn a_region_decides_within_three_seconds_after_a_refusal() {
+    let figures = speeds::cases()[0].measure(12).expect("each trial has a failover");
+    assert!(figures.p99 <= 3000, "{figures:?}");
+}
