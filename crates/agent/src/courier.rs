@@ -84,8 +84,8 @@ impl Courier {
 
     /// Proposes the steps of one group until one fails; returns `true` if none did.
     async fn send(&self, group: &Group, due: &[(GroupId, Command)]) -> bool {
-        let mut steps = due.iter().filter(|(to, _)| *to == group.id()).peekable();
-        if steps.peek().is_none() {
+        let steps: Vec<_> = due.iter().filter(|(to, _)| *to == group.id()).collect();
+        if steps.is_empty() {
             return true;
         }
         for (_, command) in steps {

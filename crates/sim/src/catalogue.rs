@@ -23,12 +23,21 @@ fn name(text: &str) -> DnsName {
 
 /// The zone.
 pub(crate) fn zone() -> Zone {
-    let second = Duration::from_secs;
+    zone_at(name("sim.test"))
+}
+
+/// The zone that a service is in.
+pub(crate) fn zone_of(service: &Service) -> Zone {
+    zone_at(service.dns.name.parent().expect("a service is below an apex"))
+}
+
+fn zone_at(apex: DnsName) -> Zone {
+    let (second, below) = (Duration::from_secs, |label| name(&format!("{label}.{apex}")));
     Zone::new(
-        name("sim.test"),
-        Soa { negative_ttl: second(5), ..Soa::new(name("ops.sim.test")) },
+        apex.clone(),
+        Soa { negative_ttl: second(5), ..Soa::new(below("ops")) },
         vec![NameServer {
-            name: name("ns.sim.test"),
+            name: below("ns"),
             addresses: vec![IpAddr::V4(Ipv4Addr::new(10, 9, 0, 1))],
         }],
         second(300),
@@ -62,13 +71,37 @@ pub(crate) fn services(lone: bool) -> Vec<Service> {
 
 /// The exclusive service. Its two endpoints have addresses of `shop`, so they fail with those.
 pub(crate) fn vault() -> Service {
+    vault_of(0)
+}
+
+/// The exclusive service with the endpoints of the services of this number.
+pub(crate) fn vault_of(number: u8) -> Service {
     let exclusive = Exclusive { lease: Duration::from_millis(1500), ..Exclusive::default() };
     let rules = FailoverRules {
         failback: Failback::Manual,
         exclusive: Some(exclusive),
         ..services(false).remove(SHOP).failover
     };
-    service(0, "vault", &[1, 1], (Policy::Failover, rules))
+    service(number, "vault", &[1, 1], (Policy::Failover, rules))
+}
+
+/// A service like `shop` with two endpoints, in a zone. Services of one `number` have the same ones.
+pub(crate) fn small(number: u8, label: &str, apex: &str) -> Service {
+    let rules = services(false).remove(SHOP).failover;
+    within(apex, service(number, label, &[1, 1], (Policy::Failover, rules)))
+}
+
+/// The same service in another zone.
+pub(crate) fn within(apex: &str, mut service: Service) -> Service {
+    service.dns.name = name(&format!("{}.{apex}", service.id.name()));
+    service
+}
+
+/// The same service with a probe every 5 s, a timeout of 1 s, and the usual thresholds.
+pub(crate) fn timed(mut service: Service) -> Service {
+    let (ms, check) = (Duration::from_millis, &mut service.checks[0]);
+    (check.interval, check.timeout, check.confirm, check.fall) = (ms(5000), ms(1000), ms(500), 3);
+    service
 }
 
 /// A service without endpoints that holds what a client wrote.

@@ -31,6 +31,8 @@ pub struct Batch {
     pub seconds: u64,
     /// See [`Options::exclusive`](crate::Options::exclusive).
     pub exclusive: bool,
+    /// See [`Options::regions`](crate::Options::regions).
+    pub regions: bool,
     /// Processes at a time.
     pub jobs: usize,
 }
@@ -39,7 +41,8 @@ impl Batch {
     /// The flags that ask for the run of one seed.
     fn flags(self, seed: u64) -> String {
         let exclusive = if self.exclusive { " --exclusive" } else { "" };
-        format!("--seed {seed} --seconds {}{exclusive}", self.seconds)
+        let regions = if self.regions { " --regions" } else { "" };
+        format!("--seed {seed} --seconds {}{exclusive}{regions}", self.seconds)
     }
 }
 

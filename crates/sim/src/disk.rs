@@ -44,6 +44,11 @@ impl Disk {
         }
     }
 
+    /// Another disk, with what the log of this stopped one holds.
+    pub(crate) fn copy(&self, agent: AgentId, plan: &Plan) -> Self {
+        Self { log: Mutex::new(self.log().survivor()), ..Self::new(agent, plan) }
+    }
+
     /// Leaves no room, or room again.
     pub(crate) fn fill_up(&self, full: bool) {
         self.log().trouble(if full { DiskTrouble::Full } else { DiskTrouble::None });

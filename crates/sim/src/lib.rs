@@ -1,4 +1,4 @@
-//! Proves: the real agent, three to five times, in a world that one seed decides.
+//! Proves: the real agent, three to nine times, in a world that one seed decides.
 //!
 //! ```text
 //! seed ─▶ Plan ─▶ nemesis ─▶ Net · World · Clocks · Disk ─▶ Agents ─▶ watchers ─▶ oracle (invariants of the core)
@@ -30,6 +30,7 @@ mod oracle;
 mod placement;
 mod plan;
 mod reach;
+mod regions;
 mod run;
 mod sabotage;
 pub mod shrink;
@@ -41,5 +42,6 @@ mod watchers;
 mod world;
 mod writers;
 
+pub use regions::speeds::speeds;
 pub use run::{Options, RunReport, run};
 pub use sabotage::Sabotage;

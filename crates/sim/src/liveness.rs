@@ -121,7 +121,8 @@ async fn fail_over(
     Ok(took)
 }
 
-fn served(answers: &holdfast_core::view::Answers, service: &Service) -> Vec<Address> {
+/// The addresses that answers have for a service.
+pub(crate) fn served(answers: &holdfast_core::view::Answers, service: &Service) -> Vec<Address> {
     use holdfast_core::spec::RecordData;
     let sets = answers.names.get(&service.dns.name).map(|name| &name.sets);
     let records = sets.into_iter().flatten().flat_map(|set| &set.records);

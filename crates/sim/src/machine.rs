@@ -10,14 +10,16 @@ use std::sync::Arc;
 use futures_util::FutureExt as _;
 use holdfast_agent::world::{AnswersSource, Publisher, channel};
 use holdfast_agent::{AgentConfig, AgentSeams, AuditStorage, RunningAgent};
-use holdfast_consensus::{Damage, Fatal, Storage};
-use holdfast_core::AgentId;
-use tokio::task::JoinSet;
+use holdfast_consensus::{Damage, Fatal, Group, Storage};
+use holdfast_core::view::Answers;
+use holdfast_core::{AgentId, GroupId};
+use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::dice::Dice;
 use crate::disk::{Disk, DiskFailure};
 use crate::plan::Plan;
+use crate::regions::host::Host;
 use crate::sabotage::Sabotage;
 use crate::stage::{Live, Stage};
 use crate::trace::note;
@@ -28,6 +30,12 @@ pub(crate) struct Machine {
     id: AgentId,
     config: AgentConfig,
     disk: Arc<Disk>,
+    /// The folder of its region tier.
+    region_disk: Arc<Disk>,
+    /// What DNS last had of the regions' groups.
+    lanes: Vec<Arc<Answers>>,
+    /// Whether its disk was exchanged, so that it is to be refused, and not watched.
+    is_spoilt: bool,
     incarnation: u32,
     /// The part of the process that answers DNS; it outlives a group that ends.
     dns: Option<(Publisher, AnswersSource)>,
@@ -44,6 +52,8 @@ struct Running {
     agent: RunningAgent,
     /// Ends with this.
     _watchers: JoinSet<()>,
+    /// The supervisor of its region tier, and what stops that.
+    region: Option<(JoinHandle<()>, CancellationToken)>,
 }
 
 impl Machine {
@@ -54,6 +64,9 @@ impl Machine {
             id,
             config: config(id, plan)?,
             disk,
+            region_disk: Arc::new(Disk::new(id, plan)),
+            lanes: Vec::new(),
+            is_spoilt: false,
             incarnation: 0,
             dns: None,
             running: None,
@@ -71,8 +84,7 @@ impl Machine {
         if let Some(running) = self.running.take_if(|running| running.has_ended()) {
             note!(stage.trace, "end {} incarnation {}", self.id, self.incarnation);
             stage.net.stop(self.id);
-            stage.leave(self.id);
-            running.agent.stop().await;
+            running.stop(stage, self.id).await;
         }
         if self.running.is_some() { Ok(()) } else { self.start(stage).await }
     }
@@ -84,8 +96,9 @@ impl Machine {
         note!(stage.trace, "start {id} incarnation {incarnation}");
         let (publisher, answers) = self.dns(&stage.plan);
         let (oracle, disk, trace) = (stage.oracle.clone(), self.disk.clone(), stage.trace.clone());
+        let wire = stage.net.boot(id, incarnation);
         let seams = AgentSeams {
-            wire: Arc::new(stage.net.boot(id, incarnation)),
+            wire: Arc::new(wire.clone()),
             clock: stage.clocks.of(id),
             entropy: Arc::new(Dice::new(seed, &format!("agent {id} {incarnation}"))),
             prober: Arc::new(stage.world.prober(id, &stage.plan)),
@@ -97,8 +110,8 @@ impl Machine {
                     oracle.fail(format!("agent {id}: storage failed on a good disk: {why}"));
                 }
             }),
-            publisher,
-            answers: answers.clone(),
+            publisher: publisher.clone(),
+            answers,
         };
         let started = RunningAgent::start(&self.config, seams).await;
         let agent = started.map_err(|error| {
@@ -106,38 +119,33 @@ impl Machine {
             format!("agent {id} does not start: {error}")
         })?;
         stage.net.attach(id, agent.handler());
-        let live = Live {
-            group: agent.group.clone(),
-            audit: agent.audit.clone(),
-            answers,
-            gone: CancellationToken::new(),
+        let (is_spoilt, purpose) = (self.is_spoilt, format!("resolver {id} {incarnation}"));
+        let watchers = match is_spoilt {
+            true => JoinSet::new(),
+            false => watch_on(stage, (id, &agent), &self.disk, &purpose),
         };
-        let watchers = watch(&Watched {
-            agent: id,
-            group: live.group.clone(),
-            audit: live.audit.clone(),
-            answers: live.answers.clone(),
-            disk: self.disk.clone(),
-            net: stage.net.clone(),
-            services: stage.services.clone(),
-            oracle: stage.oracle.clone(),
-            trace: stage.trace.clone(),
-            dice: Arc::new(Dice::new(seed, &format!("resolver {id} {incarnation}"))),
+        let region = stage.region_of(id).cloned().map(|stage| {
+            let (disk, stop) = (self.region_disk.clone(), CancellationToken::new());
+            let gone = stop.clone();
+            let host = Host { stage, incarnation, wire, disk, publisher, is_spoilt, gone };
+            (host.begin(&self.config, &agent), stop)
         });
-        stage.enter(id, live);
-        self.running = Some(Running { agent, _watchers: watchers });
+        self.running = Some(Running { agent, _watchers: watchers, region });
         self.check_damage(stage);
         Ok(())
     }
 
     /// What answers DNS: as before, or from the disk where the process is new.
     fn dns(&mut self, plan: &Plan) -> (Publisher, AnswersSource) {
-        let (disk, id) = (&self.disk, self.id);
+        let (disk, id, lanes) = (&self.disk, self.id, &self.lanes);
         let begin = || {
             let (publisher, answers) = channel();
             let forgets = plan.is_sabotaged(id, Sabotage::ForgottenAnswers);
             if let Some(kept) = disk.kept().filter(|_| !forgets) {
                 answers.restore(kept);
+                for lane in lanes {
+                    publisher.lane(lane.group).1.restore(lane.clone());
+                }
             }
             (publisher, answers)
         };
@@ -158,16 +166,42 @@ impl Machine {
     /// The machine stops, at once, if it has not already: for a fault of this kind.
     pub(crate) fn crash(&mut self, stage: &Stage, kind: &'static str) {
         self.struck.push(kind);
-        self.dns = None;
+        if let Some((_, answers)) = self.dns.take() {
+            let kept = |group: GroupId| Some(answers.of_group(group)?.current()?.agreed().clone());
+            self.lanes = stage.regions.iter().filter_map(|region| kept(region.group)).collect();
+        }
         let Some(running) = self.running.take() else { return };
         note!(stage.trace, "crash {} incarnation {}", self.id, self.incarnation);
         stage.net.stop(self.id);
         self.disk.crash();
+        self.region_disk.crash();
         if stage.plan.is_sabotaged(self.id, Sabotage::WipedDisk) {
             self.disk = Arc::new(Disk::new(self.id, &stage.plan));
         }
-        stage.leave(self.id);
-        tokio::spawn(running.agent.stop());
+        tokio::spawn(running.stop(stage, self.id));
+    }
+
+    /// Disks for both tiers of a machine that has stopped: copies of its own, or empty ones.
+    pub(crate) fn other_disks(&self, plan: &Plan, copies: bool) -> [Disk; 2] {
+        let other =
+            |own: &Disk| if copies { own.copy(self.id, plan) } else { Disk::new(self.id, plan) };
+        [other(&self.disk), other(&self.region_disk)]
+    }
+
+    /// Exchanges the region's folder of a machine that has stopped, or `both` disks.
+    pub(crate) fn spoil(&mut self, [global, region]: [Disk; 2], both: bool) {
+        (self.region_disk, self.is_spoilt) = (Arc::new(region), true);
+        if both {
+            self.disk = Arc::new(global);
+        }
+    }
+
+    /// Whether its region's group has stopped on it, and the global one exactly if `both`.
+    pub(crate) fn is_refused(&self, both: bool) -> bool {
+        let Some(Running { agent, .. }) = &self.running else { return false };
+        let has_stopped = |group: &Group| group.status().borrow().halted.is_some();
+        let region = agent.region().borrow().as_ref().map(|tier| has_stopped(&tier.group));
+        region == Some(true) && has_stopped(&agent.group) == both
     }
 
     /// One bit changes on the disk of a machine that has stopped.
@@ -197,11 +231,51 @@ impl Machine {
     }
 }
 
+/// Puts a tier of an agent on the stage of its group, and watches it until the set is dropped.
+pub(crate) fn watch_on(
+    stage: &Stage,
+    (id, agent): (AgentId, &RunningAgent),
+    disk: &Arc<Disk>,
+    purpose: &str,
+) -> JoinSet<()> {
+    let (group, audit, answers) = (agent.group.clone(), agent.audit.clone(), agent.answers.clone());
+    let watchers = watch(&Watched {
+        agent: id,
+        group: group.clone(),
+        audit: audit.clone(),
+        answers: answers.clone(),
+        disk: disk.clone(),
+        net: stage.net.clone(),
+        services: stage.services.clone(),
+        oracle: stage.oracle.clone(),
+        trace: stage.trace.clone(),
+        dice: Arc::new(Dice::new(stage.plan.seed, purpose)),
+    });
+    stage.enter(id, Live { group, audit, answers, gone: CancellationToken::new() });
+    watchers
+}
+
 impl Running {
+    /// Leaves the stages at once. The returned future ends both tiers.
+    fn stop(self, stage: &Stage, id: AgentId) -> impl Future<Output = ()> + use<> {
+        let Self { agent, region, .. } = self;
+        stage.leave(id);
+        stage.region_of(id).into_iter().for_each(|region| region.leave(id));
+        region.iter().for_each(|(_, stop)| stop.cancel());
+        async move {
+            if let Some((supervisor, _)) = region {
+                // A panic in it ends the run elsewhere.
+                let _ = supervisor.await;
+            }
+            agent.stop().await;
+        }
+    }
+
     /// Whether the group has ended, or the audit store for good, so that the agent has to be started again.
     fn has_ended(&self) -> bool {
         let halted = self.agent.audit.halted();
         halted.is_some_and(|halted| !halted.mendable)
+            || self.agent.group.renewal().is_cancelled()
             || self.agent.group.lost().now_or_never().is_some()
     }
 }
@@ -226,22 +300,27 @@ fn config(id: AgentId, plan: &Plan) -> Result<AgentConfig, String> {
     let founds = plan.placement.founders().any(|founder| founder == id);
     let members = plan.placement.founders().filter(|_| founds).map(|founder| {
         format!(
-            "[[cluster.members]]\nname = \"{}\"\nregion = \"{}\"\npeer = \"{}\"\napi = \"{}\"\n",
+            "[[cluster.members]]\nname = \"{}\"\nregion = \"{}\"\npeer = \"{}\"\napi = \"{}\"\nvotes = {}\n",
             name_of(founder),
             plan.placement.region(founder),
             peer_of(founder),
             api_of(founder),
+            plan.placement.votes(founder),
         )
     });
+    // Regions with groups have the agent's own timers.
+    let raft = match plan.placement.group_of(id) {
+        Some(_) => String::new(),
+        None => format!("[raft]\nheartbeat = \"{}ms\"\n", plan.heartbeat_ms),
+    };
     let text = format!(
         "[node]\nname = \"{}\"\nid = {id}\nregion = \"{}\"\ndata_dir = \"data\"\n\
          [listen]\npeer = \"{}\"\napi = \"{}\"\n\
-         [raft]\nheartbeat = \"{}ms\"\n[tls]\ninsecure_plaintext = true\n[cluster]\nid = \"sim\"\n{}",
+         {raft}[tls]\ninsecure_plaintext = true\n[cluster]\nid = \"sim\"\n{}",
         name_of(id),
         plan.placement.region(id),
         peer_of(id),
         api_of(id),
-        plan.heartbeat_ms,
         members.collect::<String>()
     );
     let parsed = AgentConfig::parse(&text, Path::new("sim/agent.toml"));

@@ -38,6 +38,15 @@ enum Command {
         #[arg(long)]
         jobs: Option<usize>,
     },
+    /// Measures the virtual times from failures to their decisions, in three regions of three agents.
+    Speeds {
+        /// How often each kind of failure is measured.
+        #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..))]
+        samples: u16,
+        /// The seed.
+        #[arg(long, default_value_t = 1)]
+        seed: u64,
+    },
     /// Runs one seed in this process and prints its line.
     #[command(hide = true)]
     One(Seed),
@@ -57,6 +66,9 @@ struct Seeds {
     /// Has an exclusive service in every run, under the faults that put its leases to the test.
     #[arg(long)]
     exclusive: bool,
+    /// Has three regions of three agents, each with a group of its own beside the global one.
+    #[arg(long, conflicts_with = "exclusive")]
+    regions: bool,
     /// Processes at a time; as many as there are processors by default.
     #[arg(long)]
     jobs: Option<usize>,
@@ -73,6 +85,9 @@ struct Seed {
     /// Has an exclusive service in every run, under the faults that put its leases to the test.
     #[arg(long)]
     exclusive: bool,
+    /// Has three regions of three agents, each with a group of its own beside the global one.
+    #[arg(long, conflicts_with = "exclusive")]
+    regions: bool,
     /// Puts a defect in on purpose, to see that it is found.
     #[arg(long, hide = true)]
     sabotage: Option<Sabotage>,
@@ -100,6 +115,10 @@ fn main() -> anyhow::Result<ExitCode> {
         Command::Soak { hours, first, jobs } => {
             runtime()?.block_on(holdfast_sim::soak::run(hours, first, processes(jobs)))?
         }
+        Command::Speeds { samples, seed } => {
+            print!("{}", holdfast_sim::speeds(seed, samples.into()).map_err(anyhow::Error::msg)?);
+            true
+        }
         Command::One(seed) => return Ok(one(&seed, false)),
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -108,15 +127,15 @@ fn main() -> anyhow::Result<ExitCode> {
 impl Seeds {
     fn batch(&self) -> Batch {
         let jobs = processes(self.jobs);
-        let Self { first, seeds, seconds, exclusive, .. } = *self;
-        Batch { first, seeds, seconds, exclusive, jobs }
+        let Self { first, seeds, seconds, exclusive, regions, .. } = *self;
+        Batch { first, seeds, seconds, exclusive, regions, jobs }
     }
 }
 
 impl Seed {
     fn options(&self, show: bool) -> Options {
-        let Self { seed, seconds, exclusive, sabotage, .. } = *self;
-        Options { seed, seconds, exclusive, show, sabotage }
+        let Self { seed, seconds, exclusive, regions, sabotage, .. } = *self;
+        Options { seed, seconds, exclusive, regions, show, sabotage }
     }
 }
 

@@ -3,6 +3,8 @@
 //! A machine that a fault stopped starts when that is mended. An agent whose group or audit store ended by itself is
 //! started again all the time, as its process and its operator would, whether or not that succeeds yet.
 
+mod regions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -209,6 +211,7 @@ impl Nemesis {
                 machine.rot(draw);
             }
             SimFault::Replace(whom) => self.replace(whom).await?,
+            SimFault::Regional(fault) => self.strike_region(fault).await?,
         }
         Ok(())
     }
@@ -267,6 +270,8 @@ fn struck(stage: &Stage, whom: Whom) -> AgentId {
         Whom::Leader => leader.unwrap_or(0),
         Whom::Follower => leader.unwrap_or(0) + 1,
         Whom::Place(place) => place,
+        Whom::LeaderOf(region) => return struck(&stage.regions[region], Whom::Leader),
+        Whom::FollowerOf(region) => return struck(&stage.regions[region], Whom::Follower),
     };
     agents[place % agents.len()]
 }

@@ -18,12 +18,13 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use holdfast_agent::world::{Message, PeerAddress, PeerHandler, Sender, Wire, WireError};
-use holdfast_core::AgentId;
+use holdfast_core::{AgentId, GroupId};
 use tokio::sync::watch;
 
 use crate::coverage::Coverage;
 use crate::dice::Dice;
 use crate::machine::name_of;
+use crate::placement::Placement;
 use crate::plan::Plan;
 use crate::reach::{Connectivity, Members, Reach, Weather};
 use crate::sabotage::Sabotage;
@@ -32,9 +33,9 @@ use crate::trace::{Trace, note};
 /// The shortest delay of a message, in microseconds.
 const SOONEST_MICROS: u64 = 200;
 
-/// The network; clones are the same.
+/// The network, with the group whose quorums it tells of; clones are the same.
 #[derive(Clone)]
-pub(crate) struct Net(Arc<Inner>);
+pub(crate) struct Net(Arc<Inner>, GroupId);
 
 struct Inner {
     state: Mutex<State>,
@@ -42,6 +43,9 @@ struct Inner {
     trace: Trace,
     coverage: Coverage,
     latest_ms: u64,
+    /// What the way to another region adds.
+    far: Duration,
+    placement: Placement,
     loss_permille: u64,
     /// Whether cuts are noted and let everything pass.
     leaks: bool,
@@ -59,9 +63,8 @@ struct State {
     cut: BTreeMap<(AgentId, AgentId), BTreeSet<&'static str>>,
     /// Delay and loss of a storm.
     storm: Option<(u64, u64)>,
-    /// Who is in the group, while that does not change.
-    members: Option<Members>,
-    reach: Reach,
+    /// Who is in each group, while that does not change, and how they stand.
+    groups: BTreeMap<GroupId, (Option<Members>, Reach)>,
 }
 
 /// What becomes of a message on its way.
@@ -73,7 +76,9 @@ enum Arrival {
 
 impl Net {
     pub(crate) fn new(plan: &Plan, trace: Trace, coverage: Coverage) -> Self {
-        Self(Arc::new(Inner {
+        let inner = Arc::new(Inner {
+            far: Duration::from_millis(plan.far_ms),
+            placement: plan.placement,
             state: Mutex::default(),
             dice: Dice::new(plan.seed, "net"),
             trace,
@@ -82,7 +87,13 @@ impl Net {
             held: watch::Sender::default(),
             latest_ms: plan.latest_ms,
             loss_permille: plan.loss_permille,
-        }))
+        });
+        Self(inner, GroupId::GLOBAL)
+    }
+
+    /// The same network, telling of the quorums of another group.
+    pub(crate) fn of_group(&self, group: GroupId) -> Self {
+        Self(self.0.clone(), group)
     }
 
     /// A new incarnation of an agent, which may send from now on.
@@ -132,25 +143,27 @@ impl Net {
 
     /// Who is in the group from now on; nobody knows for certain while that changes.
     pub(crate) fn admit(&self, members: Option<Members>) {
-        self.change(|state| state.members = members);
+        self.change(|state| state.groups.entry(self.1).or_default().0 = members);
     }
 
     /// How an agent stands to the group, and for how long.
     pub(crate) fn connectivity(&self, agent: AgentId) -> Option<(Connectivity, Duration)> {
-        self.lock().reach.of(agent)
+        self.lock().groups.get(&self.1)?.1.of(agent)
     }
 
     /// How many members there are, where each has been with the quorum for so long.
     pub(crate) fn calm_among(&self, long: Duration) -> Option<usize> {
         let state = self.lock();
-        let members = &state.members.as_ref()?.all;
-        let calm = |agent| matches!(state.reach.of(agent), Some((Connectivity::Quorum, lasts)) if lasts >= long);
+        let (members, reach) = state.groups.get(&self.1)?;
+        let members = &members.as_ref()?.all;
+        let calm =
+            |agent| matches!(reach.of(agent), Some((Connectivity::Quorum, lasts)) if lasts >= long);
         members.iter().all(|agent| calm(*agent)).then_some(members.len())
     }
 
     /// An agent's opinions do not count for a moment, though it is heard.
     pub(crate) fn disturb(&self, agent: AgentId) {
-        self.lock().reach.forget(agent);
+        self.lock().groups.values_mut().for_each(|(_, reach)| reach.forget(agent));
         self.change(|_| ());
     }
 
@@ -159,10 +172,12 @@ impl Net {
         change(&mut state);
         let alive = state.alive.keys().copied().collect();
         let held = self.0.held.borrow().clone();
-        let State { cut, storm, members, reach, .. } = &mut *state;
+        let State { cut, storm, groups, .. } = &mut *state;
         let storm = storm.is_some();
-        let weather = Weather { alive: &alive, held: &held, members: members.as_ref(), storm };
-        reach.note(&weather, |from, to| !cut.contains_key(&(from, to)));
+        for (members, reach) in groups.values_mut() {
+            let weather = Weather { alive: &alive, held: &held, members: members.as_ref(), storm };
+            reach.note(&weather, |from, to| !cut.contains_key(&(from, to)));
+        }
     }
 
     /// Waits while the agent is paused.
@@ -181,7 +196,7 @@ impl Net {
     }
 
     /// The delay of a message that leaves now, and whether it is lost.
-    fn depart(&self) -> (Duration, bool) {
+    fn depart(&self, way: &Way) -> (Duration, bool) {
         let inner = &*self.0;
         let storm = self.lock().storm;
         let (latest, loss) = match storm {
@@ -192,7 +207,8 @@ impl Net {
             None => (inner.latest_ms, inner.loss_permille),
         };
         let delay = Duration::from_micros(inner.dice.between(SOONEST_MICROS, latest * 1000));
-        (delay, inner.dice.permille(loss))
+        let is_near = inner.placement.group_of(way.from) == inner.placement.group_of(way.to);
+        (if is_near { delay } else { delay + inner.far }, inner.dice.permille(loss))
     }
 
     fn arrive(&self, way: &Way, lost: bool) -> Arrival {
@@ -261,7 +277,7 @@ impl SimWire {
         if !self.net.lives(self.agent, self.incarnation) {
             return None;
         }
-        let (delay, lost) = self.net.depart();
+        let (delay, lost) = self.net.depart(way);
         tokio::time::sleep(delay).await;
         self.net.awake(way.to).await;
         match self.net.arrive(way, lost) {
@@ -277,7 +293,7 @@ impl SimWire {
         if !self.net.lives(way.from, incarnation) {
             return Some(Err(WireError::Unreachable("connection reset".to_owned())));
         }
-        let (delay, lost) = self.net.depart();
+        let (delay, lost) = self.net.depart(way);
         tokio::time::sleep(delay).await;
         self.net.awake(way.to).await;
         match self.net.arrive(way, lost) {

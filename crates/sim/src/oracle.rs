@@ -58,10 +58,30 @@ pub(crate) struct Tally {
     pub(crate) asked: [u64; 2],
 }
 
+impl std::ops::Add for Tally {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        Self {
+            elections: self.elections + other.elections,
+            failovers: self.failovers + other.failovers,
+            views: self.views + other.views,
+            answers: self.answers + other.answers,
+            asked: [0, 1].map(|place| self.asked[place] + other.asked[place]),
+        }
+    }
+}
+
 impl Oracle {
     pub(crate) fn new(trace: Trace, truth: Truth) -> Self {
         let (state, broken) = (Mutex::default(), watch::Sender::new(None));
         Self(Arc::new(Inner { state, broken, trace, truth }))
+    }
+
+    /// The oracle of another group in the same run.
+    pub(crate) fn beside(&self, truth: Truth) -> Self {
+        let (broken, trace) = (self.0.broken.clone(), self.0.trace.clone());
+        Self(Arc::new(Inner { state: Mutex::default(), broken, trace, truth }))
     }
 
     /// Ends the run; the first reason stays.

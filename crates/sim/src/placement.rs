@@ -25,6 +25,28 @@ impl Placement {
         Self { name: "3+prober", regions: &[1, 1, 1, 2], founders: 3 },
     ];
 
+    /// Three regions with a group each. An agent that joins later takes the seat of one that left.
+    pub(crate) const TIERED: Self =
+        Self { name: "3x3", regions: &[1, 1, 1, 2, 2, 2, 3, 3, 3], founders: 9 };
+
+    /// The agent that takes the seat of this one in [`Placement::TIERED`].
+    pub(crate) fn successor(agent: AgentId) -> AgentId {
+        AgentId(agent.0 + Self::TIERED.founders)
+    }
+
+    /// The place of the region whose group an agent is in, if regions have groups.
+    pub(crate) fn group_of(&self, agent: AgentId) -> Option<usize> {
+        (*self == Self::TIERED).then(|| usize::try_from((agent.0 - 1) % 9 / 3).unwrap_or_default())
+    }
+
+    /// Whether an agent has a vote in the global group. Regions with groups have 2, 2 and 1.
+    pub(crate) fn votes(&self, agent: AgentId) -> bool {
+        match self.group_of(agent) {
+            Some(_) => [1, 2, 4, 5, 7].contains(&(agent.0 % 9)),
+            None => self.probers().all(|prober| prober != agent),
+        }
+    }
+
     /// Everybody, in the beginning.
     pub(crate) fn agents(&self) -> BTreeSet<AgentId> {
         (1..=self.regions.len() as u64).map(AgentId).collect()
@@ -42,6 +64,9 @@ impl Placement {
 
     /// The region of an agent.
     pub(crate) fn region(&self, agent: AgentId) -> String {
+        if let Some(group) = self.group_of(agent) {
+            return format!("region-{}", group + 1);
+        }
         let place = usize::try_from(agent.0).unwrap_or(usize::MAX) - 1;
         format!("region-{}", self.regions.get(place).copied().unwrap_or(agent.0))
     }

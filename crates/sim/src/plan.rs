@@ -11,6 +11,7 @@ use holdfast_core::AgentId;
 use crate::dice::Dice;
 use crate::disk::DiskFailure;
 use crate::placement::Placement;
+use crate::regions::faults::RegionFault;
 use crate::sabotage::Sabotage;
 
 /// The shortest round: every endpoint is probed in it.
@@ -27,6 +28,10 @@ pub(crate) enum Whom {
     Follower,
     /// The agent at this place of a list of all, which is as long as it needs to be.
     Place(usize),
+    /// Whoever leads the group of the region at this place.
+    LeaderOf(usize),
+    /// The agent after that one.
+    FollowerOf(usize),
 }
 
 /// What can go wrong.
@@ -62,6 +67,8 @@ pub(crate) enum SimFault {
     Lies { whom: Whom, service: usize, pool: usize },
     /// A new agent joins, is given a vote, and another one leaves for it.
     Replace(Whom),
+    /// A fault that needs regions with groups.
+    Regional(RegionFault),
 }
 
 impl SimFault {
@@ -119,6 +126,7 @@ impl SimFault {
             Self::BitRot { .. } => "bit_rot",
             Self::Lies { .. } => "lies",
             Self::Replace(_) => "replace",
+            Self::Regional(fault) => fault.kind(),
         }
     }
 }
@@ -139,6 +147,10 @@ pub(crate) struct Plan {
     pub(crate) placement: Placement,
     /// The longest ordinary delay of a message, in milliseconds; the shortest is 0.2.
     pub(crate) latest_ms: u64,
+    /// What the way to another region adds to that.
+    pub(crate) far_ms: u64,
+    /// Whether services have the checks with which speeds are measured.
+    pub(crate) is_timed: bool,
     /// Messages lost in ordinary times.
     pub(crate) loss_permille: u64,
     /// How long a sync takes.
@@ -193,6 +205,8 @@ impl Plan {
             seed,
             placement,
             latest_ms: dice.between(1, 8),
+            far_ms: 0,
+            is_timed: false,
             loss_permille: if dice.permille(500) { dice.between(1, 10) } else { 0 },
             sync: dice.millis(0, 3),
             heartbeat_ms: *dice.pick(if placement.is_near() {
@@ -222,7 +236,8 @@ fn next_fault(dice: &Dice, kinds: &mut Vec<&'static str>, all: &[&'static str]) 
     fault(dice, kinds.pop().expect("filled when it was empty"))
 }
 
-fn fault(dice: &Dice, kind: &str) -> SimFault {
+/// A fault of this kind.
+pub(crate) fn fault(dice: &Dice, kind: &str) -> SimFault {
     let whom = match dice.below(4) {
         0 | 1 => Whom::Leader,
         2 => Whom::Follower,
@@ -276,7 +291,8 @@ impl fmt::Display for Plan {
             self.sync,
             self.heartbeat_ms,
             self.snapshot_every
-        )
+        )?;
+        if self.far_ms > 0 { write!(f, " between regions {}ms", self.far_ms) } else { Ok(()) }
     }
 }
 

@@ -25,6 +25,7 @@ use crate::nemesis::Nemesis;
 use crate::oracle::Tally;
 use crate::placement::Placement;
 use crate::plan::Plan;
+use crate::regions;
 use crate::sabotage::Sabotage;
 use crate::stage::Stage;
 use crate::trace::{Trace, note};
@@ -42,6 +43,8 @@ pub struct Options {
     pub seconds: u64,
     /// Whether there is an exclusive service for certain, under the faults that put its leases to the test.
     pub exclusive: bool,
+    /// Whether there are three regions of three agents, each with a group beside the global one.
+    pub regions: bool,
     /// Whether every line of the trace is printed.
     pub show: bool,
     /// A defect put in on purpose, to see that it is found.
@@ -98,30 +101,37 @@ impl fmt::Display for RunReport {
 
 /// What was measured on the way.
 #[derive(Default)]
-struct Measured {
-    timed: [Duration; 2],
-    agreed: Duration,
+pub(crate) struct Measured {
+    pub(crate) timed: [Duration; 2],
+    pub(crate) agreed: Duration,
 }
 
 /// Runs one seed, with only the faults at the places `keep` if that is given. One per process.
 pub fn run(options: Options, keep: Option<&[usize]>) -> RunReport {
     let panics = Panics::hear();
-    let mut seed = [0; 32];
-    seed[..8].copy_from_slice(&options.seed.to_le_bytes());
-    let mut builder = Builder::new_current_thread();
-    builder.enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(&seed));
-    let runtime = builder.build().expect("a runtime without I/O needs nothing of the system");
     let plan = crate::shrink::keeping(plan_of(options), keep);
-    let report =
-        runtime.block_on(holdfast_consensus::with_seed(options.seed, simulate(options, plan)));
-    drop(runtime);
+    let report = on_virtual_time(options.seed, simulate(options, plan));
     let failure = report.failure.clone().or_else(|| panics.first());
     RunReport { failure, ..report }
 }
 
+/// Runs a future on one thread under the paused clock, with every draw from the seed.
+pub(crate) fn on_virtual_time<T>(seed: u64, work: impl Future<Output = T>) -> T {
+    let mut bytes = [0; 32];
+    bytes[..8].copy_from_slice(&seed.to_le_bytes());
+    let mut builder = Builder::new_current_thread();
+    builder.enable_time().start_paused(true).rng_seed(RngSeed::from_bytes(&bytes));
+    let runtime = builder.build().expect("a runtime without I/O needs nothing of the system");
+    runtime.block_on(holdfast_consensus::with_seed(seed, Box::pin(work)))
+}
+
 /// The plan that these options ask for.
 pub(crate) fn plan_of(options: Options) -> Plan {
-    let draw = if options.exclusive { Plan::exclusive } else { Plan::new };
+    let draw = match (options.regions, options.exclusive) {
+        (true, _) => Plan::regions,
+        (false, true) => Plan::exclusive,
+        (false, false) => Plan::new,
+    };
     Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) }
 }
 
@@ -150,7 +160,7 @@ async fn simulate(options: Options, plan: Plan) -> RunReport {
         missed,
         trace: hash,
         events,
-        tally: stage.oracle.tally(),
+        tally: stage.regions.iter().fold(stage.oracle.tally(), |sum, one| sum + one.oracle.tally()),
         count: history.count(),
         timed: measured.timed,
         agreed: measured.agreed,
@@ -164,6 +174,9 @@ async fn script(
     history: &History,
     measured: &mut Measured,
 ) -> Result<(), String> {
+    if !stage.regions.is_empty() {
+        return regions::script(stage, measured).await;
+    }
     let mut nemesis = Nemesis::begin(stage).await?;
     liveness::formation(stage).await?;
     stage.note_members();
@@ -213,6 +226,9 @@ fn unmet(stage: &Stage, history: &History) -> Option<String> {
     let missed = stage.coverage.missed();
     if !missed.is_empty() {
         return Some(format!("it did not meet {}", missed.join(", ")));
+    }
+    if !stage.regions.is_empty() {
+        return regions::idle(stage);
     }
     let (tally, count) = (stage.oracle.tally(), history.count());
     let idle =

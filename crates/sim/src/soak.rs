@@ -11,7 +11,8 @@ use tokio::time::Instant;
 use crate::children::{RunVerdict, child_with};
 
 /// The kinds of runs of real agents: a name, virtual seconds of faults, and further flags.
-const AGENTS: &[(&str, u64, &str)] = &[("agents", 60, ""), ("writers", 10, " --exclusive")];
+const AGENTS: &[(&str, u64, &str)] =
+    &[("agents", 60, ""), ("writers", 10, " --exclusive"), ("regions", 60, " --regions")];
 /// The seeds of the model in each turn.
 const MODEL_SEEDS: u64 = 20;
 /// Virtual seconds of faults in the model.

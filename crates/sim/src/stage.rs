@@ -8,7 +8,7 @@ use std::time::Duration;
 use holdfast_agent::world::{AnswersSource, AuditLog};
 use holdfast_consensus::{Group, RaftRole};
 use holdfast_core::spec::Service;
-use holdfast_core::{AgentId, View};
+use holdfast_core::{AgentId, GroupId, View};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -17,6 +17,7 @@ use crate::clock::Clocks;
 use crate::coverage::Coverage;
 use crate::net::Net;
 use crate::oracle::Oracle;
+use crate::placement::Placement;
 use crate::plan::Plan;
 use crate::reach::Members;
 use crate::sabotage::Sabotage;
@@ -43,14 +44,19 @@ impl Live {
     }
 }
 
-/// What everything in a run shares.
+/// What everything in a run shares, with the agents, the services and the oracle of one group.
 pub(crate) struct Stage {
+    pub(crate) group: GroupId,
+    /// The stages of the regions' groups, if this is the global one.
+    pub(crate) regions: Vec<Arc<Stage>>,
+    /// The exclusive service, if it is declared.
+    pub(crate) vault: Service,
     pub(crate) plan: Plan,
     pub(crate) trace: Trace,
     pub(crate) coverage: Coverage,
     pub(crate) net: Net,
     pub(crate) world: World,
-    pub(crate) clocks: Clocks,
+    pub(crate) clocks: Arc<Clocks>,
     pub(crate) oracle: Oracle,
     pub(crate) services: Arc<Vec<Service>>,
     live: Mutex<BTreeMap<AgentId, Live>>,
@@ -59,21 +65,30 @@ pub(crate) struct Stage {
     requests: AtomicU64,
 }
 
+/// The services of a group in a run with regions.
+fn only(plan: &Plan, service: Service) -> Arc<Vec<Service>> {
+    Arc::new(vec![if plan.is_timed { catalogue::timed(service) } else { service }])
+}
+
 impl Stage {
     pub(crate) fn new(plan: Plan, trace: Trace) -> Self {
         let coverage = Coverage::default();
         let lone = plan.sabotage == Some(Sabotage::LoneWitness);
-        let services = Arc::new(catalogue::services(lone));
+        let is_tiered = plan.placement == Placement::TIERED;
+        let services = match is_tiered {
+            true => only(&plan, catalogue::small(0, "shop", "sim.test")),
+            false => Arc::new(catalogue::services(lone)),
+        };
         let world = World::new(plan.seed, coverage.clone());
         let net = Net::new(&plan, trace.clone(), coverage.clone());
         let truth = Truth::new(world.clone(), net.clone(), &services);
-        Self {
+        let stopped = plan.sabotage == Some(Sabotage::StoppedClocks);
+        let mut stage = Self {
+            group: GroupId::GLOBAL,
+            regions: Vec::new(),
+            vault: catalogue::vault(),
             net,
-            clocks: Clocks::new(
-                plan.seed,
-                plan.sabotage == Some(Sabotage::StoppedClocks),
-                &coverage,
-            ),
+            clocks: Arc::new(Clocks::new(plan.seed, stopped, &coverage)),
             oracle: Oracle::new(trace.clone(), truth),
             world,
             roster: Mutex::new(plan.placement.agents()),
@@ -83,7 +98,42 @@ impl Stage {
             coverage,
             services,
             live: Mutex::default(),
+        };
+        if is_tiered {
+            stage.regions = (1..=3).map(|number| Arc::new(stage.of_region(number))).collect();
         }
+        stage
+    }
+
+    /// The stage of the group that the region with this number is going to have.
+    fn of_region(&self, number: u8) -> Self {
+        let (group, apex) = (GroupId(1 + u32::from(number)), format!("region-{number}.test"));
+        let services = only(&self.plan, catalogue::small(number, &format!("cart-{number}"), &apex));
+        let net = self.net.of_group(group);
+        let mut roster = self.plan.placement.agents();
+        roster
+            .retain(|agent| self.plan.placement.group_of(*agent) == Some(usize::from(number) - 1));
+        Self {
+            group,
+            regions: Vec::new(),
+            vault: catalogue::within(&apex, catalogue::vault_of(number)),
+            plan: self.plan.clone(),
+            trace: self.trace.clone(),
+            coverage: self.coverage.clone(),
+            oracle: self.oracle.beside(Truth::new(self.world.clone(), net.clone(), &services)),
+            net,
+            world: self.world.clone(),
+            clocks: self.clocks.clone(),
+            services,
+            live: Mutex::default(),
+            roster: Mutex::new(roster),
+            requests: AtomicU64::new(0),
+        }
+    }
+
+    /// The stage of an agent's region, if that has a group.
+    pub(crate) fn region_of(&self, agent: AgentId) -> Option<&Arc<Stage>> {
+        self.regions.get(self.plan.placement.group_of(agent)?)
     }
 
     /// Who belongs to the cluster, by id.
@@ -101,9 +151,9 @@ impl Stage {
         };
     }
 
-    /// Every agent of the cluster votes but the probers of its placement.
+    /// Whether an agent votes in this group.
     pub(crate) fn votes(&self, agent: AgentId) -> bool {
-        !self.plan.placement.probers().any(|prober| prober == agent)
+        self.group != GroupId::GLOBAL || self.plan.placement.votes(agent)
     }
 
     /// Nobody joins or leaves at the moment.
@@ -186,7 +236,11 @@ impl Stage {
         let begun = Instant::now();
         while !holds() {
             if begun.elapsed() > limit {
-                return Err(format!("not within {limit:?}: {what}; {}", self.standing()));
+                return Err(format!(
+                    "not within {limit:?}: {what}; group {}: {}",
+                    self.group,
+                    self.standing()
+                ));
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }

@@ -14,7 +14,6 @@ use holdfast_core::{Actor, ActorKind, AgentId, Command};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::catalogue;
 use crate::clock::PACES;
 use crate::dice::Dice;
 use crate::plan::Plan;
@@ -45,7 +44,7 @@ pub(crate) fn take_part(plan: &Plan) -> bool {
 
 /// Runs the guards and checks S6, until the returned set is dropped.
 pub(crate) fn begin(stage: &Arc<Stage>) -> JoinSet<()> {
-    let (vault, until) = (catalogue::vault(), Mutex::new([Instant::now(); 2]));
+    let (vault, until) = (stage.vault.clone(), Mutex::new([Instant::now(); 2]));
     let writers = Arc::new(Writers { stage: stage.clone(), vault, until });
     let mut tasks = JoinSet::new();
     for place in 0..2 {
@@ -68,7 +67,7 @@ pub(crate) fn keep_moving(stage: &Arc<Stage>) -> JoinSet<()> {
         loop {
             sleep(dice.millis(1000, 5000)).await;
             if let Some(leader) = stage.leader().and_then(|leader| stage.agent(leader)) {
-                order_move(&leader, dice.millis(1000, 3000)).await;
+                order_move(&leader, &stage.vault, dice.millis(1000, 3000)).await;
             }
         }
     });
@@ -78,10 +77,10 @@ pub(crate) fn keep_moving(stage: &Arc<Stage>) -> JoinSet<()> {
 /// Moves the service, and waits until these agents answer its next writer.
 pub(crate) async fn move_among(stage: &Stage, agents: &[AgentId]) -> Result<(), String> {
     let leader = stage.leader().and_then(|leader| stage.agent(leader)).ok_or("nobody leads")?;
-    let (next, vault) = (order_move(&leader, 2 * MOVE).await, catalogue::vault());
+    let (next, vault) = (order_move(&leader, &stage.vault, 2 * MOVE).await, &stage.vault);
     let next = next.ok_or("a quorum takes no order about the exclusive service")?;
     let moved = |agent: &AgentId| {
-        stage.agent(*agent).is_some_and(|live| answered(&live.answers, &vault) == Some(next))
+        stage.agent(*agent).is_some_and(|live| answered(&live.answers, vault) == Some(next))
     };
     let what = "a quorum moves the exclusive service";
     let took = stage.until(what, MOVE, || agents.iter().all(moved)).await?;
@@ -92,12 +91,11 @@ pub(crate) async fn move_among(stage: &Stage, agents: &[AgentId]) -> Result<(), 
 }
 
 /// Pins the pool that does not have the grant, and returns its place.
-async fn order_move(leader: &Live, lasting: Duration) -> Option<usize> {
-    let vault = catalogue::vault();
+async fn order_move(leader: &Live, vault: &Service, lasting: Duration) -> Option<usize> {
     let grant = leader.view().authorizations.get(&vault.id).cloned();
     let next = usize::from(grant.is_some_and(|grant| grant.holder.pool == vault.pools[0].name));
     let command = Command::SetOverride {
-        service: vault.id,
+        service: vault.id.clone(),
         order: Order::Pin(vault.pools[next].name.clone()),
         reason: "the simulation orders it".to_owned(),
         lasting,
@@ -109,7 +107,7 @@ async fn order_move(leader: &Live, lasting: Duration) -> Option<usize> {
 }
 
 /// Returns the place of the pool that a server would answer now.
-fn answered(server: &AnswersSource, vault: &Service) -> Option<usize> {
+pub(crate) fn answered(server: &AnswersSource, vault: &Service) -> Option<usize> {
     let published = server.current()?;
     let here = published.answers().names.get(&vault.dns.name)?;
     let is_given = !here.refused && published.holds(here.lease);

@@ -38,6 +38,12 @@ fn seeds_differ() {
     assert_ne!(one.stdout, two.stdout);
 }
 
+#[test]
+fn regions_with_groups_of_their_own_pass_and_repeat_bit_for_bit() {
+    let output = sim(&["meta", "--regions", "--seeds", "1", "--first", "1"]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
 /// Runs a seed with a defect; it must fail for the reason expected, and by name of the command that shows it.
 fn finds(sabotage: &str, seed: u64, expected: &str) {
     let output = sim(&["one", "--seed", &seed.to_string(), "--sabotage", sabotage]);
