@@ -285,11 +285,7 @@ impl Consensus for Replica {
         self.state.lock().expect("not poisoned").check_resource(resource, if_revision)
     }
 
-    fn check_release(
-        &self,
-        apex: &holdfast_core::DnsName,
-        to: holdfast_core::GroupId,
-    ) -> Result<u64, Rejection> {
+    fn check_release(&self, apex: &holdfast_core::DnsName, to: GroupId) -> Result<u64, Rejection> {
         self.state.lock().expect("not poisoned").check_release(apex, to)
     }
 

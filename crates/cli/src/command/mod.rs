@@ -65,6 +65,7 @@ pub(crate) mod wait_applied;
 pub(crate) mod zone;
 pub(crate) mod zone_dnssec;
 mod zone_file;
+mod zone_move;
 
 use crate::cli::Command;
 use crate::session::{Outcome, Session};

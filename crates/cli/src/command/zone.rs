@@ -10,7 +10,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, registry};
 use crate::command::history::{self, trial::Trial};
-use crate::command::{export, zone_dnssec, zone_file};
+use crate::command::{export, zone_dnssec, zone_file, zone_move};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
@@ -36,6 +36,10 @@ pub(crate) enum Args {
     Diff(zone_file::DiffArgs),
     /// Print a zone's records as a master file.
     Export(zone_file::ExportArgs),
+    /// Give a zone with its services to another group, and wait until it has arrived.
+    Move(zone_move::MoveArgs),
+    /// Show the group that decides for each zone.
+    Owners(zone_move::OwnersArgs),
 }
 
 /// Arguments of `zone get`.
@@ -105,6 +109,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Import(args) => return zone_file::import(&args, session).await,
         Args::Diff(args) => return zone_file::diff(&args, session).await,
         Args::Export(args) => zone_file::export(&args, session).await?,
+        Args::Move(args) => zone_move::run(&args, session).await?,
+        Args::Owners(args) => zone_move::owners(&args, session).await?,
     }
     Ok(Exit::Success)
 }

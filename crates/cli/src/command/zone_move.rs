@@ -1,0 +1,252 @@
+//! `holdfast zone move` and `zone owners`: the group that decides for each zone.
+//!
+//! The command only asks the owner for the release, and waits. The agents carry the zone, so a
+//! command that ends early leaves nothing half done, and may be given again.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_core::{DnsName, RegionName};
+use holdfast_wire::pb::v1 as pb;
+use tokio::time::{Instant, sleep};
+
+use crate::client::{Client, regions};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Cell, Column, Page, Table, json};
+use crate::reading::read;
+use crate::session::Session;
+use crate::words;
+
+/// How long a zone may take to arrive, unless the user says otherwise.
+const PATIENCE: Duration = Duration::from_secs(60);
+/// Pause between two looks at a zone that is on its way.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// Most moves of one command: one that was under way, one to the global group, and one from there.
+const MOST_MOVES: usize = 3;
+
+/// Arguments of `zone move`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct MoveArgs {
+    /// Apex of the zone; it need not be declared yet.
+    zone: DnsName,
+    /// New owner: `global`, or a region that has a group.
+    #[arg(long, value_name = "GROUP")]
+    to: RegionName,
+    /// Check the move, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Give the global group the apex without its data, from a region that has no members left.
+    #[arg(long, conflicts_with = "dry_run")]
+    reclaim: bool,
+}
+
+/// Arguments of `zone owners`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct OwnersArgs {
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Shows the owner of each zone.
+pub(crate) async fn owners(args: &OwnersArgs, session: &Session) -> Result<(), Failure> {
+    let client = session.client()?;
+    let answer =
+        read(&client, "list the owners of zones", args.stale, async |channel, consistency| {
+            let message =
+                pb::ListRegionGroupsRequest { consistency, group: 0, with_services: false };
+            regions(channel).list_region_groups(client.request(message)).await
+        });
+    let answer = answer.await?;
+    let mut table = Table::new(["ZONE", "OWNER", "EPOCH", "NOTE"].map(Column::new));
+    for zone in &answer.zones {
+        let (name, owner) = (zone.zone.as_str().into(), zone.owner.as_str().into());
+        table.row([name, owner, Cell::new(zone.epoch), note_on(zone).into()]);
+    }
+    let page = Page::new(json::of(&answer));
+    session.out.page(&if table.is_empty() {
+        page.text("no zones; declare one with `holdfast apply -f FILE`")
+    } else {
+        page.table(table)
+    })
+}
+
+fn note_on(zone: &pb::ZoneOwnership) -> String {
+    if !zone.moving_to.is_empty() {
+        let since = words::moment(zone.moving_since_ms);
+        format!("frozen since {since}, on its way to {}", zone.moving_to)
+    } else if zone.lost {
+        "its data is lost, and its names get SERVFAIL until it is applied again".to_owned()
+    } else if zone.declined.is_empty() {
+        "-".to_owned()
+    } else {
+        format!("the last move was declined: {}", zone.declined)
+    }
+}
+
+/// Asks a group for what its quorum confirms; a move never goes by an old state.
+async fn list(
+    client: &Client,
+    with_services: bool,
+) -> Result<pb::ListRegionGroupsResponse, Failure> {
+    let consistency = pb::Consistency::Linearizable.into();
+    let message = pb::ListRegionGroupsRequest { consistency, group: 0, with_services };
+    let answer = client.call_harmless("list the owners of zones", async |channel| {
+        regions(channel).list_region_groups(client.request(message)).await
+    });
+    Ok(answer.await?.value)
+}
+
+/// Moves a zone to another group, and waits until it has arrived.
+pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failure> {
+    let (zone, to) = (&args.zone, args.to.as_str());
+    let client = session.client()?;
+    let mut waiting = client.apart();
+    waiting.allow(PATIENCE);
+    let mover = Mover { client, args, until: Instant::now() + waiting.timeout() };
+    if args.reclaim {
+        if to != GLOBAL_NAME {
+            return Err(Failure::usage("--reclaim gives a zone only to the global group")
+                .next(format!("holdfast zone move {zone} --to global --reclaim")));
+        }
+        session.confirm(&format!("take zone {zone} back without the data that its region had"))?;
+        mover.release(GLOBAL_NAME, GLOBAL_NAME, 0).await?;
+    }
+    let (arrived, has_moved) = mover.carry().await?;
+    let mut text = match (args.dry_run && has_moved, has_moved || args.reclaim) {
+        (true, _) => format!("zone {zone} can move to group {to}; nothing was changed"),
+        (_, true) => format!("zone {zone} moved to group {to} (owner epoch {})", arrived.epoch),
+        (_, false) => format!("zone {zone} belongs to group {to} already"),
+    };
+    if !arrived.declared {
+        text += "\nit is not declared; declare it with `holdfast apply -f FILE`";
+    }
+    session.out.page(&Page::line(json::of(&arrived), text))
+}
+
+struct Mover<'a> {
+    client: Client,
+    args: &'a MoveArgs,
+    until: Instant,
+}
+
+impl Mover<'_> {
+    /// Returns what the last owner says of the zone, and whether the zone had to move.
+    async fn carry(&self) -> Result<(pb::ZoneOwnership, bool), Failure> {
+        let (zone, to) = (&self.args.zone, self.args.to.as_str());
+        for part in 1..=MOST_MOVES + 1 {
+            let known = list(&self.client.in_group(GLOBAL_NAME), false).await?;
+            if to != GLOBAL_NAME && !known.groups.iter().any(|group| group.region == to) {
+                let problem = format!("cannot move zone {zone}: region {to} has no group");
+                return Err(Failure::new(Exit::Blocked, problem)
+                    .next(format!("correct the name, or found it: holdfast region add {to}")));
+            }
+            let owner = self.entry(known).owner;
+            let there = self.entry(self.ask(&owner).await?);
+            if !there.moving_to.is_empty() && !self.args.dry_run {
+                self.arrival(&owner, there.epoch + 1).await?;
+                continue;
+            }
+            if owner == to {
+                return Ok((pb::ZoneOwnership { owner, ..there }, part > 1));
+            }
+            let next = if owner == GLOBAL_NAME { to } else { GLOBAL_NAME };
+            self.check_receiver(to, &there).await?;
+            if next != to {
+                self.check_receiver(next, &there).await?;
+            }
+            let epoch = self.release(&owner, next, part).await?;
+            if self.args.dry_run {
+                return Ok((pb::ZoneOwnership { owner, ..there }, true));
+            }
+            let after = self.arrival(&owner, epoch).await?;
+            if !after.declined.is_empty() {
+                let problem =
+                    format!("group {next} declined zone {zone}, so it stays with {owner}");
+                return Err(Failure::new(Exit::Blocked, problem).next(after.declined));
+            }
+        }
+        let problem = format!("somebody else moves zone {zone} too");
+        Err(Failure::new(Exit::Blocked, problem).next("holdfast zone owners"))
+    }
+
+    /// Asks a group for its zones and services, which shows that it has a quorum.
+    async fn ask(&self, group: &str) -> Result<pb::ListRegionGroupsResponse, Failure> {
+        let answer = list(&self.client.in_group(group), true).await;
+        answer.map_err(|failure| match failure.exit() {
+            Exit::Unavailable => failure.instead(format!(
+                "a move needs a quorum of group {group}: holdfast status --in {group}"
+            )),
+            _ => failure,
+        })
+    }
+
+    /// Returns the zone's entry; without one, it is an undeclared apex of the global group.
+    fn entry(&self, answer: pb::ListRegionGroupsResponse) -> pb::ZoneOwnership {
+        let zone = self.args.zone.to_string();
+        let found = answer.zones.into_iter().find(|one| one.zone == zone);
+        let owner = GLOBAL_NAME.to_owned();
+        found.unwrap_or(pb::ZoneOwnership { zone, owner, owner_id: 1, ..Default::default() })
+    }
+
+    /// Checks that a group can take the zone, before the zone is frozen for it.
+    async fn check_receiver(&self, group: &str, ours: &pb::ZoneOwnership) -> Result<(), Failure> {
+        let own: BTreeSet<&String> = ours.services.iter().collect();
+        for other in self.ask(group).await?.zones.iter().filter(|one| one.zone != ours.zone) {
+            if let Some(id) = other.services.iter().find(|id| own.contains(id)) {
+                let problem = format!(
+                    "cannot move zone {}: group {group} has a service {id} already, in zone {}",
+                    ours.zone, other.zone
+                );
+                return Err(
+                    Failure::new(Exit::Blocked, problem).next("give one of them another id")
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the owner for the release, and returns the epoch of the new owner.
+    async fn release(&self, owner: &str, to: &str, part: usize) -> Result<u64, Failure> {
+        let MoveArgs { zone, dry_run, reclaim, .. } = self.args;
+        let client = self.client.in_group(owner);
+        let message = pb::TransferZoneRequest {
+            request_id: self.client.request_id_of_part(part),
+            group: 0,
+            zone: zone.to_string(),
+            to: to.to_owned(),
+            dry_run: *dry_run,
+            reclaim: *reclaim,
+        };
+        let answer = client.settle(format!("move zone {zone}"), async |channel| {
+            regions(channel).transfer_zone(client.request(message.clone())).await
+        });
+        Ok(answer.await?.value.epoch)
+    }
+
+    /// Waits until the old owner has learnt the outcome of its release.
+    async fn arrival(&self, old: &str, epoch: u64) -> Result<pb::ZoneOwnership, Failure> {
+        while Instant::now() < self.until {
+            match list(&self.client.in_group(old), false).await {
+                Ok(answer) => {
+                    let entry = self.entry(answer);
+                    if entry.epoch >= epoch {
+                        return Ok(entry);
+                    }
+                }
+                Err(failure) if failure.exit() == Exit::Unavailable => {}
+                Err(failure) => return Err(failure),
+            }
+            sleep(LOOK_EVERY).await;
+        }
+        let MoveArgs { zone, to, .. } = self.args;
+        let problem = format!(
+            "zone {zone} is still on its way; it is answered, and may not fail over until it arrives"
+        );
+        Err(Failure::new(Exit::Unavailable, problem).next(format!(
+            "the agents go on once both groups have a quorum; to wait again: holdfast zone move {zone} --to {to}"
+        )))
+    }
+}
