@@ -48,9 +48,7 @@ struct Slot {
 pub(crate) struct Observer {
     slots: Vec<Option<Slot>>,
     changed: BTreeSet<usize>,
-    suspects: BTreeSet<usize>,
-    /// The hints of the bulletin that is under way.
-    sending: Option<Vec<usize>>,
+    is_sending: bool,
     needs_full: bool,
     sequence: u64,
     heard_at: Micros,
@@ -61,8 +59,7 @@ impl Observer {
         Self {
             slots: (0..sites).map(|_| None).collect(),
             changed: BTreeSet::new(),
-            suspects: BTreeSet::new(),
-            sending: None,
+            is_sending: false,
             needs_full: true,
             sequence: 0,
             heard_at: 0,
@@ -227,9 +224,6 @@ impl World {
             self.oracle.note_opinion(at, shown, self.now);
         }
         let may_hurry = self.swarm.timing != ProbeTiming::Grid;
-        if recorded.suspect && may_hurry {
-            observer.suspects.insert(site);
-        }
         let hurries = may_hurry && (slot.sampler.is_deciding() || slot.burst.is_some());
         let (due, phase) = (slot.due, slot.phase);
         let next = match hurries {
@@ -237,7 +231,20 @@ impl World {
             false => self.next_turn(agent, phase, due),
         };
         self.schedule(seat, site, next);
+        if recorded.suspect && may_hurry {
+            self.hint(seat, site);
+        }
         self.report(seat);
+    }
+
+    /// Asks every observer of the seat's group to confirm.
+    fn hint(&mut self, seat: usize, site: usize) {
+        for other in self.groups[self.seats[seat].group].seats.clone() {
+            if self.are_linked(seat, other) {
+                let way = self.delay(self.seats[seat].agent, self.seats[other].agent);
+                self.after(way, Due::Confirm { seat: other, site });
+            }
+        }
     }
 
     /// The time of the regular probe that follows the one that was due.
@@ -284,8 +291,8 @@ impl World {
 
     /// Sends the seat's news to the leader; one bulletin at a time is under way.
     fn report(&mut self, seat: usize) {
-        let Observer { changed, suspects, sending, needs_full, .. } = &self.seats[seat].observer;
-        if sending.is_some() || !needs_full && changed.is_empty() && suspects.is_empty() {
+        let Observer { changed, is_sending, needs_full, .. } = &self.seats[seat].observer;
+        if *is_sending || !needs_full && changed.is_empty() {
             return;
         }
         let Some(way) = self.time_to_leader(seat) else {
@@ -295,49 +302,32 @@ impl World {
         let (agent, term) = (self.seats[seat].agent, self.groups[self.seats[seat].group].term);
         let observer = &mut self.seats[seat].observer;
         let (is_full, changed) = (observer.needs_full, std::mem::take(&mut observer.changed));
-        let suspects: Vec<usize> = std::mem::take(&mut observer.suspects).into_iter().collect();
-        (observer.needs_full, observer.sending) = (false, Some(suspects.clone()));
+        (observer.needs_full, observer.is_sending) = (false, true);
         observer.sequence += 1;
-        let report = (is_full || !changed.is_empty()).then(|| {
-            let sites = (0..self.catalogue.sites.len()).filter(|s| is_full || changed.contains(s));
-            Box::new(Report {
-                agent: id_of(agent),
-                boot: BootId(self.processes[agent].boot),
-                sequence: self.seats[seat].observer.sequence,
-                extent: if is_full { Extent::WHOLE } else { Extent::Changes },
-                observations: sites.filter_map(|site| self.observation(seat, site)).collect(),
-            })
+        let sites =
+            (0..self.catalogue.sites.len()).filter(|site| is_full || changed.contains(site));
+        let report = Box::new(Report {
+            agent: id_of(agent),
+            boot: BootId(self.processes[agent].boot),
+            sequence: self.seats[seat].observer.sequence,
+            extent: if is_full { Extent::WHOLE } else { Extent::Changes },
+            observations: sites.filter_map(|site| self.observation(seat, site)).collect(),
         });
-        self.after(way, Due::Bulletin { seat, term, report, suspects });
+        self.after(way, Due::Bulletin { seat, term, report });
     }
 
-    /// The leader's side: asks everybody to confirm, records the report, and replies.
-    pub(crate) fn take_bulletin(
-        &mut self,
-        seat: usize,
-        term: u64,
-        report: Option<Box<Report>>,
-        suspects: &[usize],
-    ) {
-        let (agent, group) = (self.seats[seat].agent, self.seats[seat].group);
-        let (leader, boot) = (self.groups[group].leader, self.processes[agent].boot);
+    /// The leader's side: records the report, and replies.
+    pub(crate) fn take_bulletin(&mut self, seat: usize, term: u64, report: Report) {
+        let (agent, group, boot) = (self.seats[seat].agent, self.seats[seat].group, report.boot.0);
         if self.groups[group].term != term || self.way_to_leader(seat).is_none() {
             return self.after(0, Due::Reported { seat, boot, term: 0 });
         }
-        for other in self.groups[group].seats.clone() {
-            if !suspects.is_empty() && self.are_linked(leader, other) {
-                let way = self.delay(self.seats[leader].agent, self.seats[other].agent);
-                suspects
-                    .iter()
-                    .for_each(|site| self.after(way, Due::Confirm { seat: other, site: *site }));
-            }
-        }
-        let mut wait = self.delay(self.seats[leader].agent, agent);
-        if let Some(report) = report {
-            self.propose(group, Command::RecordObservations(*report));
-            wait += self.groups[group].commits_at - self.now;
-        }
-        self.after(wait, Due::Reported { seat, boot, term });
+        self.propose(group, Command::RecordObservations(report));
+        let back = self.delay(self.seats[self.groups[group].leader].agent, agent);
+        self.after(
+            self.groups[group].commits_at - self.now + back,
+            Due::Reported { seat, boot, term },
+        );
     }
 
     /// Takes the reply to a bulletin, or its absence.
@@ -348,11 +338,8 @@ impl World {
         }
         let has_arrived = self.groups[group].term == term && self.way_to_leader(seat).is_some();
         let observer = &mut self.seats[seat].observer;
-        let hints = observer.sending.take().unwrap_or_default();
-        if !has_arrived {
-            observer.needs_full = true;
-            observer.suspects.extend(hints);
-        }
+        observer.is_sending = false;
+        observer.needs_full |= !has_arrived;
         self.report(seat);
     }
 
@@ -378,7 +365,7 @@ impl World {
             let observer = &mut self.seats[seat].observer;
             if calls {
                 let is_known = heard == Some(BootId(self.processes[agent].boot));
-                observer.needs_full |= !is_known && observer.sending.is_none();
+                observer.needs_full |= !is_known && !observer.is_sending;
                 observer.heard_at = self.now;
             } else if let Some(boot) = heard.filter(|_| quiet >= SILENT_AFTER) {
                 observer.heard_at = self.now;

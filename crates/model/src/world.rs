@@ -42,7 +42,7 @@ pub(crate) enum Due {
     Probe { seat: usize, site: usize, token: u64 },
     Probed { seat: usize, site: usize, token: u64, sample: Box<Sample>, wall: Timestamp },
     Confirm { seat: usize, site: usize },
-    Bulletin { seat: usize, term: u64, report: Option<Box<Report>>, suspects: Vec<usize> },
+    Bulletin { seat: usize, term: u64, report: Box<Report> },
     Reported { seat: usize, boot: u64, term: u64 },
     Propose { group: usize, term: u64, command: Box<Command> },
     Commit { group: usize, term: u64 },
@@ -227,9 +227,7 @@ impl World {
                 self.probed((seat, site), token, &sample, wall);
             }
             Due::Confirm { seat, site } => self.confirm(seat, site),
-            Due::Bulletin { seat, term, report, suspects } => {
-                self.take_bulletin(seat, term, report, &suspects);
-            }
+            Due::Bulletin { seat, term, report } => self.take_bulletin(seat, term, *report),
             Due::Reported { seat, boot, term } => self.reported(seat, boot, term),
             Due::Propose { group, term, command } => self.propose_in(group, term, *command),
             Due::Deadline { group } => self.meet_deadline(group),

@@ -101,7 +101,8 @@ fn a_fault_that_nothing_meets_does_not_count() {
 
 #[test]
 fn a_writer_in_a_region_that_is_cut_off_has_stopped_before_the_next_one_begins() {
-    let totals = passes(&small(Offer::Everything, &[(3, 20, CutRegion { region: 0 })]));
+    let cut = small(Offer::Everything, &[(3, 35, CutRegion { region: 0 })]);
+    let totals = passes(&Swarm { lease_ms: 20_000, ..cut });
     assert_eq!((totals.grants, totals.expiries), (1, 1), "{totals}");
 }
 

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 pub struct Digest {
     latest: Mutex<Latest>,
     news: Notify,
+    suspicion: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -48,14 +49,19 @@ impl Digest {
         targets.iter().filter_map(|target| latest.opinions.get(target)).cloned().collect()
     }
 
-    /// The targets that began to fail since the last call, ascending: hints for the leader, never logged.
+    /// The targets that began to fail since the last call, ascending: hints for the other observers, never logged.
     pub fn take_suspects(&self) -> Vec<Target> {
         std::mem::take(&mut self.lock().suspects).into_iter().collect()
     }
 
-    /// Waits until there are changes or suspects since the last wait. For one waiter.
+    /// Waits until there are changes since the last wait. For one waiter.
     pub async fn notified(&self) {
         self.news.notified().await;
+    }
+
+    /// Waits until there are suspects since the last wait. For one waiter.
+    pub async fn suspected(&self) {
+        self.suspicion.notified().await;
     }
 
     /// Whether most targets cannot be judged because this observer has no way to them.
@@ -104,7 +110,7 @@ impl Digest {
     /// Hints that a target began to fail.
     pub(crate) fn suspect(&self, target: Target) {
         if self.lock().suspects.insert(target) {
-            self.news.notify_one();
+            self.suspicion.notify_one();
         }
     }
 

@@ -22,7 +22,7 @@ const PROOFS: u8 = 2;
 /// failed network.
 const OUTLIVED: Duration = Duration::from_secs(5);
 
-/// A burst of probes that the leader asked for, at the confirm gap, until the result is clear.
+/// A burst of probes that an observer asked for, at the confirm gap, until the result is clear.
 #[derive(Debug, Clone, Copy)]
 struct Burst {
     left: u16,

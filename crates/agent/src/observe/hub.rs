@@ -26,7 +26,7 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the leader may take for a bulletin that another member brings.
 pub(super) const RELAY_TIMEOUT: Duration = Duration::from_millis(700);
 /// Targets in one request to confirm.
-pub(super) const CONFIRM_TARGETS: usize = 4096;
+const CONFIRM_TARGETS: usize = 4096;
 
 /// The leader's side of observing; every agent has one, and only the leader's is used.
 #[derive(Debug)]
@@ -83,6 +83,7 @@ impl Hub {
     /// Takes a bulletin. Errors: this agent is not the leader, or the log takes nothing at present.
     pub(crate) async fn take(&self, bulletin: Bulletin) -> Result<BulletinReply, PeerRefusal> {
         let term = self.leading()?;
+        // Agents of earlier releases send their hints here.
         if !bulletin.suspects.is_empty() {
             self.ask_everybody(&bulletin.suspects);
         }
@@ -178,7 +179,7 @@ impl Hub {
     }
 
     /// Asks every observer to look at once. Nobody waits for it.
-    fn ask_everybody(&self, suspects: &[Target]) {
+    pub(super) fn ask_everybody(&self, suspects: &[Target]) {
         let suspects: BTreeSet<&Target> = suspects.iter().take(CONFIRM_TARGETS).collect();
         let suspects: Vec<Target> = suspects.into_iter().cloned().collect();
         metrics::counter!("holdfast_suspicions_total").increment(suspects.len() as u64);

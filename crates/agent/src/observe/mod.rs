@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  Digest ─▶ reporter ══Report══▶ hub (leader) ─▶ propose RecordObservations
-//!  scheduler ◀── Confirm ══════════ hub ◀── a suspicion at any observer
+//!  scheduler ◀── Confirm ══════════ any observer with a suspicion
 //! ```
 //!
 //! The digest is a map of the latest, never a queue: a storm of changes costs what a calm costs, and whatever was

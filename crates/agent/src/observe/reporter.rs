@@ -6,7 +6,7 @@
 //! counter that only grows. What is too much for one message goes in several, one after the other; a digest that was
 //! cut off begins again from its first page.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -22,7 +22,7 @@ use holdfast_wire::peer::{MessageKind, WireError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::hub::{CONFIRM_TARGETS, Hub, RELAY_TIMEOUT};
+use super::hub::{Hub, RELAY_TIMEOUT};
 use crate::peers::Peers;
 
 /// How long the leader may take to record a report.
@@ -68,8 +68,6 @@ pub(crate) struct Reporter {
 struct Progress {
     need_full: bool,
     last_full: Instant,
-    /// Hints that did not arrive yet; a map, as the digest is.
-    suspects: BTreeSet<Target>,
     /// The services whose declarations this observer's opinions have been sent for, and the log index of that view.
     declared: (SharedMap<ServiceId, Arc<ServiceStatus>>, u64),
     /// Whether the group knows why observers abstain.
@@ -78,13 +76,31 @@ struct Progress {
 }
 
 impl Reporter {
-    /// Reports until cancelled.
+    /// Reports and hints until cancelled.
     pub(crate) async fn run(self: Arc<Self>, cancel: CancellationToken) {
+        tokio::select! {
+            biased;
+            () = self.keep_reporting(cancel) => {}
+            () = self.keep_hinting() => {}
+        }
+    }
+
+    /// Asks all observers to look at each suspect. No leader is needed, so they confirm during an election.
+    async fn keep_hinting(&self) {
+        loop {
+            let suspects = self.digest.take_suspects();
+            if !suspects.is_empty() {
+                self.hub.ask_everybody(&suspects);
+            }
+            self.digest.suspected().await;
+        }
+    }
+
+    async fn keep_reporting(&self, cancel: CancellationToken) {
         let mut status = self.group.status();
         let mut progress = Progress {
             need_full: true,
             last_full: Instant::now(),
-            suspects: BTreeSet::new(),
             declared: Default::default(),
             reasons: false,
             pause: RETRY_PAUSE,
@@ -131,17 +147,13 @@ impl Reporter {
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
         let full = progress.need_full || news || progress.last_full.elapsed() >= FULL_EVERY;
         let changes = self.digest.take_changes();
-        progress.suspects.extend(self.digest.take_suspects());
         let redeclared = self.redeclared(progress);
         let mut observations =
             if full { self.digest.full() } else { self.with_redeclared(changes, &redeclared) };
         if !reasons {
             observations.iter_mut().for_each(|observation| observation.abstention = None);
         }
-        // What is asked for at a time is bounded: beyond it, hints are dropped.
-        let suspects = std::mem::take(&mut progress.suspects);
-        let suspects: Vec<Target> = suspects.into_iter().take(CONFIRM_TARGETS).collect();
-        match self.send_all(leader, &suspects, paged(full, observations)).await {
+        match self.send_all(leader, paged(full, observations)).await {
             Ok(reply) => {
                 progress.need_full = reply.need_full;
                 if full {
@@ -158,7 +170,6 @@ impl Reporter {
                 );
                 metrics::counter!("holdfast_reports_failed_total").increment(1);
                 progress.need_full = true;
-                progress.suspects.extend(suspects);
                 let pause = progress.pause;
                 progress.pause = (pause * 2).min(LONGEST_PAUSE);
                 pause
@@ -190,25 +201,23 @@ impl Reporter {
         all.into_values().collect()
     }
 
-    /// Sends hints and reports in order; returns the last answer. Errors: where it stopped.
+    /// Sends reports in order; returns the last answer. Errors: where it stopped.
     async fn send_all(
         &self,
         leader: Option<AgentId>,
-        suspects: &[Target],
         pages: Vec<(Extent, Vec<Observation>)>,
     ) -> Result<BulletinReply, String> {
         let (agent, boot) = (self.agent, self.boot);
-        let mut suspects = suspects.to_vec();
+        let bulletin = |report| Bulletin { agent, boot, report, suspects: Vec::new() };
         let mut last = None;
         for (extent, observations) in pages {
             let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
             let report = Some(Report { agent, boot, sequence, extent, observations });
-            let suspects = std::mem::take(&mut suspects);
-            last = Some(self.send(leader, Bulletin { agent, boot, report, suspects }).await?);
+            last = Some(self.send(leader, bulletin(report)).await?);
         }
         match last {
             Some(reply) => Ok(reply),
-            None => self.send(leader, Bulletin { agent, boot, report: None, suspects }).await,
+            None => self.send(leader, bulletin(None)).await,
         }
     }
 

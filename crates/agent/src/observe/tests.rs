@@ -2,23 +2,26 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_audit::MemoryStore;
 use holdfast_consensus::{Fatal, MemoryDisk, Storage, SyncPolicy};
 use holdfast_core::membership::{Member, MembershipChange};
 use holdfast_core::observation::Target;
 use holdfast_core::quorum::Verdict;
+use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::seam::Clock;
-use holdfast_core::spec::{Endpoint, Service};
+use holdfast_core::spec::{CheckKind, Endpoint, Service, TcpCheck};
 use holdfast_core::{Actor, AgentId, BootId, Command, Timestamp, View};
 use holdfast_dns::AnswersSource;
-use holdfast_probe::NetProber;
+use holdfast_probe::{ProbeSpec, Prober};
 use holdfast_wire::agent::Bulletin;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerAddress, PeerHandler, Sender, Wire, WireError,
@@ -42,6 +45,8 @@ struct Net {
     links: Mutex<BTreeSet<(AgentId, AgentId)>>,
     /// Who was asked to look at once.
     asked: Mutex<BTreeSet<AgentId>>,
+    /// Whether probes are refused.
+    refuses: AtomicBool,
 }
 
 impl Net {
@@ -81,6 +86,16 @@ impl Net {
 }
 
 struct Way(Arc<Net>);
+
+impl Prober for Way {
+    fn probe(&self, _: ProbeSpec) -> BoxFuture<'_, Sample> {
+        let finding = match self.0.refuses.load(Ordering::SeqCst) {
+            true => Finding::Fail(Failure::new(Phase::Connect, FailureKind::Refused, "")),
+            false => Finding::Pass,
+        };
+        Box::pin(std::future::ready(Sample { finding, latency: Duration::ZERO }))
+    }
+}
 
 #[async_trait]
 impl Wire for Way {
@@ -148,9 +163,9 @@ async fn start(
     let (publisher, answers) = holdfast_dns::channel();
     let seams = AgentSeams {
         wire: Arc::new(Way(net.clone())),
-        clock: clock.clone(),
+        clock,
         entropy: Arc::new(SystemEntropy),
-        prober: Arc::new(NetProber::new(config.probe.policy.clone(), clock)),
+        prober: Arc::new(Way(net.clone())),
         storage: Storage::Memory(MemoryDisk::new(sync)),
         audit: AuditStorage::Store(Arc::new(MemoryStore::new())),
         fatal: Fatal::hook(|why| panic!("{why}")),
@@ -373,6 +388,25 @@ async fn a_suspicion_asks_every_other_observer() {
     let address = PeerAddress { id: leader, address: String::new() };
     Way(cluster.net.clone()).call(&address, message, PATIENCE).await.expect("the leader takes it");
     tokio::time::sleep(Duration::from_secs(1)).await;
+    let asked = cluster.net.asked.lock().expect("nobody panics").clone();
+    assert_eq!(asked, BTreeSet::from([first, second]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn observers_confirm_a_suspicion_without_a_leader() {
+    let cluster = Cluster::start().await;
+    let (first, second) = cluster.followers();
+    let mut service = service();
+    let check = &mut service.checks[0];
+    check.kind = CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() });
+    (check.interval, check.timeout) = (Duration::from_secs(5), Duration::from_secs(1));
+    (check.confirm, check.rise, check.fall) = (Duration::from_millis(500), 2, 3);
+    cluster.change(Command::ApplyService { service, if_revision: None }).await;
+    cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
+    [first, second].iter().for_each(|agent| cluster.agents[agent].group.stand_for_election(false));
+    cluster.net.cut(cluster.leader);
+    cluster.net.refuses.store(true, Ordering::SeqCst);
+    tokio::time::sleep(Duration::from_secs(6)).await;
     let asked = cluster.net.asked.lock().expect("nobody panics").clone();
     assert_eq!(asked, BTreeSet::from([first, second]));
 }

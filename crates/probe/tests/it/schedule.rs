@@ -340,7 +340,7 @@ async fn a_failure_is_hinted_at_once_and_decided_by_the_confirm_gap() {
     stage.digest.notified().await;
     stage.digest.take_changes();
     stage.script.set("a", Does::Refuse);
-    stage.digest.notified().await;
+    stage.digest.suspected().await;
     let first = Instant::now();
     assert_eq!(stage.digest.take_suspects(), vec![a()]);
     assert_eq!(stage.digest.take_changes(), vec![], "one failure changes nothing");
