@@ -1,8 +1,9 @@
 //! Heartbeat checks: the endpoint reports by itself, and the leader notices when it stops.
 //!
 //! Beats are not logged; only the change from reporting to silent and back is. A new leader has heard nobody: it
-//! gives every endpoint that was reporting one whole TTL from the beginning of its term. An endpoint that has never
-//! reported has one TTL to begin; after that it counts as silent, as soon as another one of its service is up.
+//! gives every endpoint that was reporting one whole TTL from the beginning of its term, or from the arrival of its zone.
+//! An endpoint that has never reported has one TTL to begin; after that it counts as silent, as soon as another one of its
+//! service is up.
 //!
 //! A beat comes through the agent that its endpoint is connected to. Where that agent is itself not heard, beats may
 //! have been lost with it, and their absence says nothing about the endpoint:
@@ -64,7 +65,7 @@ struct Table {
     term: u64,
     since: Option<Instant>,
     last: BTreeMap<Target, Beat>,
-    /// Since when endpoints are known that have never reported.
+    /// Since when each endpoint is known.
     awaited: BTreeMap<Target, Instant>,
     /// When the next look was planned.
     planned: Option<Instant>,
@@ -239,6 +240,8 @@ impl Heartbeats {
         let Some(term) = self.leading() else { return (idle, false) };
         let watched: Vec<&Watched> = watch.services.values().flatten().collect();
         if watched.is_empty() {
+            // Old beats would make endpoints silent whose zone comes back.
+            self.lock().follow(&BTreeSet::new(), Instant::now());
             return (idle, false);
         }
         let mut beats = Vec::new();
@@ -248,14 +251,10 @@ impl Heartbeats {
             let mut table = self.lock();
             table.enter(term);
             let targets: BTreeSet<&Target> = watched.iter().map(|one| &one.target).collect();
-            table.last.retain(|target, _| targets.contains(target));
-            table.awaited.retain(|target, _| targets.contains(target));
             let now = Instant::now();
+            table.follow(&targets, now);
             table.forgive(now);
             for one in &watched {
-                if one.verdict == Verdict::Unknown {
-                    table.awaited.entry(one.target.clone()).or_insert(now);
-                }
                 let contact = |agent| self.hub.contact(term, agent);
                 let word = table.word(&one.target, one.ttl, contact, now);
                 match (one.verdict, word) {
@@ -345,6 +344,17 @@ impl Table {
         }
     }
 
+    /// Forgets the endpoints that are gone, and notes since when the new ones are known.
+    fn follow(&mut self, targets: &BTreeSet<&Target>, now: Instant) {
+        self.last.retain(|target, _| targets.contains(target));
+        self.awaited.retain(|target, _| targets.contains(target));
+        for target in targets {
+            if !self.awaited.contains_key(*target) {
+                self.awaited.insert((*target).clone(), now);
+            }
+        }
+    }
+
     /// After a stall of this node nobody is called silent: the beats of that time may still be unread.
     fn forgive(&mut self, now: Instant) {
         let stalled =
@@ -364,7 +374,7 @@ impl Table {
         now: Instant,
     ) -> Word {
         let last = self.last.get(target);
-        let known = self.awaited.get(target).copied().or(self.since);
+        let known = self.awaited.get(target).copied().max(self.since);
         let at = last.map(|beat| beat.at).or(known).unwrap_or(now);
         if now < at + ttl {
             return Word::Awaited(at + ttl);
@@ -493,6 +503,18 @@ mod tests {
             Contact { since: second(since), at: second(heard) }
         };
         (table.word(&target(), TTL, contact, second(after)), begun)
+    }
+
+    #[test]
+    fn an_endpoint_whose_zone_arrives_late_in_a_term_has_a_whole_ttl() {
+        let (begun, target) = (Instant::now(), target());
+        let last = [(target.clone(), Beat { at: begun, through: AGENT })].into();
+        let mut table = Table { since: Some(begun), last, ..Table::default() };
+        let (left, back) = (begun + TTL, begun + 10 * TTL);
+        table.follow(&BTreeSet::new(), left);
+        table.follow(&[&target].into(), back);
+        let word = |now| table.word(&target, TTL, |_| Contact { since: begun, at: now }, now);
+        assert_eq!([word(back), word(back + TTL)], [Word::Awaited(back + TTL), Word::Silent]);
     }
 
     #[test]

@@ -72,11 +72,11 @@ impl State {
         let Some(service) = self.data.services.get(id).filter(is_concerned).cloned() else {
             return;
         };
-        let brakes = self.route_brakes(&service);
+        let (brakes, epoch) = (self.route_brakes(&service), Epoch(self.entry_number()));
         let (next, events, due, changes_pool) = {
             let mut update = Update::new(&self.data, &service, around);
             update.follow_spots();
-            update.choose_routes(brakes, Epoch(work.index));
+            update.choose_routes(brakes, epoch);
             (update.next, update.events, update.due, update.changes_pool)
         };
         let changed = next.routes != service.rerouting.routes;
@@ -87,7 +87,7 @@ impl State {
             service.rerouting = next;
             service.recheck = service.recheck.into_iter().chain(due).min();
             if changed {
-                (service.epoch, service.selected_at) = (Epoch(work.index), *data.at);
+                (service.epoch, service.selected_at) = (epoch, *data.at);
             }
             if changes_pool {
                 count_move(data.moves, *data.at);
