@@ -67,6 +67,10 @@ fn service_for(row: &Row) -> Value {
         let region = json!({ "region": "eu", "at": [50.1, 8.7] });
         spec["policy"] = json!({ "nearest": { "regions": [region] } });
     }
+    if row.key.starts_with("failover.reroute") {
+        let region = json!({ "region": "eu", "at": [50.1, 8.7] });
+        spec["failover"] = json!({ "reroute": { "regions": [region] } });
+    }
     if row.key.starts_with("depends_on") {
         spec["depends_on"] = json!([{ "service": "payments" }]);
     }

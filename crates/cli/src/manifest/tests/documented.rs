@@ -73,6 +73,7 @@ pub(super) fn plain(key: &str) -> String {
         (".geo.then.", "."),
         (".nearest.then.", "."),
         (".nearest.regions[].match.", ".geo.rules[].match."),
+        ("failover.reroute.regions[].match.", "policy.geo.rules[].match."),
     ] {
         while plain.contains(stage) {
             plain = plain.replace(stage, told);

@@ -258,6 +258,19 @@ spec:
 ---
 apiVersion: holdfast/v1
 kind: Service
+metadata: { name: orders }
+spec:
+  dns: { name: orders.example.test }
+  pools: [{ name: eu, region: eu, endpoints: [{ name: eu-1, address: "198.51.100.10:443" }] }]
+  checks: [{ name: port, type: tcp }]
+  failover:
+    prevent_cross_region: true
+    reroute:
+      regions: [{ region: ap, match: { cidr: [192.0.2.0/24] }, at: [1.35, 103.82] }]
+      after: 30s
+---
+apiVersion: holdfast/v1
+kind: Service
 metadata: { name: shop }
 spec:
   tier: 0
