@@ -130,7 +130,7 @@ fn answers_from_disk_say_so() {
 
 #[tokio::test(start_paused = true)]
 async fn answers_go_on_for_a_day_without_a_quorum_and_say_that_they_are_stale() {
-    let minute = std::time::Duration::from_secs(60);
+    let minute = Duration::from_secs(60);
     let (publisher, source) = channel();
     publisher.publish(Arc::new(view(7)));
     let mut responder = Responder::new(source, Arc::default(), Arc::default());

@@ -105,7 +105,7 @@ prop_compose! {
         let exclusive = exclusive.map(|(lease, guarded, fence)| Exclusive { lease, guarded, fence });
         let reroute = reroute.map(|(region, matches, after)| {
             let regions = vec![ClientRegion { region, matches, at: None }];
-            Box::new(holdfast_core::spec::Reroute { regions, after })
+            Box::new(Reroute { regions, after })
         });
         FailoverRules {
             mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive, prevent_cross_region, reroute,
