@@ -22,6 +22,7 @@ mod disks;
 mod endpoints;
 mod first_drill;
 mod first_steps;
+mod growing;
 mod guide;
 mod hanging;
 mod hooks;

@@ -73,7 +73,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     );
     session.confirm_in_full(&action, cluster_name, args.confirm.as_deref())?;
     let survivor = client.only(&chosen.listed.api_address, client.timeout())?;
-    let generation = order(args, &survivor, (name, cluster_name)).await?;
+    let generation = order((&args.reason, args.although_another_has_more), &survivor, (name, cluster_name)).await?;
     let answer = leads(&client, &chosen.listed, generation).await?;
     let text = format!(
         "{name} goes on alone as cluster {cluster_name}, generation {}\nnext: let new agents in: holdfast cluster add, then \
@@ -84,16 +84,28 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
+/// Lets the survivor with the newest log go on alone, and returns its name. Errors: a quorum may form without that.
+pub(crate) async fn by_force(client: &Client, reason: &str) -> Result<String, Failure> {
+    let survey = survey(client, false).await?;
+    if survey.has_quorum() || most_run(&survey).is_some() {
+        return Err(Failure::error(MOST_RUN).next(STOP_OTHERS));
+    }
+    let chosen = &chosen(&survey, None)?.listed;
+    let survivor = client.only(&chosen.api_address, client.timeout())?;
+    let generation = order((reason, false), &survivor, (&chosen.name, &survey.cluster.cluster)).await?;
+    leads(client, chosen, generation).await.map(|_| chosen.name.clone())
+}
+
 async fn order(
-    args: &Args,
+    (reason, lose_more): (&str, bool),
     survivor: &Client,
     (name, cluster_name): (&str, &str),
 ) -> Result<u64, Failure> {
     let message = pb::RecoverClusterRequest {
         request_id: survivor.request_id(),
         confirm: cluster_name.to_owned(),
-        reason: args.reason.clone(),
-        lose_more: args.although_another_has_more,
+        reason: reason.to_owned(),
+        lose_more,
     };
     let answer = survivor.call(format!("let {name} go on alone"), async |channel| {
         cluster(channel).recover_cluster(survivor.request(message.clone())).await

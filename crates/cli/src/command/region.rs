@@ -1,5 +1,10 @@
-//! `holdfast region …`: moves all services out of a region, and back, without a declared plan.
+//! `holdfast region …`: the groups of regions, and evacuations without a declared plan.
 
+mod groups;
+mod rebuild;
+mod register;
+
+use futures_util::FutureExt as _;
 use holdfast_core::{RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
@@ -9,6 +14,17 @@ use crate::session::{Outcome, Session};
 /// Commands of `region`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Args {
+    /// Show each region with its agents, its group and its zones.
+    List,
+    /// Give a region its own group, which decides for its zones also while it is cut off.
+    Add {
+        /// The region, in which agents run already.
+        region: RegionName,
+    },
+    /// Give a region's zones to the global group, and end its group.
+    Remove(groups::RemoveArgs),
+    /// Make a region's group decide again after agents were lost for good.
+    Rebuild(rebuild::Args),
     /// Move all services out of a region in waves, until `region return`.
     Evacuate(EvacuateArgs),
     /// End the evacuation of a region, in waves.
@@ -40,6 +56,10 @@ pub(crate) struct RegionArgs {
 /// Runs a command about a region.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let (args, to, back) = match args {
+        Args::List => return groups::list(session).boxed_local().await,
+        Args::Add { region } => return groups::add(&region, session).boxed_local().await,
+        Args::Remove(args) => return groups::remove(&args, session).boxed_local().await,
+        Args::Rebuild(args) => return rebuild::run(&args, session).boxed_local().await,
         Args::Evacuate(EvacuateArgs { common, to }) => (common, to, false),
         Args::Return(common) => (common, None, true),
     };
