@@ -22,10 +22,10 @@ const QUERY_EVERY: Duration = Duration::from_millis(10);
 /// An answer that has not come by then is lost.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-fn query(id: u16) -> Result<Vec<u8>> {
+fn query(name: &str, id: u16) -> Result<Vec<u8>> {
     let mut query = Message::query();
     query.metadata.id = id;
-    query.add_query(Query::query(Name::from_ascii(format!("{NAME}."))?, RecordType::A));
+    query.add_query(Query::query(Name::from_ascii(format!("{name}."))?, RecordType::A));
     Ok(query.to_vec()?)
 }
 
@@ -45,6 +45,7 @@ fn check(reply: &[u8], expected: Ipv4Addr) -> Result<u16> {
 #[derive(Clone, Copy)]
 struct Load<'a> {
     server: SocketAddr,
+    name: &'a str,
     expected: Ipv4Addr,
     over: &'a AtomicBool,
 }
@@ -67,7 +68,7 @@ impl Load<'_> {
         let mut sent = 0;
         while self.goes_on() {
             ensure!(sent < answered.len(), "more queries than ids");
-            sockets[sent % SOCKETS].send(&query(u16::try_from(sent)?)?)?;
+            sockets[sent % SOCKETS].send(&query(self.name, u16::try_from(sent)?)?)?;
             sent += 1;
             self.collect(&sockets, &mut answered)?;
             std::thread::park_timeout(DATAGRAM_EVERY);
@@ -106,7 +107,7 @@ impl Load<'_> {
     }
 
     fn ask(&self, stream: &mut TcpStream, id: u16) -> Result<()> {
-        let wire = query(id)?;
+        let wire = query(self.name, id)?;
         stream.write_all(&[&u16::try_from(wire.len())?.to_be_bytes()[..], &wire].concat())?;
         let mut length = [0; 2];
         stream.read_exact(&mut length)?;
@@ -157,8 +158,18 @@ pub fn during(
     expected: Ipv4Addr,
     story: impl FnOnce() -> Result<()>,
 ) -> Result<usize> {
+    asking(client, (server, NAME), expected, story)
+}
+
+/// As [`during`], for any name.
+pub fn asking(
+    client: &Host,
+    (server, name): (SocketAddr, &str),
+    expected: Ipv4Addr,
+    story: impl FnOnce() -> Result<()>,
+) -> Result<usize> {
     let over = AtomicBool::new(false);
-    let load = Load { server, expected, over: &over };
+    let load = Load { server, name, expected, over: &over };
     std::thread::scope(|scope| {
         let datagrams = scope.spawn(|| client.inside(|| load.datagrams()));
         let connections = scope.spawn(|| client.inside(|| load.connections()));

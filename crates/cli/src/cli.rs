@@ -88,7 +88,7 @@ pub(crate) enum Command {
     /// Run recovery plans, follow their steps, and approve, pause or undo them.
     #[command(subcommand)]
     Plan(crate::command::plan::Args),
-    /// Move all services out of a region, and back.
+    /// Give regions groups of their own; move all services out of a region, and back.
     #[command(subcommand)]
     Region(crate::command::region::Args),
     /// Turn the switches of safety rules on and off.
