@@ -20,7 +20,9 @@ const CHANGE_EVERY: Duration = Duration::from_secs(1);
 
 /// Gives a block of the guide's commands.
 fn follow(scene: &Scene, block: &str) -> Result<String> {
-    let block = block.replace("example.com", ZONE).replace("--confirm prod", &format!("--confirm {CLUSTER}"));
+    let block = block
+        .replace("example.com", ZONE)
+        .replace("--confirm prod", &format!("--confirm {CLUSTER}"));
     Reader { host: scene.cluster.client.clone(), dir: scene.dir() }.does(&block)
 }
 
@@ -29,7 +31,8 @@ fn declare(scene: &Scene, name_servers: &[usize]) -> Result<()> {
     scene.declare_shop()?;
     let endpoints = [("eu", scene.eu.address(), HTTP), ("us", scene.us.address(), HTTP)];
     let cart = Service { name: "cart", endpoints: &endpoints, check: WEB, failover: BRISK };
-    let zone = manifest::zone(&scene.addresses_of(name_servers)).replace(ZONE, &regions::zone_of("eu"));
+    let zone =
+        manifest::zone(&scene.addresses_of(name_servers)).replace(ZONE, &regions::zone_of("eu"));
     scene.cluster.apply(&format!("{zone}---\n{}", regions::service_in("eu", &cart)))?;
     scene.cluster.await_answer(&scene.cluster.running(), CART, &scene.answer_eu())
 }
@@ -58,7 +61,11 @@ fn await_voters(scene: &Scene, count: usize) -> Result<()> {
 }
 
 /// Tells a story while clients ask one agent for both names, and another client changes a global service.
-fn under_load(scene: &mut Scene, asked: usize, story: impl FnOnce(&mut Scene) -> Result<()>) -> Result<()> {
+fn under_load(
+    scene: &mut Scene,
+    asked: usize,
+    story: impl FnOnce(&mut Scene) -> Result<()>,
+) -> Result<()> {
     let (client, cli) = (scene.cluster.client.clone(), scene.cluster.cli_of(&binary::holdfast()?));
     let server = (scene.cluster.nodes()[asked].address(), 53).into();
     let (expected, over): (Ipv4Addr, _) = (scene.eu.address(), AtomicBool::new(false));

@@ -73,7 +73,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     );
     session.confirm_in_full(&action, cluster_name, args.confirm.as_deref())?;
     let survivor = client.only(&chosen.listed.api_address, client.timeout())?;
-    let generation = order((&args.reason, args.although_another_has_more), &survivor, (name, cluster_name)).await?;
+    let generation =
+        order((&args.reason, args.although_another_has_more), &survivor, (name, cluster_name))
+            .await?;
     let answer = leads(&client, &chosen.listed, generation).await?;
     let text = format!(
         "{name} goes on alone as cluster {cluster_name}, generation {}\nnext: let new agents in: holdfast cluster add, then \
@@ -92,7 +94,8 @@ pub(crate) async fn by_force(client: &Client, reason: &str) -> Result<String, Fa
     }
     let chosen = &chosen(&survey, None)?.listed;
     let survivor = client.only(&chosen.api_address, client.timeout())?;
-    let generation = order((reason, false), &survivor, (&chosen.name, &survey.cluster.cluster)).await?;
+    let generation =
+        order((reason, false), &survivor, (&chosen.name, &survey.cluster.cluster)).await?;
     leads(client, chosen, generation).await.map(|_| chosen.name.clone())
 }
 

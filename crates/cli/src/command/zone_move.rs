@@ -102,10 +102,7 @@ async fn list(
 /// Moves a zone to another group, and waits until it has arrived.
 pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failure> {
     let (zone, to) = (&args.zone, args.to.as_str());
-    let client = session.client()?;
-    let mut waiting = client.apart();
-    waiting.allow(PATIENCE);
-    let mover = Mover { client, args, until: Instant::now() + waiting.timeout() };
+    let mover = Mover::new(session.client()?, args);
     if args.reclaim {
         if to != GLOBAL_NAME {
             return Err(Failure::usage("--reclaim gives a zone only to the global group")
@@ -126,13 +123,27 @@ pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failur
     session.out.page(&Page::line(json::of(&arrived), text))
 }
 
+/// Moves a zone to the global group and waits for it, or only checks that it can move.
+pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Result<(), Failure> {
+    let zone = zone.parse().map_err(|why| Failure::error(format!("zone {zone}: {why}")))?;
+    let to = GLOBAL_NAME.parse().expect("the name of the global group is a label");
+    let args = MoveArgs { zone, to, dry_run, reclaim: false };
+    Mover::new(client, &args).carry().await.map(drop)
+}
+
 struct Mover<'a> {
     client: Client,
     args: &'a MoveArgs,
     until: Instant,
 }
 
-impl Mover<'_> {
+impl<'a> Mover<'a> {
+    fn new(client: Client, args: &'a MoveArgs) -> Self {
+        let mut waiting = client.apart();
+        waiting.allow(PATIENCE);
+        Self { client, args, until: Instant::now() + waiting.timeout() }
+    }
+
     /// Returns what the last owner says of the zone, and whether the zone had to move.
     async fn carry(&self) -> Result<(pb::ZoneOwnership, bool), Failure> {
         let (zone, to) = (&self.args.zone, self.args.to.as_str());

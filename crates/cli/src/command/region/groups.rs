@@ -52,7 +52,8 @@ pub(super) async fn list(session: &Session) -> Outcome {
             None => "unreachable",
         };
         let (members, zones) = (register.members_of(region), register.zones_of(region));
-        let (voters, leader) = seen.as_ref().map(|seen| (voters(seen), leader(seen))).unwrap_or_default();
+        let (voters, leader) =
+            seen.as_ref().map(|seen| (voters(seen), leader(seen))).unwrap_or_default();
         let votes = members.iter().filter(|member| member.voter).count();
         table.row([
             Cell::new(region),
@@ -134,7 +135,8 @@ pub(super) async fn formed(
         };
         if polling.is_over() {
             let what = format!("the group of region {region} is not complete: {lack}");
-            let next = "start the region's agents (holdfast cluster status), then repeat the command";
+            let next =
+                "start the region's agents (holdfast cluster status), then repeat the command";
             return Err(Failure::new(Exit::Unavailable, what).next(next));
         }
         polling.pause().await;
@@ -142,10 +144,17 @@ pub(super) async fn formed(
 }
 
 /// Says that a group decides, and what to do next.
-pub(super) fn formed_page(region: &str, seen: &pb::GetClusterResponse, next: Option<&String>) -> Page {
+pub(super) fn formed_page(
+    region: &str,
+    seen: &pb::GetClusterResponse,
+    next: Option<&String>,
+) -> Page {
     let (voters, leader) = (voters(seen), leader(seen).unwrap_or("-"));
     let data: Value = json!({ "region": region, "voters": voters, "leader": leader, "next": next });
-    let text = format!("the group of region {region} decides: voters {}; {leader} leads", voters.join(", "));
+    let text = format!(
+        "the group of region {region} decides: voters {}; {leader} leads",
+        voters.join(", ")
+    );
     let text = next.map_or(text.clone(), |next| format!("{text}\nnext: {next}"));
     let few = (seen.members.len() < ENOUGH_VOTERS).then(|| {
         format!("the group ends with the loss of one agent; let {ENOUGH_VOTERS} agents run in region {region}")
@@ -161,7 +170,8 @@ pub(super) async fn remove(args: &RemoveArgs, session: &Session) -> Outcome {
     let members = if args.agents { register.members_of(region) } else { Vec::new() };
     let agents = register::names(&members);
     let steps = [
-        (!zones.is_empty()).then(|| format!("give {} to the global group", words::first(&zones, 5))),
+        (!zones.is_empty())
+            .then(|| format!("give {} to the global group", words::first(&zones, 5))),
         has_group.then(|| format!("end the group of region {region}")),
         (!agents.is_empty()).then(|| format!("remove {} for good", agents.join(", "))),
     ];
@@ -171,10 +181,10 @@ pub(super) async fn remove(args: &RemoveArgs, session: &Session) -> Outcome {
     }
     session.confirm(&steps.join(", then "))?;
     for zone in &zones {
-        zone_move::check(&register::fresh(&client), zone, GLOBAL_NAME).await?;
+        zone_move::give_back(register::fresh(&client), zone, true).await?;
     }
     for zone in &zones {
-        zone_move::carry_out(&register::fresh(&client), zone, GLOBAL_NAME).await?;
+        zone_move::give_back(register::fresh(&client), zone, false).await?;
         note(&format!("the global group owns {zone}"));
     }
     if has_group {

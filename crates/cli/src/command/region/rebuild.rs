@@ -54,9 +54,11 @@ enum Remains {
 impl Remains {
     /// Judges by the views of the agents that answer, of which `lost` has none.
     fn of(views: &[pb::GetClusterResponse], lost: &[u64], members: &[u64]) -> Self {
-        let is_left = |voter: &&pb::Member| members.contains(&voter.id) && !lost.contains(&voter.id);
+        let is_left =
+            |voter: &&pb::Member| members.contains(&voter.id) && !lost.contains(&voter.id);
         let has_data = views.iter().filter(|seen| !seen.members.is_empty());
-        let newest = has_data.max_by_key(|seen| (seen.generation, seen.last_log_term, seen.last_log_index));
+        let newest =
+            has_data.max_by_key(|seen| (seen.generation, seen.last_log_term, seen.last_log_index));
         let Some(newest) = newest else { return Self::Nothing };
         let voters = newest.members.iter().filter(|member| member.voter);
         match 2 * voters.clone().filter(is_left).count() > voters.count() {
@@ -67,7 +69,11 @@ impl Remains {
 }
 
 /// The agents of a region that neither the global leader nor this command hears.
-async fn lost<'a>(client: &Client, register: &'a Register, region: &str) -> Result<Vec<&'a pb::Member>, Failure> {
+async fn lost<'a>(
+    client: &Client,
+    register: &'a Register,
+    region: &str,
+) -> Result<Vec<&'a pb::Member>, Failure> {
     let global = &register.cluster;
     if global.node.as_ref().is_none_or(|node| node.id != global.leader) {
         let what = "the global leader does not answer, and only it knows which agents are lost";
@@ -75,12 +81,15 @@ async fn lost<'a>(client: &Client, register: &'a Register, region: &str) -> Resu
     }
     let mut silent = register.members_of(region);
     silent.retain(|one| !one.leader && one.last_heard_ms.is_none_or(|ago| ago > HEARD_WITHIN_MS));
-    let views = join_all(silent.iter().map(|one| register::view_of(client, one, GLOBAL_NAME))).await;
+    let views =
+        join_all(silent.iter().map(|one| register::view_of(client, one, GLOBAL_NAME))).await;
     match silent.iter().zip(views).find(|(_, seen)| seen.is_some()) {
         None => Ok(silent),
         Some((one, _)) => {
-            let what = format!("{} runs and is cut off from the global leader: it is not lost", one.name);
-            Err(Failure::error(what).next("mend the network (holdfast doctor), or stop that agent for good"))
+            let what =
+                format!("{} runs and is cut off from the global leader: it is not lost", one.name);
+            Err(Failure::error(what)
+                .next("mend the network (holdfast doctor), or stop that agent for good"))
         }
     }
 }
@@ -90,7 +99,8 @@ fn steps(remains: Remains, region: &str, lost: &[&str]) -> Vec<String> {
         (remains == Remains::Data)
             .then(|| format!("let the agent of region {region} with the newest log go on alone")),
         (!lost.is_empty()).then(|| format!("remove {} for good", lost.join(", "))),
-        (remains == Remains::Nothing).then(|| format!("found the group of region {region} anew, without its data")),
+        (remains == Remains::Nothing)
+            .then(|| format!("found the group of region {region} anew, without its data")),
     ];
     steps.into_iter().flatten().collect()
 }
@@ -102,7 +112,8 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     register.group(region).ok_or_else(|| register::no_group(region))?;
     let (members, lost) = (register.members_of(region), lost(&client, &register, region).await?);
     if lost.len() == members.len() {
-        let what = format!("no agent of region {region} answers; DNS keeps the last answers of its zones");
+        let what =
+            format!("no agent of region {region} answers; DNS keeps the last answers of its zones");
         return Err(Failure::error(what).next(register::let_agents_join(region, "rebuild")));
     }
     let ids = |members: &[&pb::Member]| members.iter().map(|one| one.id).collect::<Vec<_>>();
@@ -110,18 +121,32 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let remains = Remains::of(&views, &ids(&lost), &ids(&members));
     let steps = steps(remains, region, &register::names(&lost));
     if args.dry_run {
-        let text = if steps.is_empty() { "nothing has to be rebuilt".to_owned() } else { steps.join("\n") };
+        let text = if steps.is_empty() {
+            "nothing has to be rebuilt".to_owned()
+        } else {
+            steps.join("\n")
+        };
         session.out.page(&Page::line(json!({ "region": region, "steps": steps }), text))?;
         return Ok(Exit::Success);
     }
     if !steps.is_empty() {
-        session.confirm_in_full(&steps.join(", then "), &register.cluster.cluster, args.confirm.as_deref())?;
+        session.confirm_in_full(
+            &steps.join(", then "),
+            &register.cluster.cluster,
+            args.confirm.as_deref(),
+        )?;
     }
     if remains == Remains::Data {
-        let survivor = views.iter().filter(|seen| !seen.members.is_empty()).find_map(|seen| seen.node.as_ref());
+        let survivor = views
+            .iter()
+            .filter(|seen| !seen.members.is_empty())
+            .find_map(|seen| seen.node.as_ref());
         let address = survivor.map_or("", |node| &node.api_address);
         let survivor = register::fresh(&client).only(address, client.timeout())?.in_group(region);
-        note(&format!("{} goes on alone", cluster_recover::by_force(&survivor, &args.reason).await?));
+        note(&format!(
+            "{} goes on alone",
+            cluster_recover::by_force(&survivor, &args.reason).await?
+        ));
     }
     register::remove_members(&client, &lost).await?;
     if remains == Remains::Nothing {
@@ -130,7 +155,9 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let register = Register::read(&client, pb::Consistency::Linearizable).await?;
     let seen = formed(&client, &register, region).await?;
     let next = (remains == Remains::Nothing && !register.zones_of(region).is_empty()).then(|| {
-        format!("holdfast cluster restore BACKUP --in {region}, or apply the region's manifests again")
+        format!(
+            "holdfast cluster restore BACKUP --in {region}, or apply the region's manifests again"
+        )
     });
     session.out.page(&formed_page(region, &seen, next.as_ref()))?;
     Ok(Exit::Success)
@@ -142,7 +169,11 @@ mod tests {
 
     fn view(generation: u64, voters: &[u64]) -> pb::GetClusterResponse {
         let voter = |&id| pb::Member { id, voter: true, ..Default::default() };
-        pb::GetClusterResponse { generation, members: voters.iter().map(voter).collect(), ..Default::default() }
+        pb::GetClusterResponse {
+            generation,
+            members: voters.iter().map(voter).collect(),
+            ..Default::default()
+        }
     }
 
     #[test]

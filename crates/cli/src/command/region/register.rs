@@ -24,7 +24,10 @@ pub(super) struct Register {
 
 impl Register {
     /// Asks the global group.
-    pub(super) async fn read(client: &Client, consistency: pb::Consistency) -> Result<Self, Failure> {
+    pub(super) async fn read(
+        client: &Client,
+        consistency: pb::Consistency,
+    ) -> Result<Self, Failure> {
         let client = fresh(client);
         let message =
             pb::ListRegionGroupsRequest { consistency: consistency.into(), ..Default::default() };
@@ -65,15 +68,25 @@ impl Register {
     }
 
     /// The view of a region group's leader, or else that of any agent of the region.
-    pub(super) async fn leader_view(&self, client: &Client, region: &str) -> Option<pb::GetClusterResponse> {
-        let leads = |seen: &pb::GetClusterResponse| seen.node.as_ref().is_some_and(|node| node.id == seen.leader);
+    pub(super) async fn leader_view(
+        &self,
+        client: &Client,
+        region: &str,
+    ) -> Option<pb::GetClusterResponse> {
+        let leads = |seen: &pb::GetClusterResponse| {
+            seen.node.as_ref().is_some_and(|node| node.id == seen.leader)
+        };
         let views = self.views(client, region).await.into_iter();
         views.max_by_key(|seen| (seen.generation, seen.quorum, seen.term, leads(seen)))
     }
 }
 
 /// How one agent sees a group; `None` if it does not say so itself.
-pub(super) async fn view_of(client: &Client, member: &pb::Member, group: &str) -> Option<pb::GetClusterResponse> {
+pub(super) async fn view_of(
+    client: &Client,
+    member: &pb::Member,
+    group: &str,
+) -> Option<pb::GetClusterResponse> {
     let asked = client.only(&member.api_address, PATIENCE).ok()?.in_group(group);
     let seen = cluster_of(&asked, false).await.ok()?.value;
     seen.node.as_ref().is_some_and(|node| node.id == member.id).then_some(seen)
@@ -89,7 +102,11 @@ pub(super) fn fresh(client: &Client) -> Client {
 }
 
 /// Changes a region's entry in the register.
-pub(super) async fn change(client: &Client, region: &str, change: pb::RegionGroupChange) -> Result<(), Failure> {
+pub(super) async fn change(
+    client: &Client,
+    region: &str,
+    change: pb::RegionGroupChange,
+) -> Result<(), Failure> {
     let client = fresh(client);
     let message = pb::ChangeRegionGroupRequest {
         request_id: client.request_id(),
@@ -104,7 +121,10 @@ pub(super) async fn change(client: &Client, region: &str, change: pb::RegionGrou
 }
 
 /// Removes agents from the global group, learners first, through the agents that stay.
-pub(super) async fn remove_members(client: &Client, members: &[&pb::Member]) -> Result<(), Failure> {
+pub(super) async fn remove_members(
+    client: &Client,
+    members: &[&pb::Member],
+) -> Result<(), Failure> {
     let mut members = members.to_vec();
     members.sort_by_key(|member| (member.voter, member.leader));
     let stays = |address: &str| members.iter().all(|member| member.api_address != address);
