@@ -84,13 +84,14 @@ impl Courier {
 
     /// Proposes the steps of one group until one fails; returns `true` if none did.
     async fn send(&self, group: &Group, due: &[(GroupId, Command)]) -> bool {
-        let steps: Vec<_> = due.iter().filter(|(to, _)| *to == group.id()).collect();
+        let mut steps = due.to_vec();
+        steps.retain(|(to, _)| *to == group.id());
         if steps.is_empty() {
             return true;
         }
         for (_, command) in steps {
             let step = command.label();
-            let outcome = group.propose(None, self.actor.clone(), command.clone()).await;
+            let outcome = group.propose(None, self.actor.clone(), command).await;
             match outcome.map(|outcome| outcome.result) {
                 Ok(Ok(_)) => tracing::debug!(step, "the courier's step is taken"),
                 Ok(Err(rejection)) => {
