@@ -1,11 +1,13 @@
 //! Days of healthy endpoints on a lossy network: false failovers, and rates against their formulas.
 //!
-//! With the loss p, an observer falsely says down at the rate λ = (1 − p)·p^fall / T. Two of three
-//! observers say so at once at the rate Λ = 6·λ²·D, if each stays down for the time D.
+//! With the loss p, an observer falsely says down at the rate λ = (1 − p)·p^fall / T. It stays down
+//! for d = (2 − p) / (1 − p)² probes, until two pass in a row. Two of three observers say down at
+//! once at the rate Λ = 6·λ²·D, with D = d·T.
 //!
-//! Both formulas assume one probe in each interval T. The product also probes in bursts, so its T
-//! is the mean time between two probes. Its bursts also make observers probe together, which Λ
-//! does not know. So Λ is held against observers that never hurry, and only shown for the product.
+//! Both formulas assume independent observers with one probe in each interval T. The product also
+//! probes in bursts, so its T is the mean time between two probes. Bursts also put the observers in
+//! step. With a = λ·T, a pair is down in a step with the chance (a·d)², and in that step and the one
+//! before with (a·d − a)². The difference, for three pairs, gives D = (d − ½)·T.
 
 use std::fmt;
 
@@ -65,11 +67,14 @@ pub struct RateComparison {
     pub counted: u64,
     /// The formula's count.
     pub predicted: f64,
-    /// Whether the formula's assumptions hold, so that both must agree.
-    pub is_binding: bool,
 }
 
 impl RateComparison {
+    /// Returns `true` if the count is so large that 10 % are three standard deviations.
+    pub fn is_meaningful(&self) -> bool {
+        self.predicted >= 900.0
+    }
+
     /// Returns `true` if the count is within 10 % of the formula.
     pub fn agrees(&self) -> bool {
         (self.counted as f64 / self.predicted - 1.0).abs() <= 0.1
@@ -78,9 +83,11 @@ impl RateComparison {
 
 impl fmt::Display for RateComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, counted, predicted, is_binding } = self;
-        let (ratio, note) =
-            (*counted as f64 / predicted, if *is_binding { "" } else { ", not binding" });
+        let Self { name, counted, predicted } = self;
+        let (ratio, note) = (
+            *counted as f64 / predicted,
+            if self.is_meaningful() { "" } else { ", too few to judge" },
+        );
         write!(f, "{name}: counted {counted}, formula {predicted:.0}, ratio {ratio:.3}{note}")
     }
 }
@@ -104,14 +111,9 @@ pub fn rates(
     };
     let (_, totals) = live(&swarm, hours)?;
     let (p, seconds, slots) = (0.1_f64, (hours * 3600) as f64, 6.0);
-    let (gap, dwell) = match hurries {
-        true => {
-            let dwell = totals.opinions_down_for as f64 / 1e6 / totals.opinions_down as f64;
-            (seconds * slots / totals.probes as f64, dwell)
-        }
-        // Two passes in a row take (1 + q) / q² probes, with q = 1 − p.
-        false => (5.0, 5.0 * (2.0 - p) / (1.0 - p).powi(2)),
-    };
+    let probes_down = (2.0 - p) / (1.0 - p).powi(2);
+    let gap = if hurries { seconds * slots / totals.probes as f64 } else { 5.0 };
+    let dwell = gap * if hurries { probes_down - 0.5 } else { probes_down };
     let lambda = (1.0 - p) * p.powi(fall.into()) / gap;
     let how =
         format!("{}, fall {fall}, T {gap:.2} s", if hurries { "bursts" } else { "no bursts" });
@@ -120,13 +122,11 @@ pub fn rates(
             name: format!("observer says down ({how})"),
             counted: totals.opinions_down,
             predicted: lambda * slots * seconds,
-            is_binding: true,
         },
         RateComparison {
             name: format!("two of three say down ({how}, D {dwell:.2} s)"),
             counted: totals.verdicts_down,
             predicted: 6.0 * lambda * lambda * dwell * 2.0 * seconds,
-            is_binding: !hurries,
         },
     ])
 }

@@ -177,7 +177,7 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
     for (fall, hurries) in [(2, false), (2, true), (3, true)] {
         for rate in days::rates(seed, hours, fall, hurries)? {
             println!("10 % loss, {rate}");
-            differs = differs.or((rate.is_binding && !rate.agrees()).then_some(rate.name));
+            differs = differs.or((rate.is_meaningful() && !rate.agrees()).then_some(rate.name));
         }
     }
     differs.map_or(Ok(()), |name| Err(format!("more than 10 % from its formula: {name}")))

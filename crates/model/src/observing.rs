@@ -221,7 +221,7 @@ impl World {
         let shown = if slot.is_in_doubt() { ObserverState::Unknown } else { slot.sampler.state() };
         if std::mem::replace(&mut slot.shown, shown) != shown {
             observer.changed.insert(site);
-            self.oracle.note_opinion(at, shown, self.now);
+            self.oracle.totals.opinions_down += u64::from(shown == ObserverState::Down);
         }
         let may_hurry = self.swarm.timing != ProbeTiming::Grid;
         let hurries = may_hurry && (slot.sampler.is_deciding() || slot.burst.is_some());

@@ -35,8 +35,6 @@ struct Raw {
     runs: BTreeSet<Timestamp>,
     /// Until when the seat had a reason to say down; the end of time while it has.
     failing_until: Option<Micros>,
-    /// Since when the seat says down.
-    down_since: Option<Micros>,
 }
 
 /// What the checks remember.
@@ -94,16 +92,6 @@ impl Oracle {
                 }
             }
             Finding::Abstain(_) => {}
-        }
-    }
-
-    /// Counts how often observers say down, and for how long.
-    pub(crate) fn note_opinion(&mut self, at: (usize, usize), state: ObserverState, now: Micros) {
-        let since = &mut self.raw[at.0][at.1].down_since;
-        self.totals.opinions_down_for += since.take().map_or(0, |since| now - since);
-        if state == ObserverState::Down {
-            *since = Some(now);
-            self.totals.opinions_down += 1;
         }
     }
 

@@ -23,8 +23,6 @@ pub struct ModelTotals {
     pub probes: u64,
     /// Times that an observer began to say down.
     pub opinions_down: u64,
-    /// For how long they said so, together.
-    pub opinions_down_for: Micros,
     /// Verdicts of down.
     pub verdicts_down: u64,
     /// Moves away from a dead pool.
@@ -53,9 +51,8 @@ pub struct ModelTotals {
 
 impl ModelTotals {
     fn counts(&mut self) -> impl Iterator<Item = &mut u64> {
-        let Self { time, steps, probes, opinions_down, opinions_down_for, verdicts_down, .. } =
-            self;
-        let observed = [time, steps, probes, opinions_down, opinions_down_for, verdicts_down];
+        let Self { time, steps, probes, opinions_down, verdicts_down, .. } = self;
+        let observed = [time, steps, probes, opinions_down, verdicts_down];
         let Self {
             failovers,
             entries,
