@@ -10,14 +10,16 @@ use holdfast_consensus::{Fatal, Group, NoAudit, Seams, Storage};
 use holdfast_core::seam::Clock;
 use holdfast_dns::Publisher;
 use holdfast_wire::peer::Wire;
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::agent::group_config;
 use crate::config::AgentConfig;
-use crate::publishing;
+use crate::peers::Peers;
 use crate::renewal::Renewal;
 use crate::seams::SystemEntropy;
 use crate::tasks::Tasks;
+use crate::{feed, publishing};
 
 /// Follows the others until it is ended.
 pub(crate) struct Onlooker {
@@ -37,12 +39,16 @@ impl Onlooker {
     ) -> Option<Self> {
         let data_dir = &config.node.data_dir;
         let (entropy, audit) = (Arc::new(SystemEntropy), Arc::new(NoAudit));
-        let seams = Seams { wire, clock, entropy, audit, fatal: Fatal::ends_group() };
+        let seams = Seams { wire: wire.clone(), clock, entropy, audit, fatal: Fatal::ends_group() };
         let storage = Storage::Directory(data_dir.join("raft"));
         let group = Group::follow(group_config(config, storage), &seams, why.to_owned());
         let group = group.ok()?;
         let tasks = Tasks::new(CancellationToken::new());
         publishing::begin(&tasks, config.node.id, &group, publisher, data_dir);
+        if !group.id().is_regional() {
+            let peers = Peers::new(config.cluster.id.clone(), config.node.id, group.clone(), wire);
+            feed::start(&tasks, config, (&group, peers), publisher, watch::channel(None).1);
+        }
         Some(Self { group, tasks, region: None })
     }
 

@@ -70,16 +70,50 @@ impl Peers {
                 .ok_or_else(|| WireError::Unreachable(format!("agent {to} is not a member")))?;
             (member.address.clone(), status.generation)
         };
+        self.send((&PeerAddress { id: to, address }, generation), kind, body, timeout).await
+    }
+
+    /// The other members with their regions. A group that has stopped here still knows the last ones.
+    pub(crate) fn contacts(&self) -> Vec<(PeerAddress, String)> {
+        let members = self.group.status().borrow().members.clone();
+        let mut all: Vec<_> =
+            members.into_iter().map(|it| (it.id, it.address, it.region)).collect();
+        if all.is_empty() {
+            let last = self.group.contacts().iter().cloned();
+            all.extend(last.map(|it| (it.id, it.address, it.region)));
+        }
+        let others = all.into_iter().filter(|(id, ..)| *id != self.agent);
+        others.map(|(id, address, region)| (PeerAddress { id, address }, region)).collect()
+    }
+
+    /// As [`Peers::call`], to one of the [contacts](Peers::contacts).
+    pub(crate) async fn call_at(
+        &self,
+        to: &PeerAddress,
+        kind: MessageKind,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Bytes, WireError> {
+        self.send((to, self.group.generation()), kind, body, timeout).await
+    }
+
+    async fn send(
+        &self,
+        (to, generation): (&PeerAddress, u64),
+        kind: MessageKind,
+        body: Vec<u8>,
+        timeout: Duration,
+    ) -> Result<Bytes, WireError> {
         let message = Message {
             cluster: self.cluster.clone(),
             generation,
             group: self.group.id(),
             from: self.agent,
-            to,
+            to: to.id,
             kind,
             body: body.into(),
         };
-        let answer = self.wire.call(&PeerAddress { id: to, address }, message, timeout).await;
+        let answer = self.wire.call(to, message, timeout).await;
         answer.inspect_err(|error| self.group.heed(error))
     }
 }

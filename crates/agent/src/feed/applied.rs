@@ -49,8 +49,11 @@ impl Feed {
             return reached(&self.answers, place).await;
         }
         let mut views = self.group.view();
-        let is_known = views.wait_for(|view| view.ownership.group(group).is_some()).await.is_ok();
-        if let Some(lane) = self.registered(group).filter(|_| is_known) {
+        let mut lane = self.registered(group);
+        while lane.is_none() && views.changed().await.is_ok() {
+            lane = self.registered(group);
+        }
+        if let Some(lane) = lane {
             let _eager = lane.clone().eager();
             reached(&lane.answers, place).await;
         }
@@ -83,7 +86,7 @@ impl Feed {
     }
 
     fn group_named(&self, name: &str) -> Option<GroupId> {
-        let view = self.group.view().borrow().clone();
+        let view = self.view();
         let region = view.region_groups.values().find(|entry| entry.region.as_str() == name);
         region.map(|entry| entry.id).or((name == GLOBAL_NAME).then_some(GroupId::GLOBAL))
     }

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use holdfast_core::AgentId;
 use holdfast_wire::feed::{AskLane, LaneNews};
-use holdfast_wire::peer::MessageKind;
+use holdfast_wire::peer::{MessageKind, PeerAddress};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -29,13 +29,13 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 const RECENT: Duration = Duration::from_secs(15);
 
 /// Another member of the global group.
-struct Member<'a>(&'a Peers, AgentId);
+struct Member<'a>(&'a Peers, &'a PeerAddress);
 
 #[async_trait]
 impl LaneSource for Member<'_> {
     async fn ask(&self, ask: AskLane) -> Result<LaneNews, String> {
-        let Self(peers, agent) = self;
-        let reply = peers.call(*agent, MessageKind::Lane, ask.encode(), ask.wait + PATIENCE).await;
+        let (Self(peers, to), agent) = (self, self.1.id);
+        let reply = peers.call_at(to, MessageKind::Lane, ask.encode(), ask.wait + PATIENCE).await;
         let reply = reply.map_err(|error| format!("agent {agent}: {error}"))?;
         LaneNews::decode(&reply).map_err(|error| format!("agent {agent}: {error}"))
     }
@@ -46,11 +46,12 @@ fn is_recent(polled: &Result<Option<Duration>, String>) -> bool {
 }
 
 /// Fills a lane from these agents of its region, or else from others. It never ends.
-pub(super) async fn follow(lane: Arc<Lane>, peers: Peers, sources: Vec<AgentId>) {
-    let hopeful = watch::Sender::new(sources.iter().copied().collect::<BTreeSet<_>>());
+pub(super) async fn follow(lane: Arc<Lane>, peers: Peers, sources: Vec<PeerAddress>) {
+    let hopeful =
+        watch::Sender::new(sources.iter().map(|source| source.id).collect::<BTreeSet<_>>());
     let mut polls = Vec::new();
     for agent in &sources {
-        polls.push(poll_region(&lane, Member(&peers, *agent), &hopeful));
+        polls.push(poll_region(&lane, Member(&peers, agent), &hopeful));
     }
     tokio::join!(join_all(polls), poll_others(&lane, &peers, &sources, &hopeful));
 }
@@ -61,8 +62,8 @@ async fn poll_region(lane: &Lane, source: Member<'_>, hopeful: &watch::Sender<BT
     loop {
         let polled = lane.poll(&source, wait).await;
         hopeful.send_if_modified(|agents| match is_recent(&polled) {
-            true => agents.insert(source.1),
-            false => agents.remove(&source.1),
+            true => agents.insert(source.1.id),
+            false => agents.remove(&source.1.id),
         });
         match polled {
             Ok(_) => (wait, pause) = (POLL, FIRST_PAUSE),
@@ -79,22 +80,32 @@ async fn poll_region(lane: &Lane, source: Member<'_>, hopeful: &watch::Sender<BT
 async fn poll_others(
     lane: &Lane,
     peers: &Peers,
-    sources: &[AgentId],
+    sources: &[PeerAddress],
     hopeful: &watch::Sender<BTreeSet<AgentId>>,
 ) {
-    let (mut changes, mut last) = (hopeful.subscribe(), None);
+    let (mut changes, mut last) = (hopeful.subscribe(), None::<PeerAddress>);
     while changes.wait_for(BTreeSet::is_empty).await.is_ok() {
-        let others: Vec<_> =
-            peers.others().into_iter().filter(|id| !sources.contains(id)).collect();
-        last = others.iter().find(|id| Some(**id) > last).or(others.first()).copied();
-        if let Some(agent) = last {
+        let next = next_other(peers, sources, last.as_ref());
+        if let Some(agent) = &next {
             let mut wait = Duration::ZERO;
             while is_recent(&lane.poll(&Member(peers, agent), wait).await) && is_empty(hopeful) {
                 wait = POLL;
             }
         }
+        last = next;
         sleep(LONGEST_PAUSE).await;
     }
+}
+
+/// The agent outside the region whose turn it is after the last one.
+fn next_other(
+    peers: &Peers,
+    sources: &[PeerAddress],
+    last: Option<&PeerAddress>,
+) -> Option<PeerAddress> {
+    let others = peers.contacts().into_iter().map(|(agent, _)| agent);
+    let others: BTreeSet<_> = others.filter(|agent| !sources.contains(agent)).collect();
+    others.iter().find(|agent| Some(*agent) > last).or(others.first()).cloned()
 }
 
 fn is_empty(hopeful: &watch::Sender<BTreeSet<AgentId>>) -> bool {

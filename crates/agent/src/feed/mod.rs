@@ -10,7 +10,8 @@
 //! does not fill it, such as after it has joined or lost its log. Every agent gives what it has.
 //!
 //! The messages belong to the global group, so only its members are heard. Without a region group
-//! nothing is sent.
+//! nothing is sent. An agent whose global group does not run goes on taking answers, by the register
+//! that the others relay to it.
 //!
 //! Invariant: a lane is dropped only if the register has had its group, and has it no more. A
 //! view of the global group that is behind drops nothing.
@@ -29,10 +30,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_consensus::Group;
 use holdfast_core::regions::RegionGroup;
-use holdfast_core::{AgentId, GroupId, View};
+use holdfast_core::{GroupId, View};
 use holdfast_dns::{AnswersSource, Publisher};
 use holdfast_wire::feed::{AskApplied, AskLane, LaneNews};
-use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason};
+use holdfast_wire::peer::{Message, MessageKind, PeerAddress, PeerRefusal, RefusalReason};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,7 @@ use self::lane::Lane;
 use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
 use crate::peers::Peers;
+use crate::tasks::Tasks;
 use crate::tiers::RegionTier;
 
 /// The metric of the index that a lane serves.
@@ -80,37 +82,52 @@ pub(crate) struct Feed {
 
 /// Starts the task `feed`, if this is the global tier.
 pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
-    if agent.global().is_some() {
-        return;
+    if agent.global().is_none() {
+        let (group, publisher) = ((&agent.group, agent.peers.clone()), agent.as_global().publisher);
+        agent.connect_feed(start(&agent.tasks, config, group, &publisher, agent.region()));
     }
+}
+
+/// Starts the task `feed` for the global group, whether that runs here or follows the others.
+pub(crate) fn start(
+    tasks: &Tasks,
+    config: &AgentConfig,
+    (group, peers): (&Group, Peers),
+    publisher: &Publisher,
+    home: watch::Receiver<Option<RegionTier>>,
+) -> Arc<Feed> {
+    let (publisher, answers) = publisher.lane(GroupId::GLOBAL);
     let feed = Arc::new(Feed {
         cluster: config.cluster.id.clone(),
         me: (config.node.name.to_string(), config.node.region.to_string()),
         serves_dns: !config.listen.dns.is_empty(),
         stale_after: config.dns.stale_after,
-        group: agent.group.clone(),
-        peers: agent.peers.clone(),
-        publisher: agent.as_global().publisher,
-        answers: agent.answers.clone(),
-        home: agent.region(),
+        group: group.clone(),
+        peers,
+        publisher,
+        answers,
+        home,
         lanes: Mutex::default(),
         held: Semaphore::new(MOST_HELD),
-        cancel: agent.tasks.cancel_token(),
+        cancel: tasks.cancel_token(),
     });
-    agent.connect_feed(feed.clone());
-    agent.tasks.supervise("feed", move || feed.clone().run());
+    let running = feed.clone();
+    tasks.supervise("feed", move || running.clone().run());
+    feed
 }
 
 /// The tasks that fill lanes, each with the agents that it polls.
-type Followers = BTreeMap<GroupId, (Vec<AgentId>, AbortHandle)>;
+type Followers = BTreeMap<GroupId, (Vec<PeerAddress>, AbortHandle)>;
 
 impl Feed {
     /// Keeps a follower running for each lane that needs one.
     async fn run(self: Arc<Self>) {
         let (mut tasks, mut followers) = (JoinSet::new(), Followers::new());
-        let mut views = self.group.steady_view();
+        let (mut views, mut relayed) = (self.group.steady_view(), self.group.relayed());
         loop {
-            let view = views.borrow_and_update().clone();
+            views.mark_unchanged();
+            relayed.mark_unchanged();
+            let view = self.view();
             self.drop_removed(&view);
             let wanted = view.region_groups.values().filter_map(|entry| self.look_at(entry));
             self.arrange(wanted.collect(), &mut followers, &mut tasks);
@@ -118,17 +135,26 @@ impl Feed {
             tokio::select! {
                 biased;
                 () = self.cancel.cancelled() => break,
-                changed = views.changed() => if changed.is_err() { break },
+                // A group that has stopped here has no more views of its own.
+                Ok(()) = views.changed() => {}
+                Ok(()) = relayed.changed() => {}
                 () = tokio::time::sleep(LOOK_EVERY), if !is_idle => {}
             }
         }
         tasks.shutdown().await;
-        self.cancel.cancelled().await;
+    }
+
+    /// The newest view of the global group: this agent's own, or the one that others relay.
+    fn view(&self) -> Arc<View> {
+        let [own, relayed] =
+            [self.group.view(), self.group.relayed()].map(|it| it.borrow().clone());
+        let place = |view: &View| (view.answers.generation, view.answers.index);
+        if place(&relayed) > place(&own) { relayed } else { own }
     }
 
     fn arrange(
         &self,
-        wanted: Vec<(Arc<Lane>, Vec<AgentId>)>,
+        wanted: Vec<(Arc<Lane>, Vec<PeerAddress>)>,
         followers: &mut Followers,
         tasks: &mut JoinSet<()>,
     ) {
@@ -148,7 +174,7 @@ impl Feed {
     }
 
     /// Measures a group's lane, and returns it with the agents to poll if it has to be fed.
-    fn look_at(&self, entry: &RegionGroup) -> Option<(Arc<Lane>, Vec<AgentId>)> {
+    fn look_at(&self, entry: &RegionGroup) -> Option<(Arc<Lane>, Vec<PeerAddress>)> {
         let lane = self.lane_of(entry);
         let is_home = entry.region.as_str() == self.me.1;
         if is_home && self.is_in_touch(entry.id) {
@@ -161,10 +187,8 @@ impl Feed {
         if is_home && lane.home_within(OUT_OF_TOUCH) {
             return None;
         }
-        let status = self.group.status();
-        let status = status.borrow();
-        let there = status.members.iter().filter(|member| member.region == entry.region.as_str());
-        let there = there.map(|member| member.id).filter(|id| !self.peers.is_self(*id));
+        let there = self.peers.contacts().into_iter();
+        let there = there.filter(|(_, region)| region == entry.region.as_str()).map(|it| it.0);
         Some((lane, there.take(MOST_SOURCES).collect()))
     }
 
@@ -199,8 +223,7 @@ impl Feed {
 
     /// The lane of a group in the register, as this agent knows it.
     fn registered(&self, group: GroupId) -> Option<Arc<Lane>> {
-        let view = self.group.view().borrow().clone();
-        view.ownership.group(group).map(|entry| self.lane_of(entry))
+        self.view().ownership.group(group).map(|entry| self.lane_of(entry))
     }
 
     fn drop_removed(&self, view: &View) {

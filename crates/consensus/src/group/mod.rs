@@ -255,6 +255,11 @@ impl Group {
         self.0.relayed.subscribe()
     }
 
+    /// The other members as this agent last knew them, for a time in which its status has none.
+    pub fn contacts(&self) -> &[crate::Member] {
+        &self.0.config.peers
+    }
+
     /// The status of the group on this agent.
     pub fn status(&self) -> watch::Receiver<GroupStatus> {
         self.0.status.clone()

@@ -132,7 +132,7 @@ impl Published {
     }
 
     /// The view of the global lane.
-    pub(crate) fn global<'a>(self: &'a Arc<Self>) -> Option<&'a Arc<Self>> {
+    pub(crate) fn global(self: &Arc<Self>) -> Option<&Arc<Self>> {
         self.joined.as_ref().map_or(Some(self), |joined| joined.views.get(&GroupId::GLOBAL))
     }
 
