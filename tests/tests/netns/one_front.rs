@@ -92,11 +92,11 @@ fn story(scene: &mut Scene) -> Result<()> {
         ensure!(is_it, "{heard:?}");
         Ok(())
     })?;
-    scene.lab.heal()
+    scene.eu.revive()?;
+    scene.us.revive()
 }
 
 #[test]
 fn a_region_group_has_the_global_rights_and_receivers_at_every_agent() -> Result<()> {
-    let mut scene = regions::scene(&[("eu", 1, 1), ("us", 1, 1), ("ap", 1, 1)])?;
-    story(&mut scene).with_context(|| holdfast_tests::scenario::logs(scene.dir()))
+    regions::scenario(&[("eu", 1, 1), ("us", 1, 1), ("ap", 1, 1)], story)
 }

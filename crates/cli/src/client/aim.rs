@@ -47,6 +47,13 @@ impl Client {
         client
     }
 
+    /// Forgets the group that is named, for what is only right if all groups take part.
+    #[must_use]
+    pub(crate) fn of_all_groups(mut self) -> Self {
+        self.connection.group = None;
+        self
+    }
+
     /// Asks the owner of an object, such as `service/shop`, unless a group is named.
     #[must_use]
     pub(crate) fn about(mut self, object: Option<String>) -> Self {

@@ -24,7 +24,7 @@ pub(super) enum Reach {
 /// Commands whose names of zones or keys do not choose the group.
 const UNAIMED: [&str; 5] = ["tsig", "region", "zone move", "zone owners", "wait-applied"];
 /// Commands that show all groups, unless they name an object.
-const LISTS: [&str; 8] = [
+const LISTS: [&str; 9] = [
     "status",
     "doctor",
     "service list",
@@ -33,6 +33,7 @@ const LISTS: [&str; 8] = [
     "alert list",
     "override list",
     "slo list",
+    "secret status",
 ];
 /// Commands that change all groups, unless they name an object.
 const CHANGES: [&str; 3] = ["pause", "resume", "confirm"];

@@ -11,6 +11,7 @@ use super::key_file;
 use crate::client::{Client, secrets};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::groups::{in_all, unanswered};
 use crate::output::{Cell, Column, Page, Table, json as data};
 use crate::polling::Polling;
 use crate::session::{Outcome, Session};
@@ -56,6 +57,29 @@ async fn ask(client: &Client) -> Result<pb::GetSealingResponse, Failure> {
         secrets(channel).get_sealing(client.request(pb::GetSealingRequest::default())).await
     });
     Ok(answer.await?.value)
+}
+
+/// The keys, with what every group has sealed under them. Errors: a group does not say, and may need any key.
+async fn ask_all(client: &Client) -> Result<pb::GetSealingResponse, Failure> {
+    let mut parts = in_all(client, async |group: Client| ask(&group).await).await;
+    let mut all = parts.remove(0).1?;
+    for (group, part) in parts {
+        let part = part.map_err(|failure| {
+            Failure::new(failure.exit(), unanswered(&group, &failure))
+                .next("run the same command again when it answers; until then all keys must stay")
+        })?;
+        for mut theirs in part.keys {
+            theirs.names.iter_mut().for_each(|name| *name = format!("{name} in {group}"));
+            match all.keys.iter_mut().find(|known| known.key == theirs.key) {
+                Some(known) => {
+                    known.objects += theirs.objects;
+                    known.names.append(&mut theirs.names);
+                }
+                None => all.keys.push(theirs),
+            }
+        }
+    }
+    Ok(all)
 }
 
 /// Shows which agent has which key, and what is sealed under which.
@@ -113,7 +137,7 @@ fn advice(key: &pb::SealingKeyUse) -> Option<String> {
 
 /// Makes a key seal, and has everything sealed anew under it.
 pub(super) async fn rotate(args: RotateArgs, session: &Session) -> Outcome {
-    let mut client = session.client()?;
+    let mut client = session.client()?.of_all_groups();
     let mut answer = ask(&client).await?;
     let Some(key) = args.id.map(|key| key.to_string()) else {
         session.out.page(&described(Page::new(data::of(&answer)), &answer.keys).text(STEPS))?;
@@ -133,8 +157,14 @@ pub(super) async fn rotate(args: RotateArgs, session: &Session) -> Outcome {
         secrets(channel).use_sealing_key(client.request(message.clone())).await
     });
     used.await?;
-    let (resealed, problems) = reseal(&mut client).await?;
-    let answer = ask(&client).await?;
+    let (mut resealed, mut problems) = reseal(&mut client).await?;
+    // After the global group, whose secrets they inherit.
+    for group in client.other_groups() {
+        let (more, left) = reseal(&mut client.in_group(&group)).await?;
+        resealed += more;
+        problems.extend(left.into_iter().map(|problem| format!("group {group}: {problem}")));
+    }
+    let answer = ask_all(&client).await?;
     let mut all = data::of(&answer);
     (all["resealed"], all["problems"]) = (json!(resealed), json!(problems));
     let first = format!("key {key} seals; sealed anew: {}", words::count(resealed, "object"));
@@ -169,7 +199,7 @@ pub(super) async fn retire(
     RetireArgs { id: key, from, to }: RetireArgs,
     session: &Session,
 ) -> Outcome {
-    let (keys, id) = (ask(&session.client()?).await?.keys, key.to_string());
+    let (keys, id) = (ask_all(&session.client()?.of_all_groups()).await?.keys, key.to_string());
     let seals = keys.iter().find(|one| one.seals).map_or("KEY", |one| one.key.as_str());
     if let Some(used) = keys.iter().find(|one| one.key == id && (one.seals || one.objects > 0)) {
         return Err(match used.seals {
