@@ -32,7 +32,7 @@ pub(crate) enum Stage {
 pub(crate) struct Note {
     pub(crate) entry: RegionGroup,
     /// Generation and index of a global view that had the entry.
-    seen: (u64, u64),
+    pub(super) seen: (u64, u64),
     pub(crate) stage: Stage,
 }
 

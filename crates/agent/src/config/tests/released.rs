@@ -113,12 +113,16 @@ fn meant(base: &Path) -> AgentConfig {
         hooks: HookCommands::new(),
         backup: None,
         offline_keys: Vec::new(),
-        audit: AuditConfig {
-            checkpoint_every: 600 * second,
-            export: Vec::new(),
-            archive_to: None,
-            streams: Vec::new(),
-        },
+        audit: meant_audit(second),
+    }
+}
+
+fn meant_audit(second: Duration) -> AuditConfig {
+    AuditConfig {
+        checkpoint_every: 600 * second,
+        export: Vec::new(),
+        archive_to: None,
+        streams: Vec::new(),
     }
 }
 
