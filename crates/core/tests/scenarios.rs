@@ -29,6 +29,8 @@ mod resources;
 mod revisions;
 #[path = "scenarios/trace.rs"]
 mod trace;
+#[path = "scenarios/walks.rs"]
+mod walks;
 #[path = "scenarios/world.rs"]
 mod world;
 
