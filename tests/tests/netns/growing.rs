@@ -21,7 +21,7 @@ const CHANGE_EVERY: Duration = Duration::from_secs(1);
 /// Gives a block of the guide's commands.
 fn follow(scene: &Scene, block: &str) -> Result<String> {
     let block = block
-        .replace("example.com", ZONE)
+        .replace("example.com", "test")
         .replace("--confirm prod", &format!("--confirm {CLUSTER}"));
     Reader { host: scene.cluster.client.clone(), dir: scene.dir() }.does(&block)
 }
