@@ -188,6 +188,12 @@ impl Cluster {
 
     /// Lets one more agent in, which probes and does not vote, and waits until it is ready. Returns its place.
     pub fn join(&mut self, lab: &mut Lab, region: &'static str) -> Result<usize> {
+        let place = self.let_in(lab, region)?;
+        self.await_ready_of(place).map(|()| place)
+    }
+
+    /// The same, and does not wait: an agent is not ready while the group of its region is lost.
+    pub fn let_in(&mut self, lab: &mut Lab, region: &'static str) -> Result<usize> {
         let place = self.nodes.len();
         let (number, name) = (u8::try_from(place + 1)?, format!("a{}", place + 1));
         let host = lab.host(&name, Ipv4Addr::new(10, 77, 0, 10 + number))?;
@@ -210,7 +216,6 @@ impl Cluster {
         let words =
             ["--id", &id, "--name", &name, "--region", region, "--peer", &peer, "--api", &api];
         self.cli(&[&["cluster", "add", "--yes"], &words[..]].concat())?.ok()?;
-        self.await_ready_of(place)?;
         Ok(place)
     }
 

@@ -184,7 +184,7 @@ fn a_region_is_rebuilt_from_its_backup_long() -> Result<()> {
         under_load(scene, 0, |scene| {
             (1..4).try_for_each(|place| scene.cluster.lose(place))?;
             for _ in 0..3 {
-                scene.cluster.join(&mut scene.lab, "eu")?;
+                scene.cluster.let_in(&mut scene.lab, "eu")?;
             }
             ensure!(rebuild(scene, "a2, a3, a4")?.contains("anew"));
             follow(scene, &restore)?;
