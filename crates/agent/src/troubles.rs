@@ -86,7 +86,8 @@ struct Troubles {
 
 /// Begins to keep the sealing keys of this agent, and to report its troubles.
 pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, keys: &SealingKeys, clock: Arc<dyn Clock>) {
-    let keyring = crate::keyring::begin(tasks, facts.group(), keys, facts.config());
+    let keyring =
+        crate::keyring::begin(tasks, (facts.group(), facts.region()), keys, facts.config());
     let node = &facts.config().node;
     let (found, now) = (facts.clone(), clock.clone());
     let troubles = Troubles {

@@ -25,6 +25,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use self::source::first_keys;
 pub use self::source::{KeySourceError, check_keys};
 use crate::config::AgentConfig;
+use crate::region::facts::RegionFacts;
 use crate::tasks::Tasks;
 
 /// Pause between two looks at the files.
@@ -74,19 +75,26 @@ struct Keyring {
     config: Arc<AgentConfig>,
     keys: SealingKeys,
     group: Group,
+    /// The region tier, whose secrets need keys too.
+    region: RegionFacts,
     trouble: KeyTrouble,
 }
 
 /// Begins to keep the keys of this agent.
 pub(crate) fn begin(
     tasks: &Tasks,
-    group: &Group,
+    (group, region): (&Group, &RegionFacts),
     keys: &SealingKeys,
     config: &AgentConfig,
 ) -> KeyTrouble {
     let (config, trouble) = (Arc::new(config.clone()), KeyTrouble::default());
-    let keyring =
-        Keyring { config, keys: keys.clone(), group: group.clone(), trouble: trouble.clone() };
+    let keyring = Keyring {
+        config,
+        keys: keys.clone(),
+        group: group.clone(),
+        region: region.clone(),
+        trouble: trouble.clone(),
+    };
     let token = tasks.cancel_token();
     tasks.supervise("keys", move || keyring.clone().run(token.clone()));
     trouble
@@ -162,9 +170,14 @@ impl Keyring {
         {
             return (new.and(before, &gone), None);
         }
+        let Ok(Some(region)) = timeout(PATIENCE, self.region.current_view()).await else {
+            return (new.and(before, &gone), None);
+        };
         let view = self.group.view().borrow().clone();
-        let under = view.sealed_under();
-        gone.retain(|id| under.contains_key(id) || view.sealing.key == Some(*id));
+        let under = [view.sealed_under(), region.sealed_under()];
+        gone.retain(|id| {
+            under.iter().any(|it| it.contains_key(id)) || view.sealing.key == Some(*id)
+        });
         (new.and(before, &gone), gone.first().copied())
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_consensus::GroupScope;
-use holdfast_core::{GroupId, RegionName};
+use holdfast_core::{GroupId, RegionName, View};
 
 use crate::config::AgentConfig;
 use crate::facts::AgentFacts;
@@ -102,6 +102,15 @@ impl RegionFacts {
     /// The facts of the tier, while it runs.
     pub(crate) fn running(&self) -> Option<AgentFacts> {
         self.present()?.facts.ok()
+    }
+
+    /// The view of the region's group, as a quorum has just confirmed it; an empty one if there is no
+    /// such group. `None`: it is not known.
+    pub(crate) async fn current_view(&self) -> Option<Arc<View>> {
+        let Some(standing) = self.present() else { return Some(Arc::default()) };
+        let group = standing.facts.ok()?.group().clone();
+        group.read_index().await.ok()?;
+        Some(group.view().borrow().clone())
     }
 
     /// The parts that a region tier adds. `halted` is why the global group has stopped, if it has.

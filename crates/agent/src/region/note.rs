@@ -50,8 +50,10 @@ impl Note {
 
     /// Returns `true` if a later view has no group for the region, or another one.
     pub(crate) fn is_outdated_by(&self, view: &View) -> bool {
-        place_of(view) > self.seen
-            && view.region_groups.get(&self.entry.region) != Some(&self.entry)
+        let name = |entry: &RegionGroup| (entry.id, entry.founding);
+        let is_there =
+            view.region_groups.get(&self.entry.region).map(name) == Some(name(&self.entry));
+        place_of(view) > self.seen && !is_there
     }
 
     /// Reads the note. A damaged one is none, because the register has the entry too.

@@ -90,7 +90,7 @@ impl Restores {
         }
         if state.group != view.answers.group {
             let problem = format!("the backup is of group {}", state.group);
-            let next = "start the agents with the cluster.group of the backup";
+            let next = "restore it into its own group: `holdfast region list` has the numbers, and `--in REGION` chooses one";
             return Err(unfit("FOREIGN_BACKUP", problem, next).into());
         }
         Ok(state)
