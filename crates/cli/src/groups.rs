@@ -12,25 +12,29 @@
 
 mod reach;
 
+use std::cell::RefCell;
 use std::time::Duration;
 
 use clap::{ArgMatches, FromArgMatches as _};
 use futures_util::future::{join, join_all};
 use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
 
 use self::reach::{Reach, reach_of};
 use crate::cli::{Cli, Command};
-use crate::client::Client;
+use crate::client::{Client, cluster};
 use crate::command::status::NO_MATCH;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{AsOf, GroupPart, Page, note};
+use crate::output::{AsOf, GroupPart, Output, Page, note};
 use crate::session::{Outcome, Session};
 use crate::survey::cluster_of;
 
 /// How long the global group may take before an agent is asked which other groups there are.
 const SLOW: Duration = Duration::from_millis(300);
+/// How long finished groups wait for a slow one, so that their order is usually the same.
+const SHOWN_AFTER: Duration = Duration::from_secs(1);
 /// How long a region group may take to show that it is there.
 const PRESENT_WITHIN: Duration = Duration::from_millis(2500);
 
@@ -57,11 +61,21 @@ pub(crate) async fn run(
     if client.group().is_some() {
         return once(&session).await;
     }
-    let mut parts = in_all(&client, async |group: Client| {
+    let finished = RefCell::new(Vec::new());
+    let all = in_all(&client, async |group: Client| {
+        let name = group.group().unwrap_or(GLOBAL_NAME).to_owned();
         let own = session.holding(group);
-        Ok((once(&own).await, own.out))
-    })
-    .await;
+        let outcome = once(&own).await;
+        if outcome.is_ok() {
+            finished.borrow_mut().push((name, own.out.clone()));
+        }
+        Ok((outcome, own.out))
+    });
+    let mut parts = tokio::select! {
+        biased;
+        parts = all => parts,
+        failure = show_early(&client, &session, &finished) => return Err(failure),
+    };
     if parts.len() == 1
         && let Some((_, Ok((outcome, out)))) = parts.pop()
     {
@@ -77,6 +91,28 @@ pub(crate) async fn run(
     conclude(parts.collect(), &session, (changes, is_strict))
 }
 
+/// Shows people the groups that have finished while another is slow. Returns why it cannot print.
+async fn show_early(
+    client: &Client,
+    session: &Session,
+    finished: &RefCell<Vec<(String, Output)>>,
+) -> Failure {
+    client.groups_heard().await;
+    if !session.out.format.is_text() {
+        return std::future::pending().await;
+    }
+    loop {
+        tokio::time::sleep(SHOWN_AFTER).await;
+        let parts = finished.take().into_iter().map(|(name, out)| GroupPart::of(name, &out));
+        let parts: Vec<GroupPart> = parts.collect();
+        if !parts.is_empty()
+            && let Err(failure) = session.out.page(&Page::joined(parts).text("\n"))
+        {
+            return failure;
+        }
+    }
+}
+
 /// Does work in the global group, and beside it in each region group. Returns what came of it, the global group first.
 ///
 /// Where the client names a group, that is the only one.
@@ -86,7 +122,7 @@ pub(crate) async fn in_all<T>(
 ) -> Vec<(String, Result<T, Failure>)> {
     let done = CancellationToken::new();
     let first = async {
-        let came = work(client.apart()).await;
+        let came = work(client.apart().one_of_all()).await;
         done.cancel();
         (client.group().unwrap_or(GLOBAL_NAME).to_owned(), came)
     };
@@ -124,8 +160,11 @@ async fn learn_groups(client: &Client) {
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
 async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
     let group = client.in_group(name).with_as_of(AsOf::default());
-    let Ok(seen) = tokio::time::timeout(PRESENT_WITHIN, cluster_of(&group, false)).await else {
-        let message = format!("no answer within {}ms", PRESENT_WITHIN.as_millis());
+    let look = group.call("reach the group", async |channel| {
+        cluster(channel).get_cluster(group.request(pb::GetClusterRequest::default())).await
+    });
+    let Ok(seen) = tokio::time::timeout(PRESENT_WITHIN, look).await else {
+        let message = format!("cannot reach the group within {}ms", PRESENT_WITHIN.as_millis());
         return Err(Failure::new(Exit::Unavailable, message));
     };
     seen.map(|_| group.apart())
@@ -163,13 +202,14 @@ fn conclude(
             Err(failure) => {
                 part.problem = Some(unanswered(&part.name, &failure));
                 if changes || failure.exit() != Exit::Unavailable {
-                    failed.get_or_insert(failure.fact("group:", part.name.clone()));
+                    let again = format!("repeat it for that group: --in {}", part.name);
+                    failed.get_or_insert(failure.fact("group:", part.name.clone()).also(again));
                 } else if is_strict {
                     exit = Exit::Differs;
                 }
             }
         }
-        parts.push(part);
+        parts.extend(Some(part).filter(GroupPart::has_news));
     }
     if !session.out.format.is_text() {
         parts

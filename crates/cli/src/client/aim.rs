@@ -32,6 +32,8 @@ pub(super) struct Aim {
     /// Such as `service/shop`. It counts where no group is named.
     about: Option<String>,
     declares: Option<String>,
+    /// Whether the other groups are asked the same.
+    is_one_of_all: bool,
     /// The region groups, as the last answer that named any has them.
     heard: Arc<watch::Sender<Vec<String>>>,
 }
@@ -51,6 +53,13 @@ impl Client {
     #[must_use]
     pub(crate) fn of_all_groups(mut self) -> Self {
         self.connection.group = None;
+        self
+    }
+
+    /// Knows that the other groups are asked the same.
+    #[must_use]
+    pub(crate) fn one_of_all(mut self) -> Self {
+        self.aim.is_one_of_all = true;
         self
     }
 
@@ -87,7 +96,8 @@ impl Client {
     /// Says where else to look for what only the global group was asked for.
     pub(super) fn with_other_groups(&self, failure: Failure) -> Failure {
         let others = self.other_groups();
-        if !failure.is_about_absence() || others.is_empty() || self.aim.about.is_some() {
+        let has_looked = self.aim.about.is_some() || self.aim.is_one_of_all;
+        if !failure.is_about_absence() || others.is_empty() || has_looked {
             return failure;
         }
         failure.also(format!("if a region group has it ({}), add --in GROUP", others.join(", ")))

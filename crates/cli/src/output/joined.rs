@@ -31,6 +31,11 @@ impl GroupPart {
         Self { name, problem: None, pages: Vec::new(), as_of: None }
     }
 
+    /// Whether there is anything to show.
+    pub(crate) fn has_news(&self) -> bool {
+        self.problem.is_some() || !self.pages.is_empty()
+    }
+
     /// The part of a group that has printed to this output.
     pub(crate) fn of(name: String, out: &Output) -> Self {
         Self { pages: out.take_held(), as_of: out.as_of.get().cloned(), ..Self::empty(name) }
