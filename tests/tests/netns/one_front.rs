@@ -10,6 +10,8 @@ use holdfast_tests::process::Output;
 use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, poll, regions};
 
+use crate::told::SECRET;
+
 /// Where people hear of alerts.
 const EAR: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 31);
 /// The place of the agent in the region with a group, and that of one outside.
@@ -41,11 +43,12 @@ fn declare(scene: &Scene, ear: &Ear) -> Result<()> {
     let endpoints = [("eu", scene.eu.address(), HTTP), ("us", scene.us.address(), HTTP)];
     let cart = Service { name: "cart", endpoints: &endpoints, check: WEB, failover: BRISK };
     let route = "receiver: people, matchers: [alertname=\"ServiceDown\"], group_wait: 1s";
+    let receiver = format!("type: webhook, url: \"{}/hook\", secrets: [\"{SECRET}\"]", ear.url());
     let documents = [
         plain("Binding", "op", "role: admin, subjects: [user:op]"),
         plain("Binding", "olga", "role: operator, subjects: [user:olga]"),
         plain("Binding", "vera", "role: viewer, subjects: [user:vera]"),
-        plain("Receiver", "people", &format!("type: webhook, url: \"{}/hook\"", ear.url())),
+        plain("Receiver", "people", &receiver),
         plain("AlertRoute", "main", route),
         regions::service_in("eu", &cart),
         plain("Slo", "carts", "service: cart, target: 99.9"),
