@@ -163,6 +163,7 @@ pub(crate) struct Member {
     pub(crate) audit_disk: MemoryStore,
     /// Whether it has no route to the endpoints.
     pub(crate) is_blind: Arc<AtomicBool>,
+    handler: Arc<dyn PeerHandler>,
 }
 
 impl Member {
@@ -233,9 +234,10 @@ impl Cluster {
             config.node.roles = seat.roles;
             let agent = RunningAgent::start(&config, seams).await.expect("starts");
             let id = AgentId(number);
-            let handler = Arc::downgrade(&agent.handler());
-            net.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id, handler);
-            members.push(Member { id, agent, audit_disk, is_blind });
+            let handler = agent.handler();
+            let weak = Arc::downgrade(&handler);
+            net.0.lock().unwrap_or_else(PoisonError::into_inner).insert(id, weak);
+            members.push(Member { id, agent, audit_disk, is_blind, handler });
         }
         let cluster = Self { net, begun, members, endpoints };
         let observe = |c: &Self| {
@@ -329,7 +331,7 @@ impl Member {
             kind: MessageKind::AuditHead,
             body: Bytes::new(),
         };
-        let told = self.agent.handler().handle(&Sender::Unproven, message).await;
+        let told = self.handler.handle(&Sender::Unproven, message).await;
         ReplicaStatus::decode(&told.expect("it answers members")).expect("it is understood")
     }
 
