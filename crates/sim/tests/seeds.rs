@@ -44,6 +44,14 @@ fn regions_with_groups_of_their_own_pass_and_repeat_bit_for_bit() {
     assert!(output.status.success(), "{}", text(&output));
 }
 
+#[test]
+fn a_lease_that_never_ends_is_found_in_a_region() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast-sim"));
+    command.args("one --regions --seed 1 --seconds 0 --sabotage stopped-clocks".split(' '));
+    let output = command.output().expect("the simulation starts");
+    assert!(text(&output).contains("S6: two writers"), "{}", text(&output));
+}
+
 /// Runs a seed with a defect; it must fail for the reason expected, and by name of the command that shows it.
 fn finds(sabotage: &str, seed: u64, expected: &str) {
     let output = sim(&["one", "--seed", &seed.to_string(), "--sabotage", sabotage]);

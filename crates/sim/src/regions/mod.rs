@@ -34,7 +34,7 @@ use crate::run::Measured;
 use crate::stage::{Live, Stage};
 use crate::writers;
 
-/// Time in which a region's group takes a zone, without faults.
+/// Time in which a zone or a writer has moved, without faults.
 const MOVE: Duration = Duration::from_secs(10);
 
 /// The global stage, and then those of the regions.
@@ -116,9 +116,28 @@ pub(crate) async fn script(stage: &Arc<Stage>, measured: &mut Measured) -> Resul
     wanderer::at_rest(stage).await?;
     measured.agreed = agree(stage).await?;
     recover(stage).await?;
+    without_one(first).await?;
     measured.timed[1] = alone(stage).await?;
     nemesis.mend().await?;
     agree(stage).await.map(drop)
+}
+
+/// S6: the exclusive service moves while an agent that answers it is cut off from its region.
+async fn without_one(region: &Stage) -> Result<(), String> {
+    const KIND: &str = "partition";
+    let mut rest = region.agents();
+    let apart = rest.iter().position(|agent| Some(*agent) != region.leader()).unwrap_or_default();
+    let apart = rest.remove(apart);
+    let answers = |live: Live| writers::answered(&live.answers, &region.vault).is_some();
+    region.until("a lease", MOVE, || region.agent(apart).is_some_and(answers)).await?;
+    region.coverage.applied(KIND);
+    for other in &rest {
+        region.net.cut(apart, *other, KIND);
+        region.net.cut(*other, apart, KIND);
+    }
+    writers::move_among(region, &rest).await?;
+    region.net.mend();
+    Ok(())
 }
 
 /// L3 and S7: the first region is cut off. It moves its own services, and only the others move the
