@@ -39,7 +39,7 @@ pub use sabotage::ModelSabotage;
 pub use swarm::{Offer, ProbeTiming, Swarm};
 
 /// Virtual time, or a length of it, in microseconds.
-pub type Micros = u64;
+pub(crate) type Micros = u64;
 /// One millisecond.
 pub const MS: Micros = 1000;
 /// One second.

@@ -20,5 +20,4 @@ pub mod sample;
 pub mod sampler;
 pub mod selection;
 pub mod sight;
-pub mod stagger;
 pub mod ttl;

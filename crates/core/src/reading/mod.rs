@@ -14,5 +14,6 @@ pub mod policy_replay;
 pub mod prospects;
 pub mod run_progress;
 pub mod sealed_parts;
+pub mod stagger;
 pub mod steering_windows;
 pub mod timeline;
