@@ -89,6 +89,8 @@ fn keys_travel_and_leave_the_old_group() {
     let (algorithm, public) = (KeyAlgorithm::Ed25519, [7; 32].into());
     let signer = ZoneKey { algorithm, public, private: sealed(), created: NOON };
     two.global.change_zone(&apex(), |zone| zone.signing.keys.push(signer));
+    // The key becomes ready for the parent, which changes the serial.
+    apply(&mut two.global, Command::AdvanceTime);
     let before = two.global.snapshot().clone();
     two.send(&apex(), EU);
     let after = two.region.snapshot();
@@ -151,6 +153,7 @@ fn a_zone_stays_while_something_is_tied_to_it() {
     let records = [Record { name: named("other.test"), ttl: HOUR, data }].into();
     assert!(refused(declare_zone(Zone { records, ..bare("other.test") })).contains("ALIAS"));
     let mut exclusive = service();
+    exclusive.failover.failback = crate::spec::Failback::Manual;
     exclusive.failover.exclusive = Some(crate::spec::Exclusive::default());
     assert!(refused(declare(exclusive)).contains("is exclusive"));
     let data = RecordData::Txt(alloc::vec![alloc::vec![b'x'; 250]; 8]);
