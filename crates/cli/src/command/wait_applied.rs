@@ -165,7 +165,7 @@ mod tests {
         assert_eq!(judged(&[witness]).expect_err("nobody answers").0, Exit::Error);
         let behind = agent("a2", AppliedState::Behind, Some(6));
         let silent = agent("a3", AppliedState::Unknown, None);
-        let message = "index 9 of group eu is not served after 10s: a2 answers from index 6, 3 behind; \
+        let message = "index 9 of group eu is not served after 10.0s: a2 answers from index 6, 3 behind; \
                        a3 does not tell (no answer within 2s)";
         assert_eq!(judged(&[done, behind, silent]), Err((Exit::Unavailable, message.to_owned())));
     }
