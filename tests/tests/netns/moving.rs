@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use holdfast_tests::manifest::ZONE;
-use holdfast_tests::scenario::{SHOP, scenario_in};
+use holdfast_tests::scenario::{NAME, SHOP, scenario_in};
 use holdfast_tests::{Scene, dns, load};
 
 /// Moves the zone, while an agent of the region and a foreign one must answer with `expected`.
@@ -37,6 +37,8 @@ fn a_zone_moves_to_a_region_fails_over_there_and_moves_back() -> Result<()> {
         let refused = scene.cluster.cli(&["zone", "move", ZONE, "--to", "eu"])?;
         ensure!(refused.code == 3 && refused.stderr.contains("region add eu"), "{refused:?}");
         scene.form_group("eu")?;
+        let part = scene.cluster.cli(&["zone", "move", NAME, "--to", "eu"])?;
+        ensure!(part.code == 3 && part.stderr.contains("moves as a whole"), "{part:?}");
         let first = epoch(scene)?;
         move_under_load(scene, "eu", scene.eu.address())?;
         scene.eu.kill()?;

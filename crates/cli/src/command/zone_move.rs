@@ -59,7 +59,14 @@ pub(crate) async fn owners(args: &OwnersArgs, session: &Session) -> Result<(), F
                 pb::ListRegionGroupsRequest { consistency, group: 0, with_services: false };
             regions(channel).list_region_groups(client.request(message)).await
         });
-    let answer = answer.await?;
+    let mut answer = answer.await?;
+    if let Some(name) = &client.connection().group {
+        // A region's group knows its number only.
+        let asked = answer.answered_by;
+        for zone in answer.zones.iter_mut().filter(|zone| zone.owner_id == asked) {
+            name.clone_into(&mut zone.owner);
+        }
+    }
     let mut table = Table::new(["ZONE", "OWNER", "EPOCH", "NOTE"].map(Column::new));
     for zone in &answer.zones {
         let (name, owner) = (zone.zone.as_str().into(), zone.owner.as_str().into());
@@ -154,6 +161,7 @@ impl<'a> Mover<'a> {
                 return Err(Failure::new(Exit::Blocked, problem)
                     .next(format!("correct the name, or found it: holdfast region add {to}")));
             }
+            self.check_apex(&known)?;
             let owner = self.entry(known).owner;
             let there = self.entry(self.ask(&owner).await?);
             if !there.moving_to.is_empty() && !self.args.dry_run {
@@ -181,6 +189,19 @@ impl<'a> Mover<'a> {
         }
         let problem = format!("somebody else moves zone {zone} too");
         Err(Failure::new(Exit::Blocked, problem).next("holdfast zone owners"))
+    }
+
+    /// Checks that the name does not lie inside a zone.
+    fn check_apex(&self, known: &pb::ListRegionGroupsResponse) -> Result<(), Failure> {
+        let MoveArgs { zone, to, .. } = self.args;
+        let live = known.zones.iter().filter(|one| one.declared || one.owner != GLOBAL_NAME);
+        let mut apexes = live.filter_map(|one| one.zone.parse::<DnsName>().ok());
+        let Some(apex) = apexes.find(|apex| apex != zone && zone.is_within(apex)) else {
+            return Ok(());
+        };
+        let problem = format!("cannot move {zone}: it lies in zone {apex}, which moves as a whole");
+        let next = format!("holdfast zone move {apex} --to {to}, or choose an apex beside it");
+        Err(Failure::new(Exit::Blocked, problem).next(next))
     }
 
     /// Asks a group for its zones and services, which shows that it has a quorum.
