@@ -1,4 +1,4 @@
-//! Health by region: one region loses its way to a site, and then one agent loses the others.
+//! Health by region: one region loses its way to a site, or one agent loses the others.
 
 use std::net::Ipv4Addr;
 
@@ -75,18 +75,8 @@ fn answers_grow_stale(scene: &mut Scene) -> Result<()> {
 }
 
 #[test]
-fn a_region_that_alone_loses_a_site_gets_the_other_and_a_lone_agent_marks_its_answers() -> Result<()>
-{
+fn a_region_that_alone_loses_a_site_gets_the_other_until_it_is_back() -> Result<()> {
     bare_scenario_in(&REGIONS, |scene| {
-        let node = &scene.cluster.nodes()[0];
-        let text = scene.cluster.config_text(node);
-        std::fs::write(
-            node.config(),
-            text.replacen("[dns]\n", "[dns]\nstale_after = \"5s\"\n", 1),
-        )?;
-        scene.cluster.terminate(0)?;
-        scene.cluster.start_node(0)?;
-        scene.cluster.await_ready()?;
         declare_rerouted(scene)?;
         let (eu, us, agents) = (scene.eu.address(), scene.us.address(), scene.cluster.addresses());
         scene.lab.part(&agents[1..], &[eu])?;
@@ -101,7 +91,23 @@ fn a_region_that_alone_loses_a_site_gets_the_other_and_a_lone_agent_marks_its_an
         let data: Value = serde_json::from_str(&scene.cluster.cli(&words)?.ok()?)?;
         ensure!(data["services"][0]["rerouting"]["spots"][0]["phase"] == "blind", "{data}");
         scene.lab.heal()?;
-        await_answers(scene, [eu, eu])?;
+        await_answers(scene, [eu, eu])
+    })
+}
+
+#[test]
+fn an_agent_without_a_quorum_marks_its_answers_after_the_bound_long() -> Result<()> {
+    bare_scenario_in(&REGIONS, |scene| {
+        let node = &scene.cluster.nodes()[0];
+        let text = scene.cluster.config_text(node);
+        std::fs::write(
+            node.config(),
+            text.replacen("[dns]\n", "[dns]\nstale_after = \"5s\"\n", 1),
+        )?;
+        scene.cluster.terminate(0)?;
+        scene.cluster.start_node(0)?;
+        scene.cluster.await_ready()?;
+        declare(scene, ("failover", manifest::WEB), false)?;
         answers_grow_stale(scene)
     })
 }
