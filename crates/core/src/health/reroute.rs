@@ -26,7 +26,7 @@ use crate::time::Timestamp;
 pub(crate) use route::{RouteChoice, Router};
 
 /// Fewest observers of a region that must see an endpoint down.
-const FEWEST_OBSERVERS: u32 = 2;
+pub(crate) const FEWEST_OBSERVERS: u32 = 2;
 
 /// Replicated state of a service's rerouting; empty while every region reaches every endpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -96,7 +96,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(orders::reasons(view, id, now))
         .with(windows::reasons(view, status, now))
         .with(guidance::reasons(view, status, now))
-        .with(reroutes::reasons(status, now))
+        .with(reroutes::reasons(view, status, now))
         .with(acknowledged::reasons(view, id, now))
         .with(changes::reasons(view, id))
         .with(status.steps.iter().map(|step| step_reason((view, status), step, now)))

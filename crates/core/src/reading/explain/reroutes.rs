@@ -5,10 +5,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::{Reason, ago, remaining};
-use crate::reroute::{BlindSpot, SpotPhase};
+use crate::id::RegionName;
+use crate::reroute::{BlindSpot, FEWEST_OBSERVERS, SpotPhase};
 use crate::sight::{RegionSight, Sight};
 use crate::time::Timestamp;
-use crate::view::ServiceStatus;
+use crate::view::{ServiceStatus, View};
 
 /// Says for each endpoint how each region sees it; `None` unless there are several regions.
 pub fn by_region(status: &ServiceStatus) -> Option<Reason> {
@@ -30,7 +31,7 @@ pub fn by_region(status: &ServiceStatus) -> Option<Reason> {
 }
 
 /// Explains each route, each brake that holds one back, and each blind spot.
-pub(super) fn reasons(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
+pub(super) fn reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
     let (id, rerouting) = (&status.spec.id, &status.rerouting);
     let routes = rerouting.routes.iter().map(|(region, route)| {
         let names: Vec<&str> = route.iter().map(|one| one.endpoint.as_str()).collect();
@@ -45,7 +46,20 @@ pub(super) fn reasons(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
             .fact("brake", brake.label())
             .fact("next_step", next_step)
     });
-    routes.chain(held).chain(rerouting.spots.iter().map(|one| spot(status, one, now))).collect()
+    let spots = rerouting.spots.iter().map(|one| spot(status, one, now));
+    let regions = status.spec.rerouted_regions().iter();
+    let unobserved = regions.filter_map(|one| unobserved(view, &one.region));
+    routes.chain(held).chain(spots).chain(unobserved).collect()
+}
+
+/// Says that a declared region has too few observers for a route, which may be a mistyped name.
+fn unobserved(view: &View, region: &RegionName) -> Option<Reason> {
+    let count = view.agents.values().filter(|one| one.observer && one.region == *region).count();
+    let text = format!(
+        "region {region} never gets a route: it has {count} of {FEWEST_OBSERVERS} needed observers"
+    );
+    let reason = Reason::new("reroute", "impossible", text).fact("region", region);
+    (count < FEWEST_OBSERVERS as usize).then(|| reason.fact("next_step", "holdfast cluster status"))
 }
 
 fn spot(status: &ServiceStatus, spot: &BlindSpot, now: Timestamp) -> Reason {
@@ -58,7 +72,7 @@ fn spot(status: &ServiceStatus, spot: &BlindSpot, now: Timestamp) -> Reason {
             ("rising", format!("region {region} alone sees {endpoint} down; it counts in {left}"))
         }
         SpotPhase::Blind => {
-            ("blind", format!("region {region} has not reached {endpoint} {}", ago(now, *since)))
+            ("blind", format!("region {region} is blind to {endpoint} ({})", ago(now, *since)))
         }
         SpotPhase::Healing => {
             let left = remaining(now, *since + rules.hold_down);
