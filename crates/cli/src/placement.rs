@@ -53,7 +53,9 @@ pub(crate) fn weakness(cluster: &pb::GetClusterResponse) -> Option<String> {
     let is_probed_by_all = members.iter().all(|member| roles_of(member).prober);
     let next = match regions.len() {
         _ if losses.is_empty() => return None,
-        2 => "a witness in a third region mends that: holdfast cluster token --roles voter,prober",
+        2 => {
+            "equal votes in both and a witness in a third region mend that: holdfast cluster token --roles voter,prober"
+        }
         _ if !is_probed_by_all => "let more agents probe: holdfast cluster token --roles prober",
         0 | 1 => return None,
         _ => "give agents of other regions a vote: holdfast cluster promote MEMBER",
