@@ -27,7 +27,10 @@ fn roles(names: &[&str]) -> AgentRoles {
 }
 
 async fn let_lead(cluster: &Cluster, id: u64) {
-    cluster.leader().expect("somebody leads").agent.group.yield_to(AgentId(id)).await;
+    let leader = cluster.leader().expect("somebody leads");
+    if leader.id != AgentId(id) {
+        leader.agent.group.yield_to(AgentId(id)).await;
+    }
     cluster.until("it leads", |c| member(c, AgentId(id)).leads()).await;
 }
 
@@ -60,10 +63,12 @@ async fn voters_that_do_not_probe_leave_verdicts_to_two_probers_that_never_vote(
 #[tokio::test(start_paused = true)]
 async fn a_witness_does_not_stay_leader() {
     let witness = Seat { roles: AgentRoles::WITNESS, ..Seat::voter("ap") };
-    let cluster = serving(&[Seat::voter("eu"), Seat::voter("us"), witness], 0).await;
+    let cluster = serving(&[Seat::voter("eu"), Seat::voter("us"), witness], 100).await;
     let_lead(&cluster, 3).await;
     cluster.until("another one leads", |c| c.members[..2].iter().any(Member::leads)).await;
     assert_leader_stays(&cluster).await;
+    let keeps_timers = |one: &Member| !one.agent.group.renewal().is_cancelled();
+    assert!(cluster.members.iter().all(keeps_timers), "the defaults suit this round trip");
 }
 
 #[tokio::test(start_paused = true)]
@@ -91,17 +96,32 @@ async fn a_leader_leaves_an_evacuated_region() {
     cluster.until("another one leads", |c| c.members[1..].iter().any(Member::leads)).await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_region_that_dies_with_the_leader_is_left_within_five_seconds() {
+/// The time from the death of the leader's region, with its endpoint, to the failover.
+async fn loss_of_the_leaders_region() -> Duration {
     let cluster = serving(&REGIONS.map(Seat::voter), 100).await;
     let_lead(&cluster, 1).await;
-    assert_leader_stays(&cluster).await;
-    assert!(cluster.members.iter().all(|one| !one.agent.group.renewal().is_cancelled()));
+    sleep(Duration::from_secs(3)).await;
     let died = Instant::now();
     cluster.vanish(AgentId(1));
     cluster.endpoints.refuse(address(0));
     cluster.until("the failover", |c| c.members[1..].iter().any(|one| serves(one, 1))).await;
-    assert!(died.elapsed() <= Duration::from_secs(5), "it took {:?}", died.elapsed());
+    let took = died.elapsed();
+    for member in cluster.members {
+        member.agent.stop().await;
+    }
+    took
+}
+
+#[tokio::test(start_paused = true)]
+#[allow(clippy::print_stderr, reason = "with --nocapture it gives the figures of the manual")]
+async fn a_region_that_dies_with_the_leader_is_left_within_five_seconds() {
+    let mut times = Vec::new();
+    for seed in 1..=12 {
+        times.push(holdfast_consensus::with_seed(seed, loss_of_the_leaders_region()).await);
+    }
+    times.sort_unstable();
+    eprintln!("{times:?}");
+    assert!(times.iter().all(|took| *took <= Duration::from_secs(5)), "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -198,7 +198,11 @@ impl Group {
             MessageKind::PreVote => {
                 let rpc = rpc::decode_vote_request(body).map_err(malformed)?;
                 check_vote(&rpc.vote, from)?;
-                rpc::encode_vote_reply(&raft.pre_vote(rpc).await.map_err(internal)?)
+                let reply = raft.pre_vote(rpc).await.map_err(internal)?;
+                if reply.vote_granted {
+                    self.0.link.gate.grant_pre_vote(from.0);
+                }
+                rpc::encode_vote_reply(&reply)
             }
             MessageKind::AppendEntries => {
                 let rpc = rpc::decode_append(body).map_err(malformed)?;

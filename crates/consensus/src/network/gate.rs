@@ -31,6 +31,8 @@ struct Inner {
     /// When the last append that each peer acknowledged was sent.
     acknowledged: BTreeMap<u64, Instant>,
     probed: BTreeMap<u64, Instant>,
+    /// When this node last granted a pre-vote to a member with a lower id.
+    gave_way: Option<Instant>,
 }
 
 impl Gate {
@@ -81,6 +83,19 @@ impl Gate {
             .all(|voters| voters.iter().filter(|voter| fresh(voter)).count() * 2 > voters.len())
     }
 
+    /// Takes note that this node granted a pre-vote to `peer`.
+    pub(crate) fn grant_pre_vote(&self, peer: u64) {
+        if peer < self.me {
+            self.lock().gave_way = Some(Instant::now());
+        }
+    }
+
+    /// Whether a pre-vote that left at `sent` has crossed one of a member with a lower id. If both
+    /// stood, each would vote for itself, and the election would take another timeout.
+    pub(crate) fn has_given_way(&self, sent: Instant) -> bool {
+        self.lock().gave_way >= Some(sent)
+    }
+
     /// When the last acknowledged append to `peer` was sent.
     pub(crate) fn last_acknowledged(&self, peer: u64) -> Option<Instant> {
         self.lock().acknowledged.get(&peer).copied()
@@ -96,6 +111,17 @@ mod tests {
     use super::*;
 
     const PATIENCE: Duration = Duration::from_millis(300);
+
+    #[tokio::test(start_paused = true)]
+    async fn of_two_pre_votes_that_cross_the_higher_id_gives_way_once() {
+        let (gate, sent) = (Gate::new(2, PATIENCE), Instant::now());
+        gate.grant_pre_vote(3);
+        assert!(!gate.has_given_way(sent));
+        gate.grant_pre_vote(1);
+        assert!(gate.has_given_way(sent));
+        tokio::time::advance(PATIENCE).await;
+        assert!(!gate.has_given_way(Instant::now()), "its next round counts");
+    }
 
     #[tokio::test(start_paused = true)]
     async fn it_shuts_without_a_quorum_lets_probes_through_and_opens_again() {

@@ -335,9 +335,13 @@ impl RaftNetworkV2<Types> for Peer {
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.check_vouched().map_err(held_back)?;
+        let sent = Instant::now();
         let answer = self
             .ask(MessageKind::PreVote, rpc::encode_vote_request(&rpc), option.soft_ttl())
             .await?;
+        if self.link.gate.has_given_way(sent) {
+            return Err(held_back("a member with a lower id stands for election"));
+        }
         rpc::decode_vote_reply(&answer.body).map_err(undecodable)
     }
 
