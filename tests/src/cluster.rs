@@ -69,6 +69,8 @@ pub struct Cluster {
     /// The places of the first members that do not vote.
     learners: Vec<usize>,
     timers: &'static str,
+    /// Further sections of every configuration.
+    sections: &'static str,
 }
 
 /// What agents begin with.
@@ -127,6 +129,11 @@ impl Cluster {
         self.configure()
     }
 
+    /// Gives all agents these further sections, from [`Self::launch`] on.
+    pub fn set_sections(&mut self, sections: &'static str) {
+        self.sections = sections;
+    }
+
     /// Starts a prepared cluster, and waits as [`Self::start`] does.
     pub fn launch(mut self, build: &Build) -> Result<Self> {
         self.snapshot_every = build.snapshot_every;
@@ -156,7 +163,8 @@ impl Cluster {
         }
         let cli = Cli { client: client.clone(), context: dir.join("context.toml"), binary };
         let (pki, learners, timers) = (dir.join("pki"), Vec::new(), BRISK_TIMERS);
-        let cluster = Self { client, pki, nodes, cli, snapshot_every, learners, timers };
+        let cluster =
+            Self { client, pki, nodes, cli, snapshot_every, learners, timers, sections: "" };
         cluster.certify()?;
         cluster.configure()?;
         std::fs::write(&cluster.cli.context, cluster.context_text())?;
@@ -281,7 +289,7 @@ impl Cluster {
              [raft]\n{timers}snapshot_every = {snapshot_every}\n\n\
              [dns]\nrate_limit_exempt = [\"127.0.0.0/8\", \"{CLIENT}/32\"]\n\n[tls]\ncert = \"{pki}/{name}.pem\"\nkey = \"{pki}/{name}.key\"\nca = \"{pki}/ca.pem\"\n\n\
              [secrets]\nkeys = [\"file:{pki}/seal.key\"]\n"
-        )
+        ) + self.sections
     }
 
     fn context_text(&self) -> String {

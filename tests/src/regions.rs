@@ -32,7 +32,7 @@ pub fn scene(layout: &Layout) -> Result<Scene> {
 pub fn scene_with(
     layout: &Layout,
     timers: &'static str,
-    before: impl FnOnce(&Cluster) -> Result<()>,
+    before: impl FnOnce(&mut Cluster) -> Result<()>,
 ) -> Result<Scene> {
     let seats = layout
         .iter()
@@ -43,7 +43,7 @@ pub fn scene_with(
     Scene::around(|lab, dir| {
         let mut cluster = Cluster::prepare(lab, dir, &regions)?;
         cluster.arrange(learners, timers)?;
-        before(&cluster)?;
+        before(&mut cluster)?;
         cluster.launch(&Build::under_test()?)
     })
 }

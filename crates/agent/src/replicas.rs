@@ -149,7 +149,7 @@ impl Replicas {
             tokio::select! {
                 biased;
                 () = cancel.cancelled() => return,
-                () = tokio::time::sleep(COMPARE_EVERY) => {}
+                () = tokio::time::sleep(self.group.calm_pause(COMPARE_EVERY)) => {}
             }
             self.sums.follow(&self.group, &mut sum).await;
             self.compare_once().await;

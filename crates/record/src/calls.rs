@@ -19,7 +19,7 @@ use tonic::transport::Channel;
 use crate::{RecordedAgent, Recorder, to_group};
 
 /// A client gives a call up after this time.
-const PATIENCE: Duration = Duration::from_secs(3);
+const PATIENCE: Duration = Duration::from_secs(4);
 /// The address with which keys begin; each write takes the next one.
 const FIRST: Ipv4Addr = Ipv4Addr::new(127, 64, 0, 0);
 /// Name of a key's pool and endpoint.

@@ -21,12 +21,12 @@ use crate::durable::write_new;
 /// The names and regions of the first demo's agents.
 pub(crate) const THREE: [(&str, &str); 3] = [("a1", "eu"), ("a2", "us"), ("a3", "ap")];
 /// For more agents than these, which share the processors of one machine.
-const CALM: &str = r#"silent_after = "5s"
+const CALM: &str = r#"report_every = "3s"
 
 [raft]
-heartbeat = "400ms"
-election_timeout_min = "2s"
-election_timeout_max = "3s"
+heartbeat = "1s"
+election_timeout_min = "3s"
+election_timeout_max = "4500ms"
 "#;
 /// How long the demo's certificates are good for.
 const DAYS: u32 = 60;

@@ -155,11 +155,20 @@ impl Group {
         }
     }
 
+    /// The pause of a task in which each member asks all others: as usual, unless a slow heartbeat is configured.
+    pub fn calm_pause(&self, usual: Duration) -> Duration {
+        let config = &self.0.config;
+        match config.shortest_heartbeat {
+            Some(_) => usual,
+            None => (config.timings.heartbeat * 8).min(usual * 4).max(usual),
+        }
+    }
+
     /// Measures round trips for ever, and asks for a [renewal](Group::renewal) when other timers are better.
     pub async fn keep_pace(&self) {
         let mut wanted: Option<(Duration, Instant)> = None;
         loop {
-            let next = Instant::now() + EVERY;
+            let next = Instant::now() + self.calm_pause(EVERY);
             let (others, rank) = self.partners();
             let answers = join_all(others.iter().map(|member| self.measure(member))).await;
             crate::metrics::pace(&self.0.label, &self.pace());

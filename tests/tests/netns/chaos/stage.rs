@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use holdfast_check::{GLOBAL, NameKind};
 use holdfast_record::{ClientHabits, RecordedAgent, Recorder, key_manifest, to_group};
 use holdfast_tests::manifest::{Service, ZONE};
-use holdfast_tests::regions::{self, CALM_TIMERS, Layout, service_in, zone_of};
+use holdfast_tests::regions::{self, Layout, service_in, zone_of};
 use holdfast_tests::site::{HTTP, Site};
 use holdfast_tests::{Scene, poll};
 use holdfast_wire::pb::v1 as pb;
@@ -24,12 +24,14 @@ pub(super) const VOTERS: [usize; 5] = [0, 3, 6, 1, WITNESS];
 pub(super) const WITNESS: usize = 9;
 /// Whatever the cluster has to come to comes within this, with ten debug builds on two busy processors.
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
-const CHECK: &str = "type: http, path: /, interval: 3s, timeout: 1500ms, rise: 2, fall: 3";
+const TIMERS: &str =
+    "heartbeat = \"1s\"\nelection_timeout_min = \"3s\"\nelection_timeout_max = \"4500ms\"\n";
+const CHECK: &str = "type: http, path: /, interval: 5s, timeout: 2s, rise: 2, fall: 3";
 /// No brake holds a move back for long.
 pub(super) const FREELY: &str = "hold_down: 2s, cooldown: 1s, max_moves: 1000, window: 1m";
 const HABITS: ClientHabits = ClientHabits {
-    call_every: Duration::from_millis(700),
-    ask_every: Duration::from_millis(100),
+    call_every: Duration::from_millis(1500),
+    ask_every: Duration::from_millis(200),
     roam: true,
 };
 
@@ -69,7 +71,8 @@ impl Stage {
     /// Starts agents and sites.
     pub(super) fn start() -> Result<Self> {
         let mut disks = Vec::new();
-        let mut scene = regions::scene_with(LAYOUT, CALM_TIMERS, |cluster| {
+        let mut scene = regions::scene_with(LAYOUT, TIMERS, |cluster| {
+            cluster.set_sections("[probe]\nreport_every = \"3s\"\n");
             for node in cluster.nodes() {
                 std::fs::create_dir(node.data())?;
                 disks.push(Disk::under(node.data())?);
@@ -135,7 +138,7 @@ impl Stage {
         let (shop, cart) = (pair(&self.scene.eu, &self.scene.us), pair(&self.cart, &self.scene.us));
         let db = pair(&self.db[0], &self.db[1]);
         let exclusive =
-            "cooldown: 1s, max_moves: 1000, window: 1m, exclusive: { lease: 10s, guarded: false }";
+            "cooldown: 1s, max_moves: 1000, window: 1m, exclusive: { lease: 15s, guarded: false }";
         let mut documents = vec![
             Service { name: "shop", endpoints: &shop, check: CHECK, failover: FREELY }.to_yaml(),
             Service { name: "db", endpoints: &db, check: CHECK, failover: exclusive }.to_yaml(),

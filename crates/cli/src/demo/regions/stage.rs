@@ -15,7 +15,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use super::until;
+use super::{LIMIT, until};
 use crate::demo::cluster::{Agent, Cluster};
 use crate::demo::report::Report;
 use crate::demo::site::Site;
@@ -49,8 +49,8 @@ const SERVICES: [(&str, &str, NameKind, [usize; 2]); 3] = [
 ];
 /// Agents pass calls for other regions on by their API ports, which no barrier covers. So clients stay at home.
 const HABITS: ClientHabits = ClientHabits {
-    call_every: Duration::from_millis(700),
-    ask_every: Duration::from_millis(100),
+    call_every: Duration::from_millis(1500),
+    ask_every: Duration::from_millis(200),
     roam: false,
 };
 /// Nine agents need more open files than many shells allow one process at first.
@@ -154,7 +154,7 @@ impl Stage {
         let tls = client_tls(&self.cluster)?;
         let recorded = |agent: &Agent| {
             let (name, region) = (agent.name.to_owned(), agent.region.to_owned());
-            let api = witness::endpoint(agent.addresses.api, &tls)?;
+            let api = witness::endpoint(agent.addresses.api, &tls)?.timeout(LIMIT);
             Ok(RecordedAgent { name, region, api, dns: Some(agent.addresses.dns) })
         };
         Ok(Recorder::new(
@@ -227,7 +227,7 @@ fn manifest(
     let mut text = format!(
         "apiVersion: holdfast/v1\nkind: Service\nmetadata: {{ name: {service} }}\nspec:\n  \
          dns: {{ name: {service}.{}, ttl: 5s }}\n  checks:\n    \
-         - {{ name: http, type: http, path: /healthz, interval: 3s, timeout: 1500ms }}\n  pools:\n",
+         - {{ name: http, type: http, path: /healthz, interval: 5s, timeout: 2s }}\n  pools:\n",
         zone_of(group)
     );
     for (name, address) in endpoints {
@@ -238,7 +238,7 @@ fn manifest(
         );
     }
     if kind == NameKind::Exclusive {
-        text += "  failover: { exclusive: { lease: 10s, guarded: false } }\n";
+        text += "  failover: { exclusive: { lease: 15s, guarded: false } }\n";
     }
     text
 }
