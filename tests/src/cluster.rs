@@ -440,15 +440,20 @@ impl Cluster {
             Ok(())
         };
         let every = || self.running().into_iter().try_for_each(newest);
-        poll::until("the newest rules", LIMIT, every)
+        poll::until("the newest rules", self.start_limit(), every)
     }
 
     /// Waits until an agent is ready in all its parts.
     pub fn await_ready_of(&self, place: usize) -> Result<()> {
-        poll::until(&format!("readiness of {}", self.nodes[place].name), LIMIT, || {
+        poll::until(&format!("readiness of {}", self.nodes[place].name), self.start_limit(), || {
             let (code, body) = self.readiness(place)?;
             if code == 200 { Ok(()) } else { bail!("{code}: {body}") }
         })
+    }
+
+    /// [`LIMIT`] for each three agents, as they share the processors.
+    fn start_limit(&self) -> Duration {
+        LIMIT * u32::try_from(self.nodes.len() / 3).unwrap_or(1).max(1)
     }
 
     /// The status and the body of an agent's `/readyz`.

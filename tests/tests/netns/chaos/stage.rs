@@ -23,7 +23,7 @@ const LAYOUT: &Layout = &[("eu", 3, 2), ("us", 3, 1), ("ap", 3, 1), ("witness", 
 pub(super) const VOTERS: [usize; 5] = [0, 3, 6, 1, WITNESS];
 pub(super) const WITNESS: usize = 9;
 /// Whatever the cluster has to come to comes within this, with ten debug builds on two busy processors.
-pub(super) const LIMIT: Duration = Duration::from_secs(60);
+pub(super) const LIMIT: Duration = Duration::from_secs(90);
 const TIMERS: &str =
     "heartbeat = \"1s\"\nelection_timeout_min = \"3s\"\nelection_timeout_max = \"4500ms\"\n";
 const CHECK: &str = "type: http, path: /, interval: 5s, timeout: 2s, rise: 2, fall: 3";
