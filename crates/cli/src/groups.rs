@@ -158,7 +158,7 @@ async fn learn_groups(client: &Client) {
 }
 
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
-async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
+pub(crate) async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
     let group = client.in_group(name).with_as_of(AsOf::default());
     let look = group.call("reach the group", async |channel| {
         cluster(channel).get_cluster(group.request(pb::GetClusterRequest::default())).await

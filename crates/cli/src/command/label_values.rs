@@ -49,6 +49,17 @@ impl Known {
 
     /// Adds what the cluster has. Errors: it does not say it.
     pub(crate) async fn ask(&mut self, client: &mut Client) -> Result<(), Failure> {
+        self.ask_group(client).await?;
+        for group in client.other_groups() {
+            // A group without an answer costs a needless warning at most.
+            if let Ok(mut group) = crate::groups::present(client, &group).await {
+                let _ = self.ask_group(&mut group).await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn ask_group(&mut self, client: &mut Client) -> Result<(), Failure> {
         for service in service::declared(client, "", false).await? {
             self.add_service(&service);
         }

@@ -62,11 +62,6 @@ pub(in crate::command::apply) async fn judge_matchers(
     if known.ask(&mut client.apart()).await.is_err() {
         return;
     }
-    for group in client.other_groups() {
-        if known.ask(&mut client.in_group(&group)).await.is_err() {
-            return;
-        }
-    }
     for (matchers, one) in changed {
         let subject = format!("{} {}", one.kind, one.name);
         let doubts = known.doubts(&matchers).into_iter();
