@@ -12,8 +12,10 @@ use crate::ruling::Ruling;
 use crate::timeline::{Epoch, Operation, epochs};
 
 const SECOND: Micros = 1_000_000;
-/// An agent that no fault has touched for so long answers all that was committed so long ago.
+/// An agent answers all that was committed so long ago.
 const FRESH: Micros = 10 * SECOND;
+/// After a fault between an agent and a group, the agent has this time to catch up (L5).
+const CATCHING_UP: Micros = 30 * SECOND;
 
 struct Rulings {
     committed: Ruling,
@@ -25,7 +27,7 @@ struct Rulings {
 pub(crate) fn check(history: &Transcript, operations: &[Operation<'_>]) -> Vec<Ruling> {
     let mut rulings = Rulings {
         committed: Ruling::on("S4", "each answer was committed before, and no agent went back"),
-        fresh: Ruling::on("S5", "no agent that reaches a group is 10 s behind it"),
+        fresh: Ruling::on("S5", "no agent is 10 s behind a group that it has reached for 30 s"),
         alone: Ruling::on("S6", "an exclusive name never had two writers at once"),
         answered: Ruling::on("L4", "every running agent answered every question"),
     };
@@ -98,7 +100,9 @@ impl Watch<'_> {
             });
             let Some(mut found) = found else { continue };
             let ago = lookup.began.saturating_sub(FRESH);
-            if !self.faults(ago, lookup.ended).any(|fault| self.parts(fault, &lookup.agent)) {
+            let calm_since = lookup.began.saturating_sub(CATCHING_UP);
+            if !self.faults(calm_since, lookup.ended).any(|fault| self.parts(fault, &lookup.agent))
+            {
                 let due =
                     self.epochs.partition_point(|epoch| epoch.latest <= ago).saturating_sub(1);
                 let fresh = self.oldest(found.max(due), lookup, address);

@@ -217,7 +217,8 @@ fn only_a_restart_excuses_a_step_back() {
 
 #[test]
 fn an_agent_that_lags_without_a_fault_between_it_and_the_group_fails() {
-    assert_eq!(broken(|all| all.lookups.push(answer("eu", ("g", "g1"), 45))), ["S5"]);
+    let behind = |at| broken(|all| all.lookups[6] = answer("eu", ("g", "g1"), at));
+    assert_eq!((behind(59), behind(61)), (vec![], vec!["S5"]));
     assert_eq!(broken(|all| all.lookups.push(answer("eu", ("e", "e0"), 25))), ["S5"]);
 }
 
