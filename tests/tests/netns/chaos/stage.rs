@@ -94,7 +94,7 @@ impl Stage {
             self.scene.form_group(region)?;
             self.scene.give_zone(region)?;
         }
-        self.scene.cluster.apply(&self.services())?;
+        poll::until("the services", LIMIT, || self.scene.cluster.apply(&self.services()))?;
         let recorder = self.recorder()?;
         let client = &self.scene.cluster.client;
         let watch = |group: &str, service: &str, kind| {
