@@ -41,7 +41,7 @@ const SAMPLES: usize = 10;
 const FRESH: Duration = Duration::from_mins(1);
 /// How long faster timers must have been enough.
 const CALM: Duration = Duration::from_mins(10);
-/// The time between the changes of two voters.
+/// The time between the changes of two members, beside the first one's hold.
 const TURN: Duration = Duration::from_secs(6);
 
 const fn ms(millis: u64) -> Duration {
@@ -124,6 +124,22 @@ fn better(
     Some(needed(2)).filter(|step| are_known && *step < now)
 }
 
+fn timings_at(heartbeat: Duration) -> Timings {
+    Timings { heartbeat, election_min: heartbeat * 3, election_max: heartbeat * 6 }
+}
+
+/// The time after which a member that changes to this step takes part again.
+fn turn_at(step: Duration) -> Duration {
+    TURN + timings_at(step).hold()
+}
+
+/// Voters go first. The learners of a region take turns too: its group starts again with them.
+fn turns_before(me: AgentId, members: &[MemberStatus]) -> usize {
+    let Some(own) = members.iter().find(|one| one.id == me) else { return 0 };
+    let rivals = members.iter().filter(|one| one.voter || one.region == own.region);
+    rivals.filter(|one| (!one.voter, one.id) < (!own.voter, me)).count()
+}
+
 impl GroupConfig {
     /// The timings that the last round trips of the life before asked for.
     pub(super) fn paced(&self) -> Timings {
@@ -133,7 +149,7 @@ impl GroupConfig {
             (Some(shortest), Some(heartbeat))
                 if heartbeat > shortest && STEPS.contains(&heartbeat) =>
             {
-                Timings { heartbeat, election_min: heartbeat * 3, election_max: heartbeat * 6 }
+                timings_at(heartbeat)
             }
             _ => self.timings,
         }
@@ -177,7 +193,7 @@ impl Group {
                 wanted.filter(|(same, _)| *same == step).unwrap_or_else(|| (step, Instant::now()))
             });
             if let Some((step, since)) = wanted {
-                let wait = if step < now { CALM } else { Duration::ZERO } + TURN * rank;
+                let wait = if step < now { CALM } else { Duration::ZERO } + turn_at(step) * rank;
                 if since.elapsed() >= wait && (step > now || answers.iter().all(Option::is_some)) {
                     self.change_pace(step).await;
                 }
@@ -186,10 +202,10 @@ impl Group {
         }
     }
 
-    /// The members that this one exchanges the log with, and the number of voters before it.
+    /// The members that this one exchanges the log with, and the number of turns before its own.
     fn partners(&self) -> (Vec<MemberStatus>, u32) {
         let (me, mut members) = (self.0.config.me.id, self.0.status.borrow().members.clone());
-        let rank = members.iter().filter(|one| one.voter && one.id < me).count();
+        let rank = turns_before(me, &members);
         let votes = members.iter().any(|one| one.id == me && one.voter);
         members.retain(|one| one.id != me && (votes || one.voter));
         (members, u32::try_from(rank).unwrap_or(0))

@@ -85,3 +85,21 @@ async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
     assert_eq!(live(&mut cluster, CALM).await, (0, [500; 3]));
     assert_eq!(live(&mut cluster, ms(60_000)).await, (3, [250; 3]));
 }
+
+#[test]
+fn no_two_voters_and_no_two_agents_of_a_region_change_at_once() {
+    let member = |(id, (region, voter)): (u64, (&str, bool))| MemberStatus {
+        id: AgentId(id),
+        name: format!("a{id}"),
+        region: region.into(),
+        address: String::new(),
+        api_address: String::new(),
+        voter,
+        matched: None,
+        acknowledged_ago: None,
+    };
+    let placed = [("eu", false), ("eu", true), ("us", true), ("eu", false), ("us", false)];
+    let members: Vec<MemberStatus> = (1..).zip(placed).map(member).collect();
+    assert_eq!([1, 2, 3, 4, 5].map(|id| turns_before(AgentId(id), &members)), [2, 0, 1, 3, 2]);
+    assert_eq!(turn_at(ms(1000)), ms(13_000), "longer than the hold of 7 s");
+}
