@@ -268,7 +268,10 @@ impl Feed {
 }
 
 /// Tells whether the register has had a group, and has it no more. Ids are never used again.
+///
+/// That includes the groups of a lost generation, whose ids lie below this one's time in seconds.
 fn is_removed(view: &View, group: GroupId) -> bool {
     let ownership = &view.ownership;
-    group.is_regional() && group.0 <= ownership.last_group && ownership.group(group).is_none()
+    let last = u64::from(ownership.last_group).max(view.answers.generation / 1000);
+    group.is_regional() && u64::from(group.0) <= last && ownership.group(group).is_none()
 }

@@ -172,6 +172,10 @@ fn a_view_that_is_behind_the_register_drops_no_lane() {
     assert!(!is_removed(&view(0), EU));
     assert!(is_removed(&view(2), EU));
     assert!(!is_removed(&view(2), GroupId::GLOBAL));
+    let mut recovered = view(0);
+    Arc::make_mut(&mut recovered.answers).generation = 1_700_000_000_000;
+    assert!(is_removed(&recovered, EU), "only the lost generation knew it");
+    assert!(!is_removed(&recovered, GroupId(1_700_000_001)), "it is added later");
 }
 
 #[test]
