@@ -3,6 +3,7 @@
 //! Of two logs the one whose last entry is of the later term has more, and then the longer one; that is how voters compare
 //! them as well. Without `--force-new-cluster` nothing is changed.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_core::Generation;
@@ -230,7 +231,25 @@ fn page(survey: &Survey, chosen: &Member) -> Page {
         "recommended": recommended.then_some(&chosen.listed.name),
         "members": data,
     });
-    Page::new(data).table(table).text(text)
+    let at_stake = if survey.has_quorum() { Vec::new() } else { regions_at_stake(survey) };
+    Page::new(data).table(table).warnings(at_stake).text(text)
+}
+
+/// Warns of each region's group that a survivor runs: its agents are shut out with all others.
+fn regions_at_stake(survey: &Survey) -> Vec<String> {
+    let has_group = |member: &&Member| {
+        let node = member.answer.as_ref().ok().and_then(|answer| answer.node.as_ref());
+        node.is_some_and(|node| node.readiness.iter().any(|part| part.name == "region-quorum"))
+    };
+    let regions: BTreeSet<&String> =
+        survey.members.iter().filter(has_group).map(|member| &member.listed.region).collect();
+    let warning = |region: &String| {
+        format!(
+            "a recovery by force also shuts out the agents of group {region}, with its zones and services; first: \
+             holdfast backup create {region}.backup --in {region}; afterwards: holdfast region rebuild {region}"
+        )
+    };
+    regions.into_iter().map(warning).collect()
 }
 
 /// What to do, and whether that is to let the chosen survivor go on alone.
@@ -388,6 +407,20 @@ mod tests {
         assert!(heard.ends_with("there is a quorum: nothing has to be recovered\n"), "{heard}");
         let elects = shown(|seen| seen.quorum_lost_ms = Some(900));
         assert!(elects.ends_with("repeat this in a few seconds\n"), "{elects}");
+    }
+
+    #[test]
+    fn a_region_whose_group_would_be_shut_out_is_named_with_its_backup() {
+        let mut survey = survey(&[Some((5, 80)), None, None]);
+        assert!(regions_at_stake(&survey).is_empty());
+        let survivor = &mut survey.members[0];
+        survivor.listed.region = "eu".into();
+        let node = survivor.answer.as_mut().expect("it answers").node.as_mut().expect("a node");
+        node.readiness
+            .push(pb::ReadinessPart { name: "region-quorum".into(), ..Default::default() });
+        let text =
+            page(&survey, &survey.members[0]).render(Format::Table, false).expect("printable");
+        assert!(text.contains("holdfast backup create eu.backup --in eu"), "{text}");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use futures_util::FutureExt as _;
 use holdfast_core::{RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
+pub(crate) use self::groups::check_may_leave;
 use super::plan::{StartArgs, start};
 use crate::session::{Outcome, Session};
 

@@ -166,6 +166,7 @@ pub(super) async fn remove(args: &MemberArgs, session: &Session) -> Outcome {
     session.confirm(&format!("remove member {}", args.member))?;
     let mut client = session.client()?;
     let member = find_or(&client, &args.member, REMOVED).await?;
+    crate::command::region::check_may_leave(&client, &member).await?;
     client.renew();
     let message = pb::RemoveMemberRequest { request_id: client.request_id(), id: member.id };
     let answer = client.call(format!("remove member {}", member.name), async |channel| {

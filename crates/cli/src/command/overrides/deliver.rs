@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use holdfast_core::GroupId;
 use holdfast_core::offline::OfflineOrder;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -26,6 +27,8 @@ const PATIENCE: Duration = Duration::from_secs(8);
 pub(super) struct Agents {
     /// Id of their cluster.
     pub(super) cluster: String,
+    /// `true` if they are the agents of a region's group.
+    is_regional: bool,
     /// Each name or address, with its client or the reason why it did not answer.
     pub(super) each: Vec<(String, Result<Client, Failure>)>,
 }
@@ -60,6 +63,7 @@ impl Agents {
             let failure = seen.into_iter().find_map(Result::err);
             return Err(failure.unwrap_or_else(|| Failure::error("no agent is addressed")));
         };
+        let is_regional = seen.iter().flatten().any(|one| GroupId(one.group).is_regional());
         let mut each: Vec<(String, Result<Client, Failure>)> = Vec::new();
         for (address, seen) in addresses.iter().zip(seen) {
             let own = seen.as_ref().ok().and_then(|seen| Some(seen.node.as_ref()?.name.clone()));
@@ -70,7 +74,7 @@ impl Agents {
             }
         }
         each.sort_by(|a, b| a.0.cmp(&b.0));
-        Ok(Self { cluster, each })
+        Ok(Self { cluster, is_regional, each })
     }
 
     /// Delivers an order. Errors: no agent took it, or one without a quorum refused it.
@@ -89,7 +93,10 @@ impl Agents {
             (name, taken)
         });
         let results = join_all(asked).await;
-        session.out.page(&page(order, &results, dry_run))?;
+        let elsewhere = self.is_regional.then(|| {
+            "agents of other regions answer as before until this group has a quorum".to_owned()
+        });
+        session.out.page(&page(order, &results, dry_run).warnings(elsewhere))?;
         let some_took = results.iter().any(|(_, taken)| taken.is_ok());
         let failures = results.into_iter().filter_map(|(_, taken)| taken.err());
         let gravest = failures.min_by_key(Fate::of);

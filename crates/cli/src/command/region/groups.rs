@@ -157,9 +157,31 @@ pub(super) fn formed_page(
     );
     let text = next.map_or(text.clone(), |next| format!("{text}\nnext: {next}"));
     let few = (seen.members.len() < ENOUGH_VOTERS).then(|| {
-        format!("the group ends with the loss of one agent; let {ENOUGH_VOTERS} agents run in region {region}")
+        let alone = if voters.len() == 1 { ", and one observer can decide alone" } else { "" };
+        format!("the group ends with the loss of one agent{alone}; let {ENOUGH_VOTERS} agents run in region {region}")
     });
     Page::line(data, text).warnings(few)
+}
+
+/// Checks that a member is not the last one with the zones of its region. A lost one may go.
+pub(crate) async fn check_may_leave(client: &Client, member: &pb::Member) -> Result<(), Failure> {
+    let (client, region) = (client.in_group(GLOBAL_NAME), member.region.as_str());
+    // Older agents have no register.
+    let Ok(register) = Register::read(&client, pb::Consistency::Stale).await else { return Ok(()) };
+    let zones = register.zones_of(region);
+    if zones.is_empty() || register.members_of(region).len() > 1 {
+        return Ok(());
+    }
+    let seen = register::view_of(&client, member, region).await;
+    if seen.is_none_or(|seen| seen.members.is_empty()) {
+        return Ok(());
+    }
+    let (name, zones) = (&member.name, words::first(&zones, 3));
+    let what = format!("cannot remove member {name}: only it still has {zones} of region {region}");
+    let next = format!(
+        "let other agents join that region first, or: holdfast region remove {region} --agents"
+    );
+    Err(Failure::new(Exit::Blocked, what).next(next))
 }
 
 /// Gives a region's zones to the global group, and ends the region's group.

@@ -94,6 +94,52 @@ async fn lost<'a>(
     }
 }
 
+/// Checks that each agent that is not lost runs the group, and has said what it has of it.
+fn check_survivors(
+    survivors: &[&pb::Member],
+    views: &[pb::GetClusterResponse],
+    region: &str,
+) -> Result<(), Failure> {
+    for pb::Member { id, name, api_address, .. } in survivors {
+        let mut nodes = views.iter().filter_map(|seen| seen.node.as_ref());
+        let Some(node) = nodes.find(|node| node.id == *id) else {
+            let what = format!("{name} runs, and does not say what it has of group {region}");
+            let next = format!("repeat this when it answers at {api_address}, or stop it for good");
+            return Err(Failure::new(Exit::Unavailable, what).next(next));
+        };
+        if node.role() == pb::Role::Stopped {
+            let part = node.readiness.iter().find(|part| part.name == "quorum");
+            let why = part.map_or("see its log", |part| part.detail.as_str());
+            let what = format!("{name} runs, and takes no part in group {region}: {why}");
+            let next =
+                format!("mend {name}, or stop it so that it counts as lost; then repeat this");
+            return Err(Failure::error(what).next(next));
+        }
+    }
+    Ok(())
+}
+
+/// The members of the group that answer. All but one are shut out by a recovery by force.
+fn holders(views: &[pb::GetClusterResponse]) -> Vec<&pb::Node> {
+    let with_data = views.iter().filter(|seen| !seen.members.is_empty());
+    with_data.filter_map(|seen| seen.node.as_ref()).collect()
+}
+
+/// Lets one agent go on alone, and returns the names of the running ones that this shuts out.
+async fn force(
+    client: &Client,
+    views: &[pb::GetClusterResponse],
+    args: &Args,
+) -> Result<Vec<String>, Failure> {
+    let holders = holders(views);
+    let address = holders.first().map_or("", |node| node.api_address.as_str());
+    let asked = register::fresh(client).only(address, client.timeout())?;
+    let survivor =
+        cluster_recover::by_force(&asked.in_group(args.region.as_str()), &args.reason).await?;
+    note(&format!("{survivor} goes on alone"));
+    Ok(holders.iter().map(|node| node.name.clone()).filter(|name| *name != survivor).collect())
+}
+
 fn steps(remains: Remains, region: &str, lost: &[&str]) -> Vec<String> {
     let steps = [
         (remains == Remains::Data)
@@ -118,6 +164,9 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     let ids = |members: &[&pb::Member]| members.iter().map(|one| one.id).collect::<Vec<_>>();
     let views = register.views(&client, region).await;
+    let mut survivors = members.clone();
+    survivors.retain(|one| lost.iter().all(|gone| gone.id != one.id));
+    check_survivors(&survivors, &views, region)?;
     let remains = Remains::of(&views, &ids(&lost), &ids(&members));
     let steps = steps(remains, region, &register::names(&lost));
     if args.dry_run {
@@ -136,30 +185,26 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             args.confirm.as_deref(),
         )?;
     }
-    if remains == Remains::Data {
-        let survivor = views
-            .iter()
-            .filter(|seen| !seen.members.is_empty())
-            .find_map(|seen| seen.node.as_ref());
-        let address = survivor.map_or("", |node| &node.api_address);
-        let survivor = register::fresh(&client).only(address, client.timeout())?.in_group(region);
-        note(&format!(
-            "{} goes on alone",
-            cluster_recover::by_force(&survivor, &args.reason).await?
-        ));
-    }
+    let shut_out =
+        if remains == Remains::Data { force(&client, &views, args).await? } else { Vec::new() };
     register::remove_members(&client, &lost).await?;
     if remains == Remains::Nothing {
         register::change(&client, region, pb::RegionGroupChange::Refound).await?;
     }
-    let register = Register::read(&client, pb::Consistency::Linearizable).await?;
+    let mut register = Register::read(&client, pb::Consistency::Linearizable).await?;
+    register.cluster.members.retain(|one| !shut_out.contains(&one.name));
     let seen = formed(&client, &register, region).await?;
     let next = (remains == Remains::Nothing && !register.zones_of(region).is_empty()).then(|| {
         format!(
             "holdfast cluster restore BACKUP --in {region}, or apply the region's manifests again"
         )
     });
-    session.out.page(&formed_page(region, &seen, next.as_ref()))?;
+    let rejoin = shut_out.iter().map(|name| {
+        format!(
+            "{name} is shut out of the group: holdfast cluster remove {name}, then let it join anew"
+        )
+    });
+    session.out.page(&formed_page(region, &seen, next.as_ref()).warnings(rejoin))?;
     Ok(Exit::Success)
 }
 
@@ -174,6 +219,20 @@ mod tests {
             members: voters.iter().map(voter).collect(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn nothing_is_planned_over_a_running_agent_that_is_silent_or_has_stopped() {
+        let survivor = pb::Member { id: 1, name: "a1".into(), ..Default::default() };
+        let as_role = |role: pb::Role| pb::GetClusterResponse {
+            node: Some(pb::Node { id: 1, role: role.into(), ..Default::default() }),
+            ..Default::default()
+        };
+        let check = |views: &[pb::GetClusterResponse]| check_survivors(&[&survivor], views, "eu");
+        assert!(check(&[as_role(pb::Role::Follower)]).is_ok());
+        assert!(check(&[]).expect_err("silent").message().contains("does not say"));
+        let stopped = check(&[as_role(pb::Role::Stopped)]).expect_err("stopped");
+        assert!(stopped.message().contains("takes no part"));
     }
 
     #[test]
