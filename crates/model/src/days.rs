@@ -7,7 +7,8 @@
 //! Both formulas assume independent observers with one probe in each interval T. The product also
 //! probes in bursts, so its T is the mean time between two probes. Bursts also put the observers in
 //! step. With a = λ·T, a pair is down in a step with the chance (a·d)², and in that step and the one
-//! before with (a·d − a)². The difference, for three pairs, gives D = (d − ½)·T.
+//! before with (a·d − a)². The difference, for three pairs, gives D = (d − ½)·T. That is an
+//! approximation, because an observer that suspects probes again at once, out of step. It is held to 25 %.
 
 use std::fmt;
 
@@ -67,6 +68,8 @@ pub struct RateComparison {
     pub counted: u64,
     /// The formula's count.
     pub predicted: f64,
+    /// By how many percent they may differ.
+    pub tolerance: u8,
 }
 
 impl RateComparison {
@@ -75,15 +78,15 @@ impl RateComparison {
         self.predicted >= 900.0
     }
 
-    /// Returns `true` if the count is within 10 % of the formula.
+    /// Returns `true` if the count is within its tolerance of the formula.
     pub fn agrees(&self) -> bool {
-        (self.counted as f64 / self.predicted - 1.0).abs() <= 0.1
+        (self.counted as f64 / self.predicted - 1.0).abs() * 100.0 <= self.tolerance.into()
     }
 }
 
 impl fmt::Display for RateComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, counted, predicted } = self;
+        let Self { name, counted, predicted, .. } = self;
         let (ratio, note) = (
             *counted as f64 / predicted,
             if self.is_meaningful() { "" } else { ", too few to judge" },
@@ -122,11 +125,13 @@ pub fn rates(
             name: format!("observer says down ({how})"),
             counted: totals.opinions_down,
             predicted: lambda * slots * seconds,
+            tolerance: 10,
         },
         RateComparison {
             name: format!("two of three say down ({how}, D {dwell:.2} s)"),
             counted: totals.verdicts_down,
             predicted: 6.0 * lambda * lambda * dwell * 2.0 * seconds,
+            tolerance: if hurries { 25 } else { 10 },
         },
     ])
 }

@@ -180,7 +180,7 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
             differs = differs.or((rate.is_meaningful() && !rate.agrees()).then_some(rate.name));
         }
     }
-    differs.map_or(Ok(()), |name| Err(format!("more than 10 % from its formula: {name}")))
+    differs.map_or(Ok(()), |name| Err(format!("too far from its formula: {name}")))
 }
 
 fn time_failovers(trials: u64) -> Result<(), String> {

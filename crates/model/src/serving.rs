@@ -130,16 +130,16 @@ impl World {
         (0..self.catalogue.services.len()).try_for_each(|service| self.compile(agent, 0, service))
     }
 
-    /// Lets each agent fetch the answers of foreign groups from the members that it reaches.
+    /// Lets each agent fetch the answers of foreign groups from any agent that it reaches.
     pub(crate) fn feed(&mut self) -> Step {
         for agent in 0..self.servers.len() {
             for group in 1..self.groups.len() {
-                let known = self.servers[agent].lanes[group].as_ref().map(|lane| lane.index);
-                let members = self.groups[group].seats.iter().map(|seat| &self.seats[*seat]);
-                let mut reached = members.filter(|member| self.net.linked(agent, member.agent));
-                let newer = reached.find(|member| Some(member.view.answers.index) > known);
-                if let Some(member) = newer.filter(|_| group != self.net.regions[agent] + 1) {
-                    self.fill_lane(agent, group, member.view.answers.clone())?;
+                let lane = |one: usize| self.servers[one].lanes[group].as_ref();
+                let known = lane(agent).map(|lane| lane.index);
+                let reached = (0..self.servers.len()).filter(|one| self.net.linked(agent, *one));
+                let newer = reached.filter_map(lane).find(|lane| Some(lane.index) > known).cloned();
+                if let Some(answers) = newer.filter(|_| group != self.net.regions[agent] + 1) {
+                    self.fill_lane(agent, group, answers)?;
                 }
             }
         }
