@@ -104,10 +104,6 @@ impl Oracle {
     }
 }
 
-fn is_acquisition(record: &Record) -> bool {
-    matches!(&record.content.event, Event::Ownership(news) if news.step == OwnershipStep::ZoneAcquired)
-}
-
 impl World {
     /// Checks a seat's view and new records. Those beyond the index `known` are new to all.
     pub(crate) fn check_replica(&mut self, place: usize, records: &[Record], known: u64) -> Step {
@@ -115,10 +111,6 @@ impl World {
         let (group, spoiled) = (seat.group, self.spoiled(&seat.view));
         let (view, hash) = (spoiled.as_ref().unwrap_or(&seat.view), Some(seat.state.hash()));
         let witness = Witness { node: id_of(seat.agent), view, records, hash };
-        // An acquired zone brings verdicts that this group's records have never shown, as a snapshot does.
-        if self.now > 0 && records.iter().any(is_acquisition) {
-            self.oracle.checkers[group].restored(witness.node);
-        }
         let checked = self.oracle.checkers[group].check(&witness);
         checked
             .map_err(|violation| format!("{violation} (group {group}, agent {})", seat.agent))?;
@@ -178,7 +170,7 @@ impl World {
                 totals.expiries += u64::from(*step == AuthorizationStep::Expired);
             }
             (Event::Ownership(news), _) if self.now > 0 => {
-                totals.zone_moves += u64::from(is_acquisition(record));
+                totals.zone_moves += u64::from(news.step == OwnershipStep::ZoneAcquired);
                 self.show(|| format!("group {group}: {}", news.told()));
             }
             _ => {}

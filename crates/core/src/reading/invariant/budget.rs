@@ -8,7 +8,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
 use core::time::Duration;
 
-use super::{Property, Violation, broken};
+use super::{Property, Violation, brings_services, broken};
 use crate::alert::labels_of_endpoint;
 use crate::audit::Record;
 use crate::decision::{Cause, Served};
@@ -49,6 +49,9 @@ impl Budget {
         let rules = Rules::changed_in(records);
         for record in records {
             let (at, sequence) = (record.content.at, record.sequence);
+            if brings_services(record) {
+                self.begin(view);
+            }
             match (&record.content.event, &record.content.service) {
                 (Event::ServiceApplied { .. } | Event::ServiceDeleted, Some(service)) => {
                     self.services.remove(service);

@@ -12,7 +12,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
-use super::{Property, Violation, broken};
+use super::{Property, Violation, brings_services, broken};
 use crate::audit::Record;
 use crate::decision::{Basis, Cause, Selection};
 use crate::event::Event;
@@ -76,6 +76,10 @@ impl Evidence {
         }
         let rules = Rules::changed_in(records);
         for record in records {
+            if brings_services(record) {
+                self.verdicts.clear();
+                self.complete = Some(false);
+            }
             let Some(service) = &record.content.service else { continue };
             match &record.content.event {
                 Event::VerdictChanged { endpoint, check, to, evidence, .. } => {
@@ -102,6 +106,9 @@ impl Evidence {
             }
         }
         rules.declared.into_keys().for_each(|service| self.learn(view, service));
+        if records.iter().any(brings_services) {
+            view.services.keys().for_each(|service| self.learn(view, service));
+        }
         Ok(())
     }
 

@@ -36,7 +36,9 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::audit::{Hash, Head, Record};
+use crate::event::Event;
 use crate::id::AgentId;
+use crate::regions::OwnershipStep;
 use crate::view::View;
 
 /// A property of the safety page that a checker tests.
@@ -78,6 +80,11 @@ pub struct Violation {
 
 fn broken(property: Property, what: impl Into<String>) -> Violation {
     Violation { property, what: what.into() }
+}
+
+/// Returns `true` for the acquisition of a zone, whose verdicts and orders no earlier record shows.
+fn brings_services(record: &Record) -> bool {
+    matches!(&record.content.event, Event::Ownership(news) if news.step == OwnershipStep::ZoneAcquired)
 }
 
 /// Published data of a node after an entry or a batch.
