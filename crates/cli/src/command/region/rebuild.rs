@@ -162,6 +162,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             format!("no agent of region {region} answers; DNS keeps the last answers of its zones");
         return Err(Failure::error(what).next(register::let_agents_join(region, "rebuild")));
     }
+    let client = register::without(&client, &lost)?;
     let ids = |members: &[&pb::Member]| members.iter().map(|one| one.id).collect::<Vec<_>>();
     let views = register.views(&client, region).await;
     let mut survivors = members.clone();

@@ -14,6 +14,8 @@ use crate::survey::{cluster_of, leader_view};
 
 /// How long one agent may take to tell how it stands.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// How long one step may take, which may include an election.
+const STEP: Duration = Duration::from_secs(30);
 
 /// The members of the global group, its region groups and the owners of zones.
 pub(super) struct Register {
@@ -28,7 +30,7 @@ impl Register {
         client: &Client,
         consistency: pb::Consistency,
     ) -> Result<Self, Failure> {
-        let client = fresh(client);
+        let client = client.apart();
         let message =
             pb::ListRegionGroupsRequest { consistency: consistency.into(), ..Default::default() };
         let listed = client.call("list the region groups", async |channel| {
@@ -98,7 +100,16 @@ pub(super) fn names<'a>(members: &[&'a pb::Member]) -> Vec<&'a str> {
 
 /// A client for one step, with its own time and request id. The state says whether a step is done.
 pub(super) fn fresh(client: &Client) -> Client {
-    client.apart().numbered(RequestId(uuid::Uuid::new_v4().as_u128()))
+    let mut client = client.apart().numbered(RequestId(uuid::Uuid::new_v4().as_u128()));
+    client.allow(STEP);
+    client
+}
+
+/// A client that spends no time on these agents, unless it knows no others.
+pub(super) fn without(client: &Client, members: &[&pb::Member]) -> Result<Client, Failure> {
+    let stays = |address: &str| members.iter().all(|member| member.api_address != address);
+    let any_stays = client.connection().members.iter().any(|address| stays(address));
+    client.among(|address| !any_stays || stays(address))
 }
 
 /// Changes a region's entry in the register.
@@ -127,10 +138,9 @@ pub(super) async fn remove_members(
 ) -> Result<(), Failure> {
     let mut members = members.to_vec();
     members.sort_by_key(|member| (member.voter, member.leader));
-    let stays = |address: &str| members.iter().all(|member| member.api_address != address);
-    let any_stays = client.connection().members.iter().any(|address| stays(address));
+    let staying = without(client, &members)?;
     for member in &members {
-        let client = fresh(&client.among(|address| !any_stays || stays(address))?);
+        let client = fresh(&staying);
         let message = pb::RemoveMemberRequest { request_id: client.request_id(), id: member.id };
         let answer = client.settle(format!("remove member {}", member.name), async |channel| {
             cluster(channel).remove_member(client.request(message.clone())).await
