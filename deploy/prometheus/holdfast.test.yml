@@ -16,7 +16,7 @@ tests:
       - { series: 'holdfast_data_disk_free_bytes{job="holdfast", instance="a1"}', values: "2147483648x80" }
       - { series: 'holdfast_data_disk_size_bytes{job="holdfast", instance="a1"}', values: "1099511627776x80" }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="a1"}', values: "1814400x80" }
-      - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "-5x80" }
+      - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "0.5x80" }
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x20 0x20 1x20 0x20" }
       - { series: 'holdfast_state_divergent_peers{job="holdfast", instance="a1"}', values: "0x80" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "0x80" }
@@ -61,6 +61,7 @@ tests:
       - { series: 'holdfast_data_disk_free_bytes{job="holdfast", instance="a1"}', values: "536870912x80" }
       - { series: 'holdfast_data_disk_size_bytes{job="holdfast", instance="a1"}', values: "1099511627776x80" }
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="a1"}', values: "604800x80" }
+      - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "-5x80" }
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_audit_divergent_peers{job="holdfast", instance="a1"}', values: "0x70 1 0x9" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "1x80" }

@@ -17,6 +17,7 @@
 //!
 //! Invariant: while this runs or has not been told that its place was taken, nobody else opens the data directory.
 
+mod ports;
 mod region;
 
 use std::io;
@@ -25,15 +26,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use holdfast_api::node::{HeartbeatSink, Undelivered};
-use holdfast_api::{ApiConfig, Deps, Guests};
+use holdfast_api::Guests;
 use holdfast_consensus::{Fatal, Storage};
 use holdfast_core::Timestamp;
-use holdfast_core::observation::Target;
 use holdfast_core::seam::Clock;
 use holdfast_dns::{DnsServer, Transfers};
-use holdfast_probe::{NetProber, possible};
+use holdfast_probe::NetProber;
 use holdfast_seal::{Sealer, SealingKeys};
 use holdfast_wire::peer::{GrpcWire, GrpcWireConfig, Wire};
 use tokio::net::TcpListener;
@@ -41,12 +39,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::ports::listen;
+use self::ports::{ApiParts, api_of, bind, serve_api, serve_http, serve_peers};
 pub(crate) use self::region::Lasting;
 use crate::agent::{AgentSeams, AuditStorage, RunningAgent};
-use crate::backup_source::{ForClients, Taker};
 use crate::calls::CallsDoor;
 use crate::certificate::certificate;
-use crate::config::{AgentConfig, Tls};
+use crate::config::AgentConfig;
 use crate::drills::Kill;
 use crate::effects;
 use crate::facts::{self, AgentFacts, Sources};
@@ -54,13 +53,12 @@ use crate::failovers;
 use crate::handover::{Station, Successor, Waits, released};
 use crate::http;
 use crate::late::Starting;
-use crate::observe::heartbeats::Heartbeats;
 use crate::offline::{Desk, Offline};
 use crate::onlooker::Onlooker;
 use crate::pages;
 use crate::region::keep_region;
 use crate::renewal::Renewal;
-use crate::restoring::{self, Restoring};
+use crate::restoring;
 use crate::run::{AgentError, last_known_good};
 use crate::seams::{KnownTime, SystemClock, SystemEntropy};
 use crate::telemetry::Exposition;
@@ -593,116 +591,4 @@ fn prepare_data_dir(config: &AgentConfig) -> Result<(), AgentError> {
     });
     let prepared = prepared.and_then(|()| restoring::take_audit(&path));
     prepared.map_err(|source| AgentError::DataDir { path, source })
-}
-
-/// Listens for other agents, for clients, and for readiness and metrics.
-async fn bind(
-    config: &AgentConfig,
-) -> Result<(TcpListener, TcpListener, Option<TcpListener>), AgentError> {
-    let peer = listen("listen.peer", config.listen.peer).await?;
-    let api = listen("listen.api", config.listen.api).await?;
-    let http = match config.listen.http {
-        Some(address) => Some(listen("listen.http", address).await?),
-        None => None,
-    };
-    Ok((peer, api, http))
-}
-
-pub(crate) async fn listen(
-    key: &'static str,
-    address: SocketAddr,
-) -> Result<TcpListener, AgentError> {
-    TcpListener::bind(address).await.map_err(|source| AgentError::Listen { key, address, source })
-}
-
-/// Serves other agents until told to stop; its own task, so that a slow client of the API costs it nothing.
-fn serve_peers(
-    listener: TcpListener,
-    agent: &RunningAgent,
-    tls: Option<&Renewal>,
-    stop: CancellationToken,
-) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
-    let server_tls = tls.map(Renewal::server);
-    let handler = agent.handler();
-    async move {
-        let served =
-            holdfast_wire::peer::serve(listener, handler, server_tls, stop.cancelled_owned());
-        served.await.map_err(|error| AgentError::Ended(error.to_string()))
-    }
-}
-
-/// What the API takes beside the agent itself.
-struct ApiParts<'a> {
-    tls: Option<&'a Renewal>,
-    clock: Arc<SystemClock>,
-    sealer: Sealer,
-    /// The region's group, which is served at the same port.
-    guests: Guests,
-}
-
-fn serve_api(
-    listener: TcpListener,
-    agent: &RunningAgent,
-    facts: &AgentFacts,
-    parts: ApiParts<'_>,
-    stop: CancellationToken,
-) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
-    let (config, deps) = api_of(agent, facts, parts, &stop);
-    async move {
-        let served = holdfast_api::serve(listener, config, deps, stop.cancelled_owned());
-        served.await.map_err(|error| AgentError::Ended(error.to_string()))
-    }
-}
-
-/// What the API of a tier is made of.
-fn api_of(
-    agent: &RunningAgent,
-    facts: &AgentFacts,
-    parts: ApiParts<'_>,
-    stop: &CancellationToken,
-) -> (ApiConfig, Deps) {
-    let (cluster, name) = (facts.config().cluster.id.clone(), facts.config().node.name.to_string());
-    let taker =
-        Taker::new(agent.group.clone(), agent.audit.clone(), parts.sealer.clone(), cluster, name);
-    let (keys, data_dir) = (parts.sealer.keys().clone(), facts.config().node.data_dir.clone());
-    let deps = Deps {
-        backups: Arc::new(ForClients::new(taker, stop.clone())),
-        agreement: Arc::new(agent.group.clone()),
-        audit: agent.audit.clone(),
-        facts: Arc::new(facts.clone()),
-        heartbeats: Arc::new(Beats(agent.heartbeats.clone())),
-        propagation: agent.observatory.clone(),
-        offline: Arc::new(facts.offline().clone()),
-        restorer: Arc::new(Restoring::new(agent.group.clone(), keys, data_dir)),
-        gate: agent.gate.clone(),
-        clock: parts.clock,
-        sealer: parts.sealer,
-        election_timeout: facts.config().raft.election_max,
-        possible: |check, endpoints| possible(check, endpoints.iter().copied()),
-    };
-    let common_names = matches!(facts.config().tls, Tls::Mutual { common_names: true, .. });
-    let tls = parts.tls.map(Renewal::server);
-    (ApiConfig { tls, common_names, guests: parts.guests, ..ApiConfig::default() }, deps)
-}
-
-/// Serves readiness and metrics; an agent whose listener for them fails goes on.
-async fn serve_http(
-    listener: TcpListener,
-    facts: AgentFacts,
-    stop: CancellationToken,
-) -> Result<(), AgentError> {
-    let (measured, metrics) = (facts.clone(), Exposition::of_agent(&facts));
-    let (readiness, measure) = (move || facts.readiness(), move || measured.measure());
-    http::serve(listener, readiness, measure, metrics, stop.clone()).await;
-    stop.cancelled().await;
-    Ok(())
-}
-
-struct Beats(Arc<Heartbeats>);
-
-#[async_trait]
-impl HeartbeatSink for Beats {
-    async fn beat(&self, targets: Vec<Target>) -> Result<(), Undelivered> {
-        self.0.beat(targets).await
-    }
 }

@@ -108,7 +108,7 @@ fn prove(plan: Plan) -> Result<()> {
 }
 
 #[test]
-fn a_cut_and_a_power_cut_break_no_promise() -> Result<()> {
+fn a_cut_and_a_power_cut_break_no_promise_long() -> Result<()> {
     prove("cut:0,blackout:0".parse()?)
 }
 
