@@ -74,7 +74,19 @@ fn join(scene: &Scene, host: &Host, dir: &Path, roles: &str) -> Result<Process> 
 fn outrun_the_log(scene: &Scene) -> Result<()> {
     let zone = manifest::zone(&[EDGE]);
     let zones = (0..SNAPSHOT_EVERY).map(|n| zone.replace(manifest::ZONE, &format!("z{n}.test")));
-    scene.cluster.apply(&zones.collect::<Vec<_>>().join("---\n"))
+    scene.cluster.apply(&zones.collect::<Vec<_>>().join("---\n"))?;
+    await_snapshots(scene, 3)
+}
+
+/// Waits until so many members have a snapshot.
+fn await_snapshots(scene: &Scene, members: usize) -> Result<()> {
+    poll::until("the snapshots", LIMIT, || {
+        let seen = scene.cluster.cli(&["cluster", "status", "--output", "json"])?.json()?;
+        let index = |place: usize| seen["members"][place]["answer"]["snapshot_index"].as_u64();
+        let indexes: Vec<_> = (0..members).map(index).collect();
+        ensure!(indexes.iter().all(|index| *index > Some(0)), "they are at {indexes:?}");
+        Ok(())
+    })
 }
 
 fn story(scene: &mut Scene) -> Result<()> {
@@ -94,10 +106,7 @@ fn story(scene: &mut Scene) -> Result<()> {
     let _next = join(scene, &host, &dir, "dns")?;
     let (_, metrics) = host.http((EDGE, 7480).into(), "/metrics")?;
     ensure!(!metrics.contains("holdfast_probe_results_total{"), "it probes");
-    let seen = cli(scene, "cluster status --output json")?;
-    let seen: serde_json::Value = serde_json::from_str(&seen)?;
-    let snapshot = &seen["members"][3]["answer"]["snapshot_index"];
-    ensure!(snapshot.as_u64().is_some_and(|index| index > 0), "its snapshot: {snapshot}");
+    await_snapshots(scene, 4)?;
 
     scene.eu.kill()?;
     poll::until_equal("the failover", LIMIT, &scene.answer_us(), || {
