@@ -104,6 +104,10 @@ fn an_unchanged_declaration_makes_the_recorded_moves() {
         if !text.contains("\nverdict ") || text.contains("\nrules ") {
             continue;
         }
+        // It follows one service, so it ignores the brakes that count the endpoints of all.
+        if text.contains(" panic=") || text.contains(" max_removed=") {
+            continue;
+        }
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let world = played(&text);
         for stored in world.state.snapshot().services.values() {
