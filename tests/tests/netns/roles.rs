@@ -8,7 +8,7 @@ use holdfast_tests::cluster::{Build, LIMIT};
 use holdfast_tests::lab::Host;
 use holdfast_tests::process::{Process, run};
 use holdfast_tests::scenario::{NAME, staged};
-use holdfast_tests::{Scene, binary, dns, manifest, poll};
+use holdfast_tests::{Scene, binary, dns, poll};
 
 /// The address of the agent that joins.
 const EDGE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 14);
@@ -72,9 +72,10 @@ fn join(scene: &Scene, host: &Host, dir: &Path, roles: &str) -> Result<Process> 
 
 /// Writes so many entries that the log no longer has the first ones.
 fn outrun_the_log(scene: &Scene) -> Result<()> {
-    let zone = manifest::zone(&[EDGE]);
-    let zones = (0..SNAPSHOT_EVERY).map(|n| zone.replace(manifest::ZONE, &format!("z{n}.test")));
-    scene.cluster.apply(&zones.collect::<Vec<_>>().join("---\n"))?;
+    // One after the other: commands that arrive together share an entry.
+    for seconds in (1..=SNAPSHOT_EVERY).rev() {
+        cli(scene, &format!("settings set --ttl-floor {seconds}s"))?;
+    }
     await_snapshots(scene, 3)
 }
 
