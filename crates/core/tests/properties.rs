@@ -24,7 +24,6 @@ use holdfast_core::audit::Record;
 use holdfast_core::decision::{Basis, BlockReason, Cause};
 use holdfast_core::event::Event;
 use holdfast_core::invariant::{Checker, Observed, Witness};
-use holdfast_core::overrides::{Order, Override};
 use holdfast_core::patch::ZonePatch;
 use holdfast_core::prospects::Prospects;
 use holdfast_core::quorum::Verdict;
@@ -84,13 +83,6 @@ impl Watched {
         let hash = Some(self.state.hash());
         let witness = Witness { node: self.node, view: &view, records: &applied.records, hash };
         if let Err(violation) = checker.check(&witness) {
-            // A known gap, which docs/settings.md names: a move into a drained pool can pass the group's budget.
-            let is_drain = |order: &Override| matches!(order.order, Order::Drain(_));
-            if violation.what.starts_with("the group moved")
-                && view.overrides.values().any(is_drain)
-            {
-                return Err(TestCaseError::reject("a drain meets the group's budget"));
-            }
             let label = entry.command.label();
             return Err(TestCaseError::fail(format!("entry {index} ({label}): {violation}")));
         }

@@ -281,6 +281,7 @@ impl<'a, const N: usize> Case<'a, N> {
             departures: Some(if brake(Brake::HoldDown) { flapping } else { &steady }),
             version_8: true,
             version_9: true,
+            version_15: true,
             brakes: Brakes {
                 at: NOW,
                 paused_until: brake(Brake::Paused).then_some(NOW + HOUR),

@@ -62,6 +62,7 @@ impl State {
         let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
         let version_8 = self.data.logic_version >= 8;
         let version_9 = self.data.logic_version >= 9;
+        let version_15 = self.data.logic_version >= 15;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
         let mut covered = self.covered(id);
         let mut recheck = None;
@@ -100,6 +101,7 @@ impl State {
                 departures: pools_only.then_some(&service.departures),
                 version_8,
                 version_9,
+                version_15,
                 brakes: Brakes {
                     at,
                     paused_until,

@@ -108,6 +108,10 @@ pub struct Inputs<'a> {
     ///
     /// After an outage, all endpoints that are up then return together, if clients cannot see it.
     pub version_9: bool,
+    /// `true` if the rules of logic version 15 are in force.
+    ///
+    /// The group's budget then also holds a move to a pool that recovers in the same entry.
+    pub version_15: bool,
     /// Brakes that can block a move.
     pub brakes: Brakes<'a>,
     /// What plans, modes and safety rules ask for.
@@ -200,6 +204,7 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
         let before = course.automatic.clone();
         (course.blocked, course.recheck) = (None, None);
         selector.leave_unseen(&mut course);
+        selector.return_unseen(&mut course);
         selector.depart(&mut course);
         selector.take_back(&mut course);
         settled = course.automatic == before;

@@ -32,6 +32,22 @@ impl Selector<'_> {
         self.fail_back(course, rescue);
     }
 
+    /// Readmits what is up outside the answer ahead of a departure, while the group's budget is full.
+    ///
+    /// Otherwise the departure would find no pool, and a rescue would make its move without a gate.
+    pub(super) fn return_unseen(&self, course: &mut Course) {
+        if !self.inputs.version_15 || self.inputs.brakes.group_full_until.is_none() {
+            return;
+        }
+        for (_, endpoint) in self.inputs.spec.endpoints() {
+            if self.footing(&endpoint.name).known() == Verdict::Up {
+                let mut next = course.automatic.clone();
+                next.admission.insert(endpoint.name.clone(), Admission::In);
+                self.take_unseen(course, next);
+            }
+        }
+    }
+
     /// Readmits all endpoints that are up together, if clients cannot see it.
     ///
     /// Alone, each of them would change the answer, so a brake could keep the outage in the state.
