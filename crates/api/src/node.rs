@@ -103,6 +103,10 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn disk_problem(&self) -> Option<String>;
     /// Which anchors do not answer; `None` where all do.
     fn anchor_problem(&self) -> Option<String>;
+    /// Why sockets answer at interfaces of `dns.xdp`, with the next step.
+    fn xdp_problems(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// The latest alteration that was found in the audit store within a day.
     fn audit_alteration(&self) -> Option<String> {
         None

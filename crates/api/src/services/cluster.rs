@@ -337,6 +337,7 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
         disk_problem: facts.disk_problem().unwrap_or_default(),
         audit_alteration: facts.audit_alteration().unwrap_or_default(),
         lane_problems: facts.answering().map(|lanes| lanes.problems()).unwrap_or_default(),
+        xdp_problems: facts.xdp_problems(),
         checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),
         started_at_ms: identity.started_at.0,
         anchors: Some(identity.anchors),
