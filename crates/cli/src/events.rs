@@ -255,6 +255,7 @@ fn detail(event: &Event) -> String {
         Event::AgentRemoved(e) => format!("agent {}", e.agent),
         Event::ObserverSilenced(e) => format!("agent {}: its opinions are void", e.agent),
         Event::ObserverHeard(e) => format!("agent {}", e.agent),
+        Event::ObserverCertified(e) => format!("agent {} signs its votes", e.agent),
         Event::TermBegan(e) => format!("{}: agent {} leads", e.term, e.leader),
         Event::LogicVersionRaised(e) => format!("to {}", e.version),
         Event::GroupRecovered(e) => recovered(e),
@@ -553,6 +554,7 @@ mod tests {
             after: pb::Verdict::Down as i32,
             evidence: vec![down.clone(), down, up],
             probed_at_ms: None,
+            signed: None,
         };
         let expected = "02:24:46.123Z shop verdict.changed e1 up → down by check http, \
                         2 of 3 observers agree (connect refused)";

@@ -312,6 +312,7 @@ impl World {
             sequence: self.seats[seat].observer.sequence,
             extent: if is_full { Extent::WHOLE } else { Extent::Changes },
             observations: sites.filter_map(|site| self.observation(seat, site)).collect(),
+            ballot: None,
         });
         self.after(way, Due::Bulletin { seat, term, report });
     }

@@ -115,6 +115,7 @@ impl Case {
             sequence: 1000,
             extent: Extent::Changes,
             observations: vec![observation],
+            ballot: None,
         }))
     }
 

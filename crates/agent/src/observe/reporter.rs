@@ -212,7 +212,7 @@ impl Reporter {
         let mut last = None;
         for (extent, observations) in pages {
             let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
-            let report = Some(Report { agent, boot, sequence, extent, observations });
+            let report = Some(Report { agent, boot, sequence, extent, observations, ballot: None });
             last = Some(self.send(leader, bulletin(report)).await?);
         }
         match last {
@@ -341,7 +341,8 @@ mod tests {
             through = observations.last().map(|observation| observation.target.clone());
             let (agent, boot) = (AgentId(1), BootId(1));
             let (extent, observations) = (extent.clone(), observations.clone());
-            let report = Some(Report { agent, boot, sequence: 1, extent, observations });
+            let report =
+                Some(Report { agent, boot, sequence: 1, extent, observations, ballot: None });
             let bulletin = Bulletin { agent, boot, report, suspects: Vec::new() };
             assert!(bulletin.encode().len() < 16 * 1024 * 1024);
         }

@@ -140,6 +140,7 @@ fn bulletin(agent: u64, reporter: u64) -> Vec<u8> {
         sequence: 1,
         extent: Extent::Changes,
         observations: Vec::new(),
+        ballot: None,
     };
     Bulletin { agent, boot, report: Some(report), suspects: Vec::new() }.encode()
 }

@@ -178,7 +178,14 @@ async fn a_removal_that_only_votes_forbid_is_possible_once_the_agent_is_silent()
     apply(Command::AdmitAgent { id: agent, name, region, observer: true });
     let extent = Extent::Page { after: None, last: true };
     let (boot, observations) = (BootId(1), Vec::new());
-    apply(Command::RecordObservations(Report { agent, boot, sequence: 1, extent, observations }));
+    apply(Command::RecordObservations(Report {
+        agent,
+        boot,
+        sequence: 1,
+        extent,
+        observations,
+        ballot: None,
+    }));
     node.replica.take_in(&["eu", "eu", "us"]);
     let mut client = client(&node).await;
     let mut next_step = async || {

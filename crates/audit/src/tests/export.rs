@@ -85,6 +85,7 @@ fn rich_events() -> Vec<Event> {
             to: Verdict::Down,
             evidence: vec![evidence],
             probed_at: None,
+            signed: None,
         },
         Event::SelectionChanged {
             epoch: Epoch(4),

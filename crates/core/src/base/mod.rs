@@ -3,7 +3,9 @@
 pub mod generation;
 pub mod hash;
 pub mod id;
+pub mod merkle;
 pub mod name;
+pub mod octets;
 pub mod pem;
 pub mod sealed;
 pub mod seam;

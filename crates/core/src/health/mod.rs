@@ -2,6 +2,7 @@
 //! served.
 
 pub mod authorization;
+pub mod ballot;
 pub mod call;
 pub mod decision;
 pub mod guidance;

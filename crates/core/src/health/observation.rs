@@ -2,12 +2,14 @@
 //!
 //! Nothing else about health leaves an agent.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ballot::CastBallot;
 use crate::hash::Hash;
 use crate::id::{AgentId, BootId, CheckName, EndpointName, ServiceId};
 use crate::sample::{Abstention, Failure};
@@ -124,4 +126,6 @@ pub struct Report {
     pub extent: Extent,
     /// Opinions, ascending by target.
     pub observations: Vec<Observation>,
+    /// The observer's signature of those that say down, if it has signed them.
+    pub ballot: Option<Box<CastBallot>>,
 }

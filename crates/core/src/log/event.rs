@@ -175,6 +175,8 @@ pub enum Event {
         /// Time of the first probe that showed it; read it by
         /// [`Content::first_probe`](crate::audit::Content::first_probe).
         probed_at: Option<Timestamp>,
+        /// Signatures of the opinions, if the verdict is down and any is signed.
+        signed: Option<crate::ballot::SignedVotes>,
     },
     /// Too many observers abstain from a check for a verdict, so verdicts stay as they are.
     CheckUnjudged {
@@ -623,6 +625,13 @@ pub enum Event {
         to: Vec<crate::decision::Served>,
         /// Brake that holds the change back, if one does.
         held_by: Option<BlockReason>,
+    },
+    /// An observer signs its votes under these certificates from now on.
+    ObserverCertified {
+        /// Id of the observer.
+        agent: AgentId,
+        /// Its certificate and the intermediates, in DER.
+        certificates: Vec<crate::octets::Octets>,
     },
 }
 

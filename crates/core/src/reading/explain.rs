@@ -340,8 +340,10 @@ fn check_reason(view: &View, check: &CheckStatus, now: Timestamp) -> Reason {
             region.observers
         );
         let voices = check.opinions.iter().filter(|opinion| opinion.region == region.region);
-        Reason::new("region", region.vote.label(), text)
-            .with(voices.map(|opinion| opinion_reason(view, opinion, now)))
+        Reason::new("region", region.vote.label(), text).with(voices.map(|opinion| {
+            let is_signed = check.signed_by.contains(&opinion.agent);
+            signed(opinion_reason(view, opinion, now), is_signed)
+        }))
     });
     Reason::new("quorum", check.verdict.label(), text).with(regions)
 }
@@ -363,6 +365,15 @@ fn opinion_reason(view: &View, opinion: &Evidence, now: Timestamp) -> Reason {
         Some(why) => reason.fact("next_step", why.kind.next_step()),
         None => reason,
     }
+}
+
+/// Adds to the node of an opinion that its observer has signed it.
+pub(crate) fn signed(mut opinion: Reason, is_signed: bool) -> Reason {
+    if !is_signed {
+        return opinion;
+    }
+    opinion.text.push_str(" (signed)");
+    opinion.fact("signed", true)
 }
 
 /// Returns the reason of an observer that says down, or cannot judge.

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use crate::audit::Record;
 use crate::decision::Cause;
 use crate::event::Event;
-use crate::explain::{Reason, describe, why};
+use crate::explain::{self, Reason, describe, why};
 use crate::overrides::{Order, Override};
 use crate::quorum::Evidence;
 use crate::view::View;
@@ -87,7 +87,7 @@ fn in_brackets(reason: &str) -> String {
 
 fn verdicts(view: &View, records: &[Record]) -> Vec<Reason> {
     let told = records.iter().filter_map(|record| {
-        let Event::VerdictChanged { endpoint, check, from, to, evidence, .. } =
+        let Event::VerdictChanged { endpoint, check, from, to, evidence, signed, .. } =
             &record.content.event
         else {
             return None;
@@ -95,7 +95,12 @@ fn verdicts(view: &View, records: &[Record]) -> Vec<Reason> {
         let text =
             format!("{endpoint} went from {} to {} by check {check}", from.label(), to.label());
         let mut reason = fact_node("verdict", to.label(), text, record);
-        reason.children = evidence.iter().map(|opinion| voice(view, opinion)).collect();
+        let votes = signed.as_ref().map_or(&[][..], |signed| signed.votes.as_slice());
+        let voices = evidence.iter().map(|opinion| {
+            let is_signed = votes.iter().any(|vote| vote.ballot.agent == opinion.agent);
+            explain::signed(voice(view, opinion), is_signed)
+        });
+        reason.children = voices.collect();
         Some(reason)
     });
     told.collect()

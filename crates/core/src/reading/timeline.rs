@@ -146,6 +146,7 @@ mod tests {
             to,
             evidence: Vec::new(),
             probed_at: None,
+            signed: None,
         }
     }
 

@@ -184,6 +184,8 @@ pub struct CheckStatus {
     pub tally: Tally,
     /// Opinions of the observers.
     pub opinions: Vec<Evidence>,
+    /// Observers that have signed their opinion of down.
+    pub signed_by: Vec<AgentId>,
 }
 
 /// State of an endpoint.

@@ -7,6 +7,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::ballots::signed_votes;
 use super::{AgentState, CheckState, EndpointState, OpinionState, Snapshot, State, Work};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
@@ -55,10 +56,21 @@ impl State {
                 let probed_at = probed_at.filter(|_| logic_version >= DATES_VERDICTS);
                 endpoint.probed_at = probed_at;
                 let Some(check) = bench.decisive(after) else { continue };
-                let evidence = evidence_of(&endpoint.checks[&check], observers.agents);
+                let counted = &endpoint.checks[&check];
+                let evidence = evidence_of(counted, observers.agents);
+                let needed = || observers.tally(&service.spec, counted).needed;
+                let signed = signed_votes(counted, &evidence, needed);
+                let signed = signed.filter(|_| after == Verdict::Down);
                 let (endpoint, from, to) = (name.clone(), before, after);
-                let event =
-                    Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at };
+                let event = Event::VerdictChanged {
+                    endpoint,
+                    check,
+                    from,
+                    to,
+                    evidence,
+                    probed_at,
+                    signed,
+                };
                 work.say_of_itself(Some(id), event);
             }
         });

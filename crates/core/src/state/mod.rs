@@ -18,6 +18,7 @@ mod apply;
 mod arming;
 mod authorizations;
 mod backups;
+mod ballots;
 mod breakglass;
 mod calls;
 mod causes;

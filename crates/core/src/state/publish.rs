@@ -442,12 +442,18 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         let checks: Vec<CheckStatus> = endpoint
             .checks
             .iter()
-            .map(|(check, state_of_check)| CheckStatus {
-                check: check.clone(),
-                fingerprint: state_of_check.fingerprint,
-                verdict: state_of_check.verdict,
-                tally: Observers::of(data).tally(&state.spec, state_of_check),
-                opinions: evidence_of(state_of_check, &data.agents),
+            .map(|(check, state_of_check)| {
+                let opinions = evidence_of(state_of_check, &data.agents);
+                let signed = super::ballots::signed_among(state_of_check, &opinions);
+                let signed_by = signed.map(|vote| vote.ballot.agent).collect();
+                CheckStatus {
+                    check: check.clone(),
+                    fingerprint: state_of_check.fingerprint,
+                    verdict: state_of_check.verdict,
+                    tally: Observers::of(data).tally(&state.spec, state_of_check),
+                    opinions,
+                    signed_by,
+                }
             })
             .collect();
         let probed = checks.iter().filter(|check| !is_heartbeat(&state.spec, &check.check));

@@ -193,6 +193,8 @@ pub struct AgentState {
     pub conditions: Option<AgentConditions>,
     /// Roles of the agent, unless it has all.
     pub roles: Option<crate::roles::AgentRoles>,
+    /// Mark of the certificates of its last ballot, which the audit chain has.
+    pub signer: Option<crate::octets::Octets>,
 }
 
 impl AgentState {
@@ -386,6 +388,8 @@ pub struct OpinionState {
     pub abstention: Option<Abstention>,
     /// Latency in microseconds; absent in opinions from before logic version 12.
     pub latency_us: Option<u32>,
+    /// The observer's latest signature of this opinion; only one of down has any.
+    pub vote: Option<Arc<crate::ballot::SignedVote>>,
 }
 
 impl Snapshot {

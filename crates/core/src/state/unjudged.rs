@@ -122,6 +122,7 @@ fn at_best(state: &CheckState, agents: &BTreeMap<AgentId, AgentState>) -> CheckS
         since: Timestamp(0),
         band: 0,
         latency_us: None,
+        vote: None,
         sequence: 0,
         boot: BootId(0),
         recorded_at: Timestamp(0),

@@ -201,6 +201,7 @@ fn report(said: &Said, state: &State, at: Timestamp) -> Report {
         sequence: last.saturating_add(u64::from(said.step)),
         extent: extent(said.extent, state, agent),
         observations: targets(state).into_iter().zip(&said.opinions).filter_map(says).collect(),
+        ballot: None,
     }
 }
 

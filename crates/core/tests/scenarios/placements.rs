@@ -192,6 +192,7 @@ fn decided(group: &State, case: &Case<'_>) -> Outcome {
             sequence: 2,
             extent: Extent::Changes,
             observations: vec![observation],
+            ballot: None,
         }));
     };
     for (agent, _) in all().filter(|(_, how)| **how == Agent::CutOff) {

@@ -514,6 +514,7 @@ impl World {
                 sequence: words.number("sequence").unwrap_or(observer.sequence),
                 extent: observer.extent(words, &says),
                 observations: says.clone(),
+                ballot: None,
             };
             self.apply(agent(&name), Command::RecordObservations(report));
         }

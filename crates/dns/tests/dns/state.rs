@@ -157,7 +157,8 @@ impl Group {
             }
         }
         let (agent, boot, sequence) = (AgentId(agent), BootId(1), self.state.index());
-        let report = Report { agent, boot, sequence, extent: Extent::WHOLE, observations };
+        let report =
+            Report { agent, boot, sequence, extent: Extent::WHOLE, observations, ballot: None };
         self.apply(Command::RecordObservations(report));
     }
 

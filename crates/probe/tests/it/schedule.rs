@@ -252,6 +252,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             partial: false,
         },
         opinions: vec![],
+        signed_by: vec![],
     };
     let judged = |spec: &Service, endpoint: &Endpoint| EndpointStatus {
         endpoint: endpoint.name.clone(),

@@ -96,6 +96,7 @@ impl Group {
             sequence: self.state.index() + 1,
             extent: if is_first { Extent::WHOLE } else { Extent::Changes },
             observations: endpoints.split(' ').map(observation).collect(),
+            ballot: None,
         };
         self.apply_as(Actor::new(ActorKind::Agent, "a1"), Command::RecordObservations(report));
     }

@@ -112,7 +112,7 @@ fn to_kind(event: &Event) -> Kind {
             let endpoint = endpoint.to_string();
             Kind::EndpointDeregistered(pb::EndpointDeregistered { endpoint })
         }
-        Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at } => {
+        Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at, signed } => {
             Kind::VerdictChanged(pb::VerdictChanged {
                 endpoint: endpoint.to_string(),
                 check: check.to_string(),
@@ -120,6 +120,7 @@ fn to_kind(event: &Event) -> Kind {
                 after: to.to_proto(),
                 evidence: list(evidence),
                 probed_at_ms: probed_at.map(|at| at.0),
+                signed: signed.as_ref().map(Convert::to_proto),
             })
         }
         Event::CheckUnjudged { check, endpoint, endpoints, why } => {
@@ -278,6 +279,9 @@ fn to_kind(event: &Event) -> Kind {
             Kind::ObserverSilenced(pb::ObserverSilenced { agent: agent.0 })
         }
         Event::ObserverHeard { agent } => Kind::ObserverHeard(pb::ObserverHeard { agent: agent.0 }),
+        Event::ObserverCertified { agent, certificates } => {
+            Kind::ObserverCertified(super::ballot::certified(*agent, certificates))
+        }
         Event::TermBegan { term, leader } => {
             Kind::TermBegan(pb::TermBegan { term: *term, leader: leader.0 })
         }
@@ -438,6 +442,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
             to: enumerated("after", e.after)?,
             evidence: from_list("evidence", e.evidence)?,
             probed_at: e.probed_at_ms.map(Timestamp),
+            signed: e.signed.map(Convert::from_proto).transpose()?,
         }),
         Kind::CheckUnjudged(e) => Ok(Event::CheckUnjudged {
             check: parse("check", &e.check)?,
@@ -552,6 +557,7 @@ fn from_kind(kind: Kind) -> Result<Event, DecodeError> {
         Kind::AgentRemoved(e) => Ok(Event::AgentRemoved { agent: AgentId(e.agent) }),
         Kind::ObserverSilenced(e) => Ok(Event::ObserverSilenced { agent: AgentId(e.agent) }),
         Kind::ObserverHeard(e) => Ok(Event::ObserverHeard { agent: AgentId(e.agent) }),
+        Kind::ObserverCertified(e) => Ok(super::ballot::from_certified(e)),
         Kind::TermBegan(e) => Ok(Event::TermBegan { term: e.term, leader: AgentId(e.leader) }),
         Kind::SettingsChanged(changed) => Ok(Event::SettingsChanged {
             from: required("before", changed.before)?,

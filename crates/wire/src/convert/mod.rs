@@ -9,6 +9,7 @@ mod attestation;
 mod audit;
 mod authorization;
 mod backups;
+mod ballot;
 mod call;
 mod check;
 mod command;

@@ -1,5 +1,6 @@
 //! What observers say: targets, failures, opinions, reports.
 
+use holdfast_core::ballot::CastBallot;
 use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
 use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
 use holdfast_core::{AgentId, BootId, Timestamp};
@@ -132,6 +133,7 @@ impl Convert for Report {
             sequence: self.sequence,
             page,
             observations: list(&self.observations),
+            ballot: self.ballot.as_deref().map(CastBallot::to_proto),
         }
     }
 
@@ -148,6 +150,8 @@ impl Convert for Report {
             sequence: proto.sequence,
             extent,
             observations: from_list("observations", proto.observations)?,
+            // Opinions count without their signature.
+            ballot: proto.ballot.and_then(|cast| CastBallot::from_proto(cast).ok()).map(Box::new),
         })
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use holdfast_core::alert::Outbox;
 use holdfast_core::backups::BackupLedger;
+use holdfast_core::ballot::SignedVote;
 use holdfast_core::call::HookCalls;
 use holdfast_core::command::Outcome;
 use holdfast_core::copied::Copied;
@@ -255,6 +256,7 @@ fn agent(state: &AgentState) -> pb::AgentState {
         paged: state.paged.as_ref().map(Convert::to_proto),
         conditions: state.conditions.as_ref().map(Convert::to_proto),
         roles: state.roles.as_ref().map(Convert::to_proto),
+        signer: state.signer.as_ref().map(|mark| mark.0.clone()),
     }
 }
 
@@ -270,7 +272,8 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
     let paged: Option<Target> = optional("paged", proto.paged)?;
     let conditions = optional("conditions", proto.conditions)?;
     let (sequence, roles) = (proto.sequence, optional("roles", proto.roles)?);
-    Ok((agent.id, AgentState { agent, boot, sequence, paged, conditions, roles }))
+    let signer = proto.signer.map(holdfast_core::octets::Octets);
+    Ok((agent.id, AgentState { agent, boot, sequence, paged, conditions, roles, signer }))
 }
 
 fn deleted_zone((name, until): (&DnsName, &Timestamp)) -> pb::DeletedZone {
@@ -491,6 +494,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
         boot: state.boot.0,
         recorded_at_ms: state.recorded_at.0,
         abstention: state.abstention.as_ref().map(Convert::to_proto),
+        vote: state.vote.as_deref().map(SignedVote::to_proto),
     }
 }
 
@@ -505,6 +509,7 @@ fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), Deco
         boot: BootId(proto.boot),
         recorded_at: Timestamp(proto.recorded_at_ms),
         abstention: optional("abstention", proto.abstention)?,
+        vote: optional::<SignedVote>("vote", proto.vote)?.map(Arc::new),
     };
     Ok((AgentId(proto.agent), state))
 }

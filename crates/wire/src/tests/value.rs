@@ -2,6 +2,7 @@
 
 mod attestation;
 mod backups;
+mod ballot;
 mod call;
 mod command;
 mod credentials;

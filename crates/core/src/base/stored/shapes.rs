@@ -149,7 +149,7 @@ const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentRoles { voter prober dns }
-    AgentState { agent boot sequence paged conditions @9 roles @15 }
+    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
         AuditAltered @14 SealingKeys@14 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
@@ -175,6 +175,7 @@ const SHAPES: &[Shape] = shapes! {
     BackupReport [ Plan Claim Renew Ended { taken deleted problem } Rehearsed ]
     BackupSchedule { agent store every rehearse unrehearsed }
     BackupWork [ Take Rehearse ]
+    Ballot { cluster group agent region boot sequence size signed_at signer signature }
     Basis [ Unjudged Healthy Ordered AllDown Split @13 ]
     Binding { priority target params }
     BlindSpot { region endpoint phase since }
@@ -194,6 +195,7 @@ const SHAPES: &[Shape] = shapes! {
     CallSide { pool region addresses }
     CallStatus [ Succeeded Failed Refused TimedOut Unclaimed Cancelled ]
     Candidate { key weight }
+    CastBallot { ballot certificates }
     Cause [ Declared Ordered Failed Recovered Judged ]
     Change { name action }
     ChangeDetails { region ticket reason rollback }
@@ -277,7 +279,8 @@ const SHAPES: &[Shape] = shapes! {
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }
         ZoneCopied { zone from serial added removed digest } ZoneStale { zone problem } ZoneFresh { zone }
         ServiceApplied { digest } ServiceDeleted EndpointRegistered { endpoint address } EndpointDeregistered {
-        endpoint } VerdictChanged { endpoint check from to evidence probed_at @12 } SelectionChanged { epoch from to cause
+        endpoint } VerdictChanged { endpoint check from to evidence probed_at @12 signed @15 }
+        SelectionChanged { epoch from to cause
         trouble_since all_down } MoveBlocked { reason wanted } MoveWithheld { wanted } OverrideSet OverrideEnded {
         order by reason } AutomationPaused AutomationResumed { by reason } AgentAdmitted { agent description }
         AgentRemoved { agent } ObserverSilenced { agent } ObserverHeard { agent } TermBegan { term leader }
@@ -307,7 +310,8 @@ const SHAPES: &[Shape] = shapes! {
         CertificateRevoked @14 JoinChanged @14 { agent name step note }
         Backup @14
         Ownership @15
-        ReachChanged @15 { region endpoint check reachable evidence } Rerouted @15 { epoch region to held_by } ]
+        ReachChanged @15 { region endpoint check reachable evidence } Rerouted @15 { epoch region to held_by }
+        ObserverCertified @15 { agent certificates } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -403,7 +407,7 @@ const SHAPES: &[Shape] = shapes! {
     OfflineMarks { spools services }
     OfflineOrder { cluster service order signed_at lasting reason ticket }
     OnFailure [ stop continue rollback ask ]
-    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 }
+    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 vote @15 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
     Outage [ None Partial Major ]
     Outages { since present changed_at days }
@@ -482,7 +486,7 @@ const SHAPES: &[Shape] = shapes! {
     ReleaseProof { from generation index apex to epoch parcel }
     Removals { times panic_since }
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
-    Report { agent boot sequence extent observations }
+    Report { agent boot sequence extent observations ballot @15 }
     Requested { index request_id change }
     Reroute { regions after }
     Rerouting { spots routes held }
@@ -538,6 +542,8 @@ const SHAPES: &[Shape] = shapes! {
     SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2
         max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
     Severity [ Info Warning Error Critical ]
+    SignedVote { ballot place path }
+    SignedVotes { needed votes }
     Signing { keys cached_until ready parent }
     SigningChange [ Enable StartRollover NoteParent { records ttl } FinishRollover { forced } AbandonRollover {
         forced } Disable { forced } ]

@@ -55,6 +55,7 @@ impl Event {
             Self::AgentRemoved { .. } => "agent.removed",
             Self::ObserverSilenced { .. } => "observer.silenced",
             Self::ObserverHeard { .. } => "observer.heard",
+            Self::ObserverCertified { .. } => "observer.certified",
             Self::TermBegan { .. } => "term.began",
             Self::SettingsChanged { .. } => "settings.changed",
             Self::LogicVersionRaised { .. } => "logic_version.raised",

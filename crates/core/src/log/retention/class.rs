@@ -44,7 +44,7 @@ impl RetentionClass {
     /// Returns the class of an event; `None` if its record is never pruned.
     ///
     /// These tell the history of the chain itself, or are the ledgers on which all later figures of
-    /// objectives rest.
+    /// objectives rest. Certificates stay for as long as the votes that they vouch for may.
     #[expect(clippy::too_many_lines, reason = "one alternative each")]
     pub fn of(event: &Event) -> Option<Self> {
         use Event as E;
@@ -54,6 +54,7 @@ impl RetentionClass {
             | E::RetentionChanged { .. }
             | E::AuditAltered { .. }
             | E::ObjectiveRecorded { .. }
+            | E::ObserverCertified { .. }
             | E::GroupRestored(_)
             | E::GroupRecovered { .. } => return None,
             E::SelectionChanged { .. }

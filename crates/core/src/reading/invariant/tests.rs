@@ -69,6 +69,7 @@ fn report(agent: u64, sequence: u64, first: ObserverState) -> Command {
         sequence,
         extent: Extent::WHOLE,
         observations,
+        ballot: None,
     })
 }
 

@@ -159,8 +159,14 @@ impl Group {
         }
         if !observations.is_empty() {
             let (sequence, extent) = (self.state.index(), Extent::Changes);
-            let report =
-                Report { agent: OBSERVER, boot: BootId(1), sequence, extent, observations };
+            let report = Report {
+                agent: OBSERVER,
+                boot: BootId(1),
+                sequence,
+                extent,
+                observations,
+                ballot: None,
+            };
             self.apply(Command::RecordObservations(report));
         }
     }

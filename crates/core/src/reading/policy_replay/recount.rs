@@ -74,7 +74,18 @@ pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
         let roles = (!observer).then_some(AgentRoles { prober: false, ..AgentRoles::ALL });
         let region = known.unwrap_or_else(|| super::group::LABEL.parse().expect("a label"));
         let agent = Agent { id: *id, name, region, observer, heard: None };
-        (*id, AgentState { agent, boot: None, sequence: 0, paged: None, conditions: None, roles })
+        (
+            *id,
+            AgentState {
+                agent,
+                boot: None,
+                sequence: 0,
+                paged: None,
+                conditions: None,
+                roles,
+                signer: None,
+            },
+        )
     };
     let everybody = panel.observers.keys().chain(&panel.voters);
     let agents: BTreeMap<AgentId, AgentState> = everybody.map(seated).collect();
@@ -125,6 +136,7 @@ fn opinion(state: ObserverState, at: Timestamp) -> OpinionState {
         since: at,
         band: 0,
         latency_us: None,
+        vote: None,
         sequence: 0,
         boot: BootId(0),
         recorded_at: at,

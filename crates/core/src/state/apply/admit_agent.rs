@@ -53,6 +53,7 @@ impl State {
             paged: None,
             conditions: None,
             roles: None,
+            signer: None,
         };
         self.data.unindexed().agents.entry(id).or_insert_with(fresh).agent = agent.clone();
         self.published.mark_agents();

@@ -3,14 +3,16 @@
 //! A report of a later boot replaces all older opinions of the observer. A page of a digest
 //! replaces the opinions in its range. An observer counts as heard after the last page of a
 //! complete digest. A report that is older than the last one, or of an earlier boot, is refused. An
-//! opinion on a declaration that has changed is ignored. A repeated opinion changes nothing, so
-//! periodic digests cause no decisions.
+//! opinion on a declaration that has changed is ignored. A repeated opinion changes nothing but its
+//! signature, so periodic digests cause no decisions.
 
 use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::{Bound, RangeBounds};
 
 use super::not_found;
+use crate::ballot::SignedVote;
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
@@ -45,8 +47,10 @@ impl State {
             }
         }
         let mut said = BTreeSet::new();
+        let mut votes = self.take_ballot(work, report).into_iter();
         for observation in &report.observations {
-            if self.record(work, report, observation) {
+            let vote = if observation.state == ObserverState::Down { votes.next() } else { None };
+            if self.record(work, report, observation, vote) {
                 said.insert(parts(&observation.target));
             }
         }
@@ -68,7 +72,13 @@ impl State {
     }
 
     /// Records one opinion, and returns `true` if its target is declared.
-    fn record(&mut self, work: &mut Work<'_>, report: &Report, observation: &Observation) -> bool {
+    fn record(
+        &mut self,
+        work: &mut Work<'_>,
+        report: &Report,
+        observation: &Observation,
+        vote: Option<Arc<SignedVote>>,
+    ) -> bool {
         let target = &observation.target;
         let service = self.data.services.get(&target.service);
         let endpoint = service.and_then(|service| service.endpoints.get(&target.endpoint));
@@ -85,6 +95,9 @@ impl State {
                 && (!follows_causes || known.failure == observation.failure)
         };
         if known.is_some_and(|known| says_again(known, report, observation) && same_detail(known)) {
+            if let Some(vote) = vote {
+                self.renew_vote(work, target, vote);
+            }
             return true;
         }
         let before = known.map(|known| known.state).unwrap_or_default();
@@ -99,10 +112,21 @@ impl State {
             boot: report.boot,
             recorded_at: self.data.at,
             abstention: observation.abstention.clone(),
+            vote,
         };
         self.change_check(target, |check| check.opinions.insert(report.agent, opinion));
         work.touch(&target.service, Touch::Observed);
         true
+    }
+
+    /// Gives a known opinion a newer signature. Only its first one changes what readers see.
+    fn renew_vote(&mut self, work: &mut Work<'_>, target: &Target, vote: Arc<SignedVote>) {
+        let agent = vote.ballot.agent;
+        let before =
+            self.change_check(target, |check| check.opinions.get_mut(&agent)?.vote.replace(vote));
+        if before.flatten().is_none() {
+            work.touch(&target.service, Touch::Observed);
+        }
     }
 
     /// Changes the data of a check; `None` if there is no such check.

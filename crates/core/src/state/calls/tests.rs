@@ -37,7 +37,14 @@ impl Group {
             let (name, region) = (place.parse().expect("a name"), place.parse().expect("a name"));
             group.must(Command::AdmitAgent { id, name, region, observer: true });
             let (boot, extent) = (BootId(1), Extent::WHOLE);
-            let report = Report { agent: id, boot, sequence: 1, extent, observations: Vec::new() };
+            let report = Report {
+                agent: id,
+                boot,
+                sequence: 1,
+                extent,
+                observations: Vec::new(),
+                ballot: None,
+            };
             group.must(Command::RecordObservations(report));
         }
         group.must(Command::BeginTerm { term: 1, leader: EU });

@@ -140,6 +140,7 @@ impl World {
             sequence,
             extent,
             observations,
+            ballot: None,
         }));
     }
 

@@ -149,7 +149,7 @@ impl Shop {
         let observations = endpoints.iter().map(observation).collect();
         let extent = if endpoints == POOLS { Extent::WHOLE } else { Extent::Changes };
         let (agent, boot, sequence) = (AgentId(1), BootId(1), self.state.index());
-        let report = Report { agent, boot, sequence, extent, observations };
+        let report = Report { agent, boot, sequence, extent, observations, ballot: None };
         self.apply(Command::RecordObservations(report)).expect("possible");
     }
 

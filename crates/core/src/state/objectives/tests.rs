@@ -123,6 +123,7 @@ impl Group {
             sequence: self.state.index(),
             extent: Extent::Changes,
             observations: vec![seen],
+            ballot: None,
         }));
     }
 

@@ -122,7 +122,8 @@ fn see(state: &mut State, opinions: [ObserverState; 2]) {
     };
     let observations = ["e1", "e2"].into_iter().zip(opinions).map(observation).collect();
     let (agent, boot, sequence) = (AgentId(1), BootId(1), state.index());
-    let report = Report { agent, boot, sequence, extent: Extent::WHOLE, observations };
+    let report =
+        Report { agent, boot, sequence, extent: Extent::WHOLE, observations, ballot: None };
     apply(state, Command::RecordObservations(report));
 }
 

@@ -106,7 +106,8 @@ impl Group {
         };
         let (sequence, observations) =
             (self.state.index() + 1, endpoints.iter().map(observation).collect());
-        let report = Report { agent: AGENT, boot: BootId(1), sequence, extent, observations };
+        let report =
+            Report { agent: AGENT, boot: BootId(1), sequence, extent, observations, ballot: None };
         self.must(Command::RecordObservations(report));
         self.pass(SECOND);
     }

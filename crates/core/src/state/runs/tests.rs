@@ -158,7 +158,7 @@ impl Site {
         }
         let extent = if endpoints == POOLS { Extent::WHOLE } else { Extent::Changes };
         let (boot, sequence) = (BootId(1), self.state.index());
-        let report = Report { agent, boot, sequence, extent, observations };
+        let report = Report { agent, boot, sequence, extent, observations, ballot: None };
         self.must(Command::RecordObservations(report));
         self.settle();
     }

@@ -129,8 +129,9 @@ prop_compose! {
         (agent, boot, sequence) in any::<(u64, u64, u64)>(),
         extent in extent(),
         observations in vec(observation().boxed(), 0..4),
+        ballot in of(ballot::cast_ballot().boxed()),
     ) -> Report {
-        Report { agent: AgentId(agent), boot: BootId(boot), sequence, extent, observations }
+        Report { agent: AgentId(agent), boot: BootId(boot), sequence, extent, observations, ballot }
     }
 }
 

@@ -62,10 +62,11 @@ pub(in crate::tests) fn event() -> impl Strategy<Value = Event> {
             verdict(),
             verdict(),
             vec(evidence().boxed(), 0..3),
-            of(stamp())
+            of(stamp()),
+            of(ballot::signed_votes().boxed())
         )
-            .prop_map(|(endpoint, check, from, to, evidence, probed_at)| {
-                Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at }
+            .prop_map(|(endpoint, check, from, to, evidence, probed_at, signed)| {
+                Event::VerdictChanged { endpoint, check, from, to, evidence, probed_at, signed }
             }),
         (
             (any::<u64>(), selection().boxed(), selection().boxed(), select(causes)),
@@ -227,6 +228,7 @@ fn regional_event() -> impl Strategy<Value = Event> {
     let opinions = vec(evidence().boxed(), 0..3);
     let brake = of(select(BlockReason::ALL.to_vec()));
     prop_oneof![
+        ballot::certified(),
         (region(), endpoint_name(), check_name(), any::<bool>(), opinions).prop_map(
             |(region, endpoint, check, reachable, evidence)| {
                 Event::ReachChanged { region, endpoint, check, reachable, evidence }

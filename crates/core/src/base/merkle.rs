@@ -1,11 +1,12 @@
 //! The Merkle tree of RFC 6962, section 2.1: roots, proofs, and their verification.
 //!
-//! Leaves count from 0 here. The tree of the chain has the hash of record N as its leaf N − 1.
+//! Leaves count from 0 here. The tree of the audit chain has the hash of record N as its leaf N − 1.
 //! Proofs are built from the roots of subtrees, so the caller decides which of these it caches.
 
-use std::ops::Range;
+use alloc::vec::Vec;
+use core::ops::Range;
 
-use holdfast_core::audit::Hash;
+use crate::hash::Hash;
 
 /// Returns the hash of the leaf with this content.
 pub fn leaf(content: &[u8]) -> Hash {
@@ -21,14 +22,14 @@ fn node(left: &Hash, right: &Hash) -> Hash {
 
 /// The right edge of a growing tree: the roots of its whole subtrees, which are at most 64.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Frontier {
+pub struct Frontier {
     size: u64,
     peaks: Vec<Hash>,
 }
 
 impl Frontier {
     /// Adds the hash of a leaf.
-    pub(crate) fn push(&mut self, mut hash: Hash) {
+    pub fn push(&mut self, mut hash: Hash) {
         for _ in 0..self.size.trailing_ones() {
             hash = node(&self.peaks.pop().expect("a peak for each set bit of the size"), &hash);
         }
@@ -37,14 +38,14 @@ impl Frontier {
     }
 
     /// Returns the root of the tree.
-    pub(crate) fn root(&self) -> Hash {
+    pub fn root(&self) -> Hash {
         let root = self.peaks.iter().rev().copied().reduce(|right, left| node(&left, &right));
         root.unwrap_or_else(|| Hash::of(&[]))
     }
 }
 
 /// Returns the root over hashes of leaves, or over roots of equal subtrees and a last smaller one.
-pub(crate) fn root(hashes: impl IntoIterator<Item = Hash>) -> Hash {
+pub fn root(hashes: impl IntoIterator<Item = Hash>) -> Hash {
     let mut frontier = Frontier::default();
     hashes.into_iter().for_each(|hash| frontier.push(hash));
     frontier.root()
@@ -57,7 +58,7 @@ fn halves(leaves: &Range<u64>) -> (Range<u64>, Range<u64>) {
 }
 
 /// Returns the subtrees whose roots prove a leaf, from its neighbour upwards.
-pub(crate) fn inclusion_path(index: u64, size: u64) -> Vec<Range<u64>> {
+pub fn inclusion_path(index: u64, size: u64) -> Vec<Range<u64>> {
     let (mut rest, mut path) = (0..size, Vec::new());
     while rest.end - rest.start > 1 {
         let (left, right) = halves(&rest);
@@ -70,7 +71,7 @@ pub(crate) fn inclusion_path(index: u64, size: u64) -> Vec<Range<u64>> {
 }
 
 /// Returns the subtrees whose roots prove that a tree begins with one of `earlier` leaves, 1 to `size`.
-pub(crate) fn consistency_path(earlier: u64, size: u64) -> Vec<Range<u64>> {
+pub fn consistency_path(earlier: u64, size: u64) -> Vec<Range<u64>> {
     let (mut rest, mut path) = (0..size, Vec::new());
     while rest.end > earlier {
         let (left, right) = halves(&rest);
@@ -88,13 +89,36 @@ pub(crate) fn consistency_path(earlier: u64, size: u64) -> Vec<Range<u64>> {
 
 /// Returns `true` if `path` proves that the leaf with this hash is at `index` in a tree of this size and root.
 pub fn proves_inclusion(path: &[Hash], (index, leaf): (u64, Hash), tree: (u64, Hash)) -> bool {
-    let (size, root) = tree;
+    root_by(path, (index, leaf), tree.0) == Some(tree.1)
+}
+
+/// Returns the root to which `path` leads from a leaf; `None` if a tree of this size has no such path.
+pub fn root_by(path: &[Hash], (index, leaf): (u64, Hash), size: u64) -> Option<Hash> {
+    if index >= size {
+        return None;
+    }
     let subtrees = inclusion_path(index, size);
     let up = |ours: Hash, (subtree, other): (&Range<u64>, &Hash)| match subtree.start > index {
         true => node(&ours, other),
         false => node(other, &ours),
     };
-    index < size && subtrees.len() == path.len() && subtrees.iter().zip(path).fold(leaf, up) == root
+    (subtrees.len() == path.len()).then(|| subtrees.iter().zip(path).fold(leaf, up))
+}
+
+/// Returns the path that proves each of these leaves. It computes each hash of the tree once.
+pub fn inclusion_proofs(leaves: Vec<Hash>) -> Vec<Vec<Hash>> {
+    let mut paths = alloc::vec![Vec::new(); leaves.len()];
+    let (mut level, mut height) = (leaves, 0);
+    while level.len() > 1 {
+        for (index, path) in paths.iter_mut().enumerate() {
+            path.extend(level.get((index >> height) ^ 1).copied());
+        }
+        // A last hash without a neighbour rises as it is.
+        let above = |pair: &[Hash]| pair.get(1).map_or(pair[0], |right| node(&pair[0], right));
+        level = level.chunks(2).map(above).collect();
+        height += 1;
+    }
+    paths
 }
 
 /// Returns `true` if `path` proves that the later tree begins with the earlier one. Each is a size and a root.
@@ -114,4 +138,21 @@ pub fn proves_consistency(path: &[Hash], earlier: (u64, Hash), later: (u64, Hash
         }
     }
     subtrees.len() == path.len() && old == earlier.1 && new == later.1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_path_of_each_leaf_leads_to_the_root() {
+        for size in 0..40_u64 {
+            let leaves: Vec<Hash> = (0..size).map(|number| leaf(&number.to_be_bytes())).collect();
+            let (tree, paths) = ((size, root(leaves.clone())), inclusion_proofs(leaves.clone()));
+            assert_eq!(paths.len(), leaves.len());
+            for (place, path) in (0..).zip(leaves).zip(paths) {
+                assert!(proves_inclusion(&path, place, tree), "{} of {size}", place.0);
+            }
+        }
+    }
 }
