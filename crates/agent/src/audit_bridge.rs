@@ -368,6 +368,10 @@ impl AuditSink for AuditBridge {
     fn reset(&self, head: Head) {
         self.put(Parcel::Reach(head));
     }
+
+    fn distrust(&self, reason: &str) {
+        self.log.distrust(reason);
+    }
 }
 
 #[cfg(test)]

@@ -106,7 +106,8 @@ const DISTRUSTED: &str = "distrusted";
 
 /// Marks the store in `dir`, so that the next start sets it aside.
 pub(crate) fn distrust(dir: &Path, reason: &str) -> io::Result<()> {
-    fs::write(dir.join(DISTRUSTED), reason)
+    fs::write(dir.join(DISTRUSTED), reason)?;
+    fs::File::open(dir)?.sync_all()
 }
 
 fn attempt(dir: &Path, config: &Config) -> Result<(SledStore, Position), StoreOpenError> {

@@ -22,6 +22,9 @@ pub trait AuditSink: Send + Sync + 'static {
     /// start (the sink usually holds these records already) and when the leader sent a snapshot (records that it
     /// does not hold are to be fetched from a peer).
     fn reset(&self, head: Head);
+
+    /// The records may not be the group's: the next start sets them aside, and fetches the group's.
+    fn distrust(&self, _reason: &str) {}
 }
 
 /// Keeps no records, and takes all: for a group that applies nothing, or whose records nobody reads.

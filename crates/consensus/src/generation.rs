@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! 0 ──recovery ordered: durable──▶ T, with the order ──next start: the log has it──▶ T
-//! 0 ──told by a member of T──▶ 0, superseded by T: takes part in nothing until its directory is moved aside
+//! 0 ──told by a member of T──▶ 0, superseded by T: takes part in nothing ──T has kept it──▶ T
 //! 0 ──nothing stored, and asked to join by T──▶ T
 //! 0 ──a restore of T is staged, and ordered or heard of──▶ T ([`restoration`](crate::restoration))
 //! ```
@@ -55,6 +55,13 @@ impl Stored {
         storage.replace_both([FILE, COPY], &self.to_text().into())
     }
 
+    /// Takes a generation, and returns `true` if no later one is ordered or known.
+    fn take(&mut self, generation: u64) -> bool {
+        let is_latest = self.number < generation && self.superseded_by <= Some(generation);
+        (self.number, self.superseded_by) = (generation, None);
+        is_latest
+    }
+
     fn to_text(&self) -> String {
         let Self { number, superseded_by, recovery, restore } = self;
         let mut text = format!("{HEADER}\ngeneration = {number}\n");
@@ -96,6 +103,8 @@ pub(crate) struct Life {
     log: OnceLock<LogStore>,
     number: AtomicU64,
     stored: Mutex<Stored>,
+    /// Held while a later generation is heard of or entered.
+    turn: Mutex<()>,
     superseded_by: watch::Sender<Option<u64>>,
     /// The generation of the staged restore, once another member has spoken in it.
     called_by: watch::Sender<Option<u64>>,
@@ -115,6 +124,7 @@ impl Life {
             superseded_by: watch::Sender::new(stored.superseded_by),
             called_by: watch::Sender::new(None),
             stored: Mutex::new(stored),
+            turn: Mutex::default(),
         })
     }
 
@@ -131,6 +141,28 @@ impl Life {
     /// The later generation that goes on without this member, once it is known.
     pub(crate) fn superseded_by(&self) -> watch::Receiver<Option<u64>> {
         self.superseded_by.subscribe()
+    }
+
+    /// Whether this member has heard of a later generation, and has not entered it.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.superseded_by.borrow().is_some()
+    }
+
+    /// Enters the generation that has superseded this one, with the log as it is. Errors: nothing has changed.
+    pub(crate) fn enter(&self, generation: u64) -> Result<(), RestoreError> {
+        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        self.change_if(|stored| stored.take(generation))?;
+        self.number.store(generation, Ordering::SeqCst);
+        self.superseded_by.send_replace(None);
+        Ok(())
+    }
+
+    /// Enters it at the next start, whose seed is stored. Errors: nothing is ordered.
+    pub(crate) fn order_seed(&self, restore: Restore) -> Result<(), RestoreError> {
+        self.change_if(|stored| {
+            let generation = stored.restore.insert(restore).generation;
+            stored.take(generation)
+        })
     }
 
     /// Lets an empty directory begin in this generation, unless it has heard of a later one.
@@ -248,6 +280,7 @@ impl Life {
 
     /// A member answers that the group is of this generation. Where that is a later one, this member was left behind.
     pub(crate) fn hear(&self, generation: u64) {
+        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
         if generation <= self.number() || self.log.get().is_none_or(LogStore::is_new) {
             return;
         }

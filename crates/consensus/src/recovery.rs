@@ -1,7 +1,7 @@
-//! How a survivor's log becomes that of a group that has it alone.
+//! How a survivor's log becomes that of a group in which it alone votes.
 //!
 //! ```text
-//! … last entry │ rules that know recoveries │ membership: the survivor, with a vote │ RecoverGroup: who, when, why
+//! … last entry │ rules that know recoveries │ membership: the survivor votes, kept members learn │ RecoverGroup: who, when, why
 //! ```
 //!
 //! The order was made durable while the group ran ([`Life::order`](crate::generation::Life::order)). The next
@@ -39,6 +39,8 @@ pub(crate) struct Recovery {
     survivor: AgentId,
     /// The survivor, as the members know it.
     node: NodeRecord,
+    /// The other members that stay.
+    learners: BTreeMap<u64, NodeRecord>,
     /// The entry that records it.
     entry: Entry,
 }
@@ -49,12 +51,19 @@ struct RecoveryRecord {
     node: Option<NodeMessage>,
     #[prost(bytes = "bytes", tag = "2")]
     entry: Bytes,
+    #[prost(message, repeated, tag = "3")]
+    learners: Vec<NodeMessage>,
 }
 
 impl Recovery {
     /// The recovery that `entry` records, of this survivor.
-    pub(crate) fn new(survivor: AgentId, node: NodeRecord, entry: Entry) -> Self {
-        Self { survivor, node, entry }
+    pub(crate) fn new(
+        survivor: AgentId,
+        node: NodeRecord,
+        learners: BTreeMap<u64, NodeRecord>,
+        entry: Entry,
+    ) -> Self {
+        Self { survivor, node, learners, entry }
     }
 
     /// The group's generation from here on.
@@ -67,7 +76,8 @@ impl Recovery {
 
     pub(crate) fn to_hex(&self) -> String {
         let node = Some(node_message(self.survivor.0, &self.node));
-        let bytes = encode(&RecoveryRecord { node, entry: self.record() });
+        let learners = self.learners.iter().map(|(id, node)| node_message(*id, node)).collect();
+        let bytes = encode(&RecoveryRecord { node, entry: self.record(), learners });
         bytes.iter().fold(String::new(), |mut text, byte| {
             write!(text, "{byte:02x}").expect("a string takes text");
             text
@@ -81,7 +91,8 @@ impl Recovery {
         let record: RecoveryRecord = decode("recovery", &bytes).ok()?;
         let (survivor, node) = node_of(record.node?).ok()?;
         let entry = holdfast_wire::entry::decode(&record.entry).ok()?;
-        Some(Self { survivor: AgentId(survivor), node, entry })
+        let learners = record.learners.into_iter().map(|one| node_of(one).ok());
+        Some(Self::new(AgentId(survivor), node, learners.collect::<Option<_>>()?, entry))
     }
 
     fn record(&self) -> Bytes {
@@ -92,7 +103,9 @@ impl Recovery {
     fn payloads(&self) -> Result<Vec<EntryPayload<Blob, u64, NodeRecord>>> {
         let id = self.survivor.0;
         let voters = vec![BTreeSet::from([id])];
-        let members = Membership::new(voters, BTreeMap::from([(id, self.node.clone())]));
+        let mut nodes = self.learners.clone();
+        nodes.insert(id, self.node.clone());
+        let members = Membership::new(voters, nodes);
         let members =
             members.map_err(|error| Error::new(ErrorKind::InvalidInput, error.to_string()))?;
         // Only who knows generations can be a member from here on, and those know these rules.
@@ -149,6 +162,7 @@ pub(crate) mod tests {
         let command =
             Command::RecoverGroup { generation, survivor, left_out: vec![AgentId(2)], reason };
         let entry = Entry { at: Timestamp(5), request_id: None, actor: person(), command };
-        Recovery::new(survivor, node, entry)
+        let learners = [(3, NodeRecord { name: "a3".into(), ..node.clone() })].into();
+        Recovery::new(survivor, node, learners, entry)
     }
 }

@@ -8,12 +8,16 @@
 //! The next start installs it before Raft opens the log, as one that a leader had sent. Every member
 //! has the same seed, so any of them can lead.
 //!
+//! A member that cannot follow a recovery with its own log goes the same way. Its seed is the snapshot
+//! of another member, and may end before its own log does.
+//!
 //! Invariant: the power may fail at any point. A seed without the order changes nothing. With the
 //! order, every start completes the restore, and Raft runs only after it is noted as done.
 
 use std::io::{self, Error, ErrorKind};
 
 use bytes::Bytes;
+use openraft::vote::RaftLeaderId as _;
 
 use crate::codec;
 use crate::config::Storage;
@@ -21,10 +25,13 @@ use crate::generation::Life;
 use crate::group::perform;
 use crate::log_store::{LogIo, Write};
 use crate::state_machine::SnapshotIo;
-use crate::types::SnapshotMeta;
+use crate::types::{LogId, SnapshotMeta, vote_for_nobody};
 
 /// The file with the seed, in the format of a snapshot.
 pub(crate) const SEED: &str = "restore";
+
+/// Stands for the hash of a backup where the seed is the snapshot of a recovered group.
+pub(crate) const RECOVERED: &str = "recovered";
 
 /// A restore, as the generation file notes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,8 +76,25 @@ pub(crate) async fn carry_out(life: &Life, storage: &Storage, log: &dyn LogIo) -
         let last = meta.last_log_id.ok_or(ErrorKind::InvalidData)?;
         SnapshotIo::of(storage).save(meta, body).await?;
         let mark = codec::seal(&codec::encode_log_id(&last));
+        if life.restored().is_some_and(|restore| restore.backup == RECOVERED) {
+            give_up_beyond(last, log).await?;
+        }
         perform(log, Write::Purge { upto: last.index, mark }).await?;
         life.settle_restore()?;
     }
     if life.restored().is_some() { storage.remove(SEED) } else { Ok(()) }
+}
+
+/// Forgets the entries after `last`, and all that this member has promised about them.
+///
+/// It enters a new term, so it leads no more, and does not look like an older copy of its directory.
+async fn give_up_beyond(last: LogId, log: &dyn LogIo) -> io::Result<()> {
+    let mut term = *last.leader_id;
+    if let Some(stored) = log.load()?.vote {
+        let vote = codec::decode_vote(codec::unseal("vote", &stored)?)?;
+        term = term.max(vote.leader_id().term() + 1);
+    }
+    perform(log, Write::Vote(codec::seal(&codec::encode_vote(&vote_for_nobody(term))))).await?;
+    perform(log, Write::Committed(codec::seal(&codec::encode_log_id(&last)))).await?;
+    perform(log, Write::Truncate { from: last.index + 1 }).await
 }

@@ -90,3 +90,9 @@ impl From<NodeRecord> for Member {
         Self { name, region, peer_address, api_address, directory }
     }
 }
+
+/// The vote with which a member enters a term, and promises it to nobody.
+pub(crate) fn vote_for_nobody(term: u64) -> Vote {
+    use openraft::vote::{RaftLeaderId as _, RaftVote as _};
+    Vote::from_leader_id(openraft::alias::LeaderIdOf::<Types>::new(term, 0), false)
+}

@@ -397,6 +397,9 @@ pub(crate) struct IdentifyReply {
     /// What its wall clock shows; absent of earlier versions.
     #[prost(uint64, optional, tag = "446")]
     pub(crate) clock_ms: Option<u64>,
+    /// Whether it runs, and has applied the entry that began its generation. Until then it knows the members of before.
+    #[prost(bool, tag = "447")]
+    pub(crate) has_entered: bool,
 }
 
 impl IdentifyReply {

@@ -73,18 +73,10 @@ impl Teller {
         futures_util::future::join_all(asks).await;
     }
 
-    /// Asks all that are or were members, and those of the configuration. Who refuses for its later generation is heeded
-    /// where all refusals are.
+    /// Asks all that it knows. Who refuses for its later generation is heeded where all refusals are.
     async fn ask(&self) {
-        let members =
-            self.machine.members().into_iter().map(|(id, member)| (id, member.peer_address));
-        let former =
-            self.machine.former().into_iter().map(|(id, former)| (id, former.peer_address));
-        let configured = self.peers.iter().map(|peer| (peer.id, peer.address.clone()));
-        let known: BTreeSet<_> = members.chain(former).chain(configured).collect();
-        let others = known.into_iter().filter(|(id, _)| *id != self.link.me);
-        let asks = others.map(|(id, address)| async move {
-            let peer = PeerAddress { id, address };
+        let others = acquaintances(&self.link, &self.machine, &self.peers);
+        let asks = others.into_iter().map(|peer| async move {
             let answer = self.link.ask(&peer, IDENTIFY, Bytes::new(), PATIENCE).await.ok()?;
             decode::<IdentifyReply>("identity", &answer).ok()
         });
@@ -93,6 +85,20 @@ impl Teller {
             dismiss(&self.link, &self.machine);
         }
     }
+}
+
+/// All others that are or were members, and those of the configuration.
+pub(super) fn acquaintances(
+    link: &Link,
+    machine: &StateMachine,
+    configured: &[PeerAddress],
+) -> Vec<PeerAddress> {
+    let members = machine.members().into_iter().map(|(id, member)| (id, member.peer_address));
+    let former = machine.former().into_iter().map(|(id, former)| (id, former.peer_address));
+    let configured = configured.iter().map(|peer| (peer.id, peer.address.clone()));
+    let known: BTreeSet<_> = members.chain(former).chain(configured).collect();
+    let others = known.into_iter().filter(|(id, _)| *id != link.me);
+    others.map(|(id, address)| PeerAddress { id, address }).collect()
 }
 
 /// The group says that this member was removed.
@@ -110,7 +116,8 @@ fn dismiss(link: &Link, machine: &StateMachine) {
 impl Group {
     /// Whether members of the group say that it goes on without this agent.
     pub fn is_dismissed(&self) -> bool {
-        self.0.link.dismissed.lately()
+        // One that still runs may be a member of the later generation, and asks for that.
+        self.0.link.dismissed.lately() && self.0.machine.halted().borrow().is_some()
     }
 
     /// The names of former members, as far as they are remembered.

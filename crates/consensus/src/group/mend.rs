@@ -20,9 +20,8 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::peer::{MAX_CHUNK_BYTES, MessageKind, PeerAddress, PeerRefusal, RefusalReason};
-use openraft::impls::leader_id_std::LeaderId;
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
-use openraft::vote::{RaftLeaderId as _, RaftVote as _};
+use openraft::vote::RaftLeaderId as _;
 use tokio::sync::oneshot;
 
 use super::Group;
@@ -32,7 +31,7 @@ use crate::config::{Member, Storage};
 use crate::log_store::{Job, LogIo, LogStore, READ_BYTES, Write, entry_of, log_id_of};
 use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT};
 use crate::state_machine::SnapshotIo;
-use crate::types::{LogId, SnapshotMeta, Vote};
+use crate::types::{LogId, SnapshotMeta, vote_for_nobody};
 
 /// The time limit for the answer of another member.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -40,9 +39,6 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// is the pause.
 const SNAPSHOT_TRIES: u32 = 10;
 const SNAPSHOT_PAUSE: Duration = Duration::from_millis(200);
-
-/// An id that no member has.
-const NOBODY: u64 = 0;
 
 /// Finds and replaces the damaged parts of the stored log and snapshot.
 pub(super) struct Mender<'a> {
@@ -130,8 +126,11 @@ impl Mender<'_> {
     /// Replaces the snapshot by another member's that includes the entry `reach`, and removes the
     /// covered entries.
     async fn fetch_snapshot(&self, reach: u64, why: &str) -> io::Result<LogId> {
+        let generation = self.link.generation.number();
         for peer in self.peers {
-            let Some((meta, body)) = ask_snapshot(self.link, &peer.peer(), reach).await else {
+            let Some((meta, body)) =
+                ask_snapshot(self.link, (&peer.peer(), generation), reach).await
+            else {
                 continue;
             };
             let Some(last) = meta.last_log_id.filter(|last| last.index >= reach) else { continue };
@@ -196,6 +195,7 @@ impl Mender<'_> {
             return false;
         };
         let call = EntriesCall { from: *from, to: last + 1 };
+        let peer = (peer, self.link.generation.number());
         let Some(reply) = ask::<EntriesReply>(self.link, peer, READ_ENTRIES, encode(&call)).await
         else {
             return false;
@@ -229,9 +229,7 @@ impl Mender<'_> {
 pub(super) async fn learn_term(log: &LogStore, snapshot: Option<LogId>) -> io::Result<()> {
     let voted = log.durable().0.map_or(0, |vote| vote.leader_id().term());
     match snapshot.map(|last| *last.leader_id).filter(|term| *term > voted) {
-        Some(term) => {
-            log.clone().save_vote(&Vote::from_leader_id(LeaderId::new(term, NOBODY), false)).await
-        }
+        Some(term) => log.clone().save_vote(&vote_for_nobody(term)).await,
         None => Ok(()),
     }
 }
@@ -244,10 +242,10 @@ pub(crate) async fn perform(io: &dyn LogIo, write: Write) -> io::Result<()> {
     durable.await.map_err(|_| io::Error::other("the log cannot be written"))
 }
 
-/// Fetches the snapshot of another member, which must include the entry `reach`.
+/// Fetches the snapshot of a member of a generation, which must include the entry `reach`.
 pub(super) async fn ask_snapshot(
     link: &Link,
-    peer: &PeerAddress,
+    peer: (&PeerAddress, u64),
     reach: u64,
 ) -> Option<(SnapshotMeta, Bytes)> {
     let mut file = BytesMut::new();
@@ -274,14 +272,15 @@ pub(super) async fn ask_snapshot(
     }
 }
 
-/// Asks another member for a part of its log or snapshot.
-async fn ask<M: prost::Message + Default>(
+/// Asks a member of a generation, such as for a part of its log or snapshot.
+pub(super) async fn ask<M: prost::Message + Default>(
     link: &Link,
-    peer: &PeerAddress,
+    (peer, generation): (&PeerAddress, u64),
     kind: MessageKind,
     body: Vec<u8>,
 ) -> Option<M> {
-    let answer = link.ask(peer, kind, body.into(), PATIENCE).await;
+    let answer =
+        link.ask_in((&link.places.of(peer), generation), kind, body.into(), PATIENCE).await;
     let unable =
         |error: &_| tracing::info!(agent = %peer.id, %error, "an agent gives nothing of its log");
     decode("answer", &answer.inspect_err(unable).ok()?).ok()

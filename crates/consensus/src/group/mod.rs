@@ -10,6 +10,7 @@
 
 mod batches;
 mod clock;
+mod follow;
 mod former;
 mod membership;
 mod mend;

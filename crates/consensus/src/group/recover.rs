@@ -1,14 +1,17 @@
-//! Recovers a group that has lost its majority for good: one survivor goes on as the whole group.
+//! Recovers a group that has lost its majority for good: one survivor goes on as its only voter.
 //!
 //! ```text
 //! ask the others ─▶ no quorum, nobody has more ─▶ the order is stored ─▶ the group starts again
 //!                                                              └▶ `recovery` writes the log
 //! ```
 //!
-//! The members of the new generation look for those that were left behind
-//! ([`former`](super::former)). Such a member then stops for good, because its log may hold entries
-//! that the group never committed.
+//! | another member | is |
+//! |---|---|
+//! | answers with its data directory | kept as a learner, and [follows](super::follow) |
+//! | is silent, does not vote, and its region has a group | kept too: that group may be well, and only cut off |
+//! | any other, such as a silent voter | left out: it is [told so](super::former), and stops for good |
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -21,16 +24,17 @@ use super::Group;
 use crate::codec::decode;
 use crate::codec::rpc::IdentifyReply;
 use crate::error::RecoverError;
-use crate::generation::Life;
 use crate::identity::is_retired;
 use crate::log_store::LogStore;
 use crate::network::IDENTIFY;
 use crate::recovery::Recovery;
-use crate::state_machine::StateMachine;
 use crate::types::NodeRecord;
 
 /// The time limit for the answer of another member.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// First logic version whose programs follow a recovery that has kept them.
+pub(super) const KEEPS_MEMBERS: u32 = 15;
 
 /// The end of a log. Logs compare as in an election: first by term, then by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -57,7 +61,7 @@ pub struct RecoveryOrder {
 /// The answer of another member to the request to identify.
 struct Answer {
     id: AgentId,
-    name: String,
+    node: NodeRecord,
     voter: bool,
     said: Result<IdentifyReply, WireError>,
 }
@@ -71,17 +75,14 @@ impl Group {
         last.map_or_else(LogEnd::default, |id| LogEnd { term: *id.leader_id, index: id.index })
     }
 
-    /// Orders that this agent goes on as the whole group, and returns the new generation.
+    /// Orders that this agent goes on as the only voter, and returns the new generation.
     ///
     /// The order takes effect when the group is started again on the directory
     /// ([`Group::renewal`]).
     pub async fn recover_alone(&self, order: RecoveryOrder) -> Result<u64, RecoverError> {
         let (survivor, members) = self.members_to_recover()?;
-        let mut left_out: Vec<AgentId> = Vec::new();
-        let asks = members.iter().filter(|(id, ..)| *id != survivor).map(|(id, node, voter)| {
-            left_out.push(*id);
-            self.ask_of(*id, node, *voter)
-        });
+        let others = members.iter().filter(|(id, ..)| *id != survivor);
+        let asks = others.map(|(id, node, voter)| self.ask_of(*id, node, *voter));
         let answers = futures_util::future::join_all(asks.collect::<Vec<_>>()).await;
         let votes = members.iter().any(|(id, _, voter)| *id == survivor && *voter);
         let voters = members.iter().filter(|(.., voter)| *voter).count();
@@ -102,11 +103,15 @@ impl Group {
         let at = self.0.link.clocks.agreed(group_time);
         let former = self.generation().max(superseded_by.unwrap_or(0));
         let Generation(generation) = Generation::after(former, at, survivor);
+        let (kept, left_out): (Vec<_>, Vec<_>) =
+            answers.into_iter().partition(|one| self.keeps(one));
+        let left_out = left_out.iter().map(|one| one.id).collect();
+        let learners: BTreeMap<_, _> = kept.into_iter().map(|one| (one.id.0, one.node)).collect();
         let command = Command::RecoverGroup { generation, survivor, left_out, reason };
         let entry = Entry { at, request_id, actor, command };
-        let recovery = Recovery::new(survivor, node, entry);
+        let recovery = Recovery::new(survivor, node, learners, entry);
         self.0.link.generation.order(recovery).map_err(RecoverError::Storage)?;
-        tracing::warn!(generation, "this agent goes on as the whole group, as was ordered");
+        tracing::warn!(generation, "this agent goes on as the only voter, as was ordered");
         self.0.renewal.cancel();
         Ok(generation)
     }
@@ -172,13 +177,23 @@ impl Group {
         Ok((me, members))
     }
 
+    /// Whether another member stays in the recovered group.
+    fn keeps(&self, Answer { node, voter, said, .. }: &Answer) -> bool {
+        let view = self.view().borrow().clone();
+        let stays = match said {
+            Ok(reply) => !reply.stopped() && [0, reply.directory()].contains(&node.directory),
+            Err(_) => !voter && view.region_groups.keys().any(|one| one.as_str() == node.region),
+        };
+        stays && view.answers.logic_version >= KEEPS_MEMBERS
+    }
+
     async fn ask_of(&self, id: AgentId, node: &NodeRecord, voter: bool) -> Answer {
         let peer = holdfast_wire::peer::PeerAddress { id, address: node.address.clone() };
         let said = self.0.link.ask(&peer, IDENTIFY, Bytes::new(), ASK_TIMEOUT).await;
         let said = said.and_then(|bytes| {
             decode("identity", &bytes).map_err(|error| WireError::Broken(error.to_string()))
         });
-        Answer { id, name: node.name.clone(), voter, said }
+        Answer { id, node: node.clone(), voter, said }
     }
 }
 
@@ -190,17 +205,17 @@ fn check_quorum(answers: &[Answer], own: usize, voters: usize) -> Result<(), Rec
     if (present.len() + own) * 2 <= voters {
         return Ok(());
     }
-    Err(RecoverError::Quorum(present.iter().map(|answer| answer.name.clone()).collect()))
+    Err(RecoverError::Quorum(present.iter().map(|answer| answer.node.name.clone()).collect()))
 }
 
 /// Checks that no other survivor has recovered the group already.
 fn check_generation(answers: &[Answer], own: u64) -> Result<(), RecoverError> {
-    for Answer { id, name, said, .. } in answers {
+    for Answer { id, node, said, .. } in answers {
         if let Err(WireError::Refused(refusal)) = said
             && let RefusalReason::OldGeneration { present } = refusal.reason
             && present > own
         {
-            let (id, name, generation) = (*id, name.clone(), present);
+            let (id, name, generation) = (*id, node.name.clone(), present);
             return Err(RecoverError::Recovered { id, name, generation });
         }
     }
@@ -209,37 +224,14 @@ fn check_generation(answers: &[Answer], own: u64) -> Result<(), RecoverError> {
 
 /// Checks that no other survivor has, or may have, more entries.
 fn check_logs(answers: &[Answer], own: LogEnd) -> Result<(), RecoverError> {
-    for Answer { name, said, .. } in answers {
+    for Answer { node, said, .. } in answers {
         let Ok(reply) = said else { continue };
         match reply.log_end() {
             Some(theirs) if theirs <= own => {}
-            theirs => return Err(RecoverError::More { name: name.clone(), theirs, own }),
+            theirs => return Err(RecoverError::More { name: node.name.clone(), theirs, own }),
         }
     }
     Ok(())
-}
-
-/// Stops the group on this agent once another generation has replaced it.
-pub(super) async fn leave_when_superseded(
-    generation: std::sync::Arc<Life>,
-    machine: StateMachine,
-    stop: CancellationToken,
-) {
-    let mut superseded_by = generation.superseded_by();
-    let superseded = superseded_by.wait_for(Option::is_some);
-    let by = tokio::select! {
-        biased;
-        () = stop.cancelled() => return,
-        by = superseded => by.ok().and_then(|by| *by),
-    };
-    if let Some(by) = by {
-        machine.halt(format!(
-            "the group was recovered by force without this agent: it is of generation {}, this agent of {}; stop this agent, \
-             move its data directory aside, and let it join under a new number: holdfast cluster add",
-            Generation(by),
-            Generation(generation.number())
-        ));
-    }
 }
 
 #[cfg(test)]

@@ -110,9 +110,12 @@ impl Relay {
             std::future::pending::<()>().await;
         };
         let mut status = self.status.clone();
+        let generation = status.borrow().generation;
         let heard = async {
             let changed = |status: &GroupStatus| {
-                !is_deaf(status) || stopped != (status.role == RaftRole::Stopped)
+                !is_deaf(status)
+                    || generation != status.generation
+                    || stopped != (status.role == RaftRole::Stopped)
             };
             if status.wait_for(changed).await.is_err() {
                 // The group ends, and this with it.
@@ -197,6 +200,7 @@ impl Relay {
 
     /// Fetches the snapshot of a peer whose log begins after `next`.
     async fn snapshot_of(&self, peer: &PeerAddress, next: u64) -> Option<Copy> {
+        let peer = (peer, self.link.generation.number());
         let (meta, body) = ask_snapshot(&self.link, peer, next).await?;
         let snapshot = holdfast_wire::snapshot::decode(&body).ok()?;
         if snapshot.logic_version > State::LOGIC_VERSION {

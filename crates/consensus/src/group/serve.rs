@@ -35,7 +35,7 @@ use crate::codec::rpc::{
     ProposeCall, ProposeReply, ProposeResult, SnapshotCall,
 };
 use crate::codec::{self, CodecError, decode, encode};
-use crate::network::{FAREWELL, IDENTIFY, READ_ENTRIES, READ_SNAPSHOT};
+use crate::network::{FAREWELL, IDENTIFY, READ_ENTRIES, READ_SNAPSHOT, SUPERSEDED};
 use crate::types::RaftSnapshot;
 
 /// The size limit of a received snapshot.
@@ -54,6 +54,10 @@ impl Heard {
 
     pub(crate) fn now(&self) {
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(crate) fn forget(&self) {
+        *self.last.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
     pub(crate) fn lately(&self) -> bool {
@@ -290,6 +294,8 @@ impl Group {
 
     async fn identify(&self, message: &Message) -> Bytes {
         let twin = self.meet(message).await;
+        let has_entered =
+            self.raft().is_ok() && self.view().borrow().answers.generation == self.generation();
         let yours = self.raft().ok().and_then(|raft| {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -301,6 +307,7 @@ impl Group {
         let mut reply = reply.running(self.0.boot, twin);
         reply.former = self.0.machine.is_former(message.from);
         reply.applied = Some(self.0.machine.progress().borrow().applied);
+        reply.has_entered = has_entered;
         reply.declines_vote = !self.0.config.may_vote;
         reply.clock_ms = Some(self.0.link.clocks.own().0);
         encode(&reply.standing(self.log_end(), self.has_stopped_for_good())).into()
@@ -331,6 +338,9 @@ impl Group {
     /// Returns Raft. Errors: this member does not take part yet.
     fn ready(&self, _message: &Message) -> Result<&Raft, PeerRefusal> {
         let raft = self.raft().map_err(internal)?;
+        if self.0.link.generation.is_superseded() {
+            return Err(PeerRefusal::new(RefusalReason::Busy, SUPERSEDED));
+        }
         let held = self.0.hold_until.is_some_and(|until| Instant::now() < until);
         if held || !self.0.link.promises.is_vouched() {
             let text = "it has just restarted and takes part in a moment";

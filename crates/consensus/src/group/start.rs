@@ -21,11 +21,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::batches::Batches;
 use super::clock::Stamper;
+use super::follow::Following;
 use super::former::{TOLD_FOR, Teller};
 use super::mend::{Mender, learn_term, perform};
 use super::notes::Notes;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
-use super::recover::leave_when_superseded;
 use super::relay::{CopiedState, Relay};
 use super::restore::Restoring;
 use super::status::{GroupStatus, Reporter};
@@ -334,7 +334,7 @@ impl Parts {
             begin_duties((&link, &config), proposer, fresh, &stop);
         }
         let copied = begin_beside_raft((&link, &machine, &config), &status, &relayed, &stop);
-        let renewal = heed_generations((&link, &machine, &config), log.is_some(), &stop);
+        let renewal = heed_generations((&link, &machine, &config), log.as_ref(), &stop);
         let steady = steady::begin(machine.view(), stop.clone());
         permit_journal(log.clone(), machine.view(), stop.clone());
         let is_open = !(fresh && config.opens_when_told);
@@ -365,17 +365,25 @@ impl Parts {
     }
 }
 
-/// Stops the group when a later generation goes on without it, or follows a restore that is staged here.
+/// Follows a later generation or a restore that is staged here, and stops where the group goes on without this member.
 ///
 /// Returns the token that is cancelled when the group has to be started again.
 fn heed_generations(
     (link, machine, config): (&Arc<Link>, &StateMachine, &GroupConfig),
-    has_log: bool,
+    log: Option<&LogStore>,
     stop: &CancellationToken,
 ) -> CancellationToken {
     let (link, machine, renewal) = (link.clone(), machine.clone(), CancellationToken::new());
-    drop(Rt::spawn(leave_when_superseded(link.generation.clone(), machine.clone(), stop.clone())));
-    if has_log {
+    let following = Following {
+        link: link.clone(),
+        machine: machine.clone(),
+        log: log.cloned(),
+        peers: config.peers.iter().map(Member::peer).collect(),
+        storage: config.storage.clone(),
+        renewal: renewal.clone(),
+    };
+    drop(Rt::spawn(following.run(stop.clone())));
+    if log.is_some() {
         let storage = config.storage.clone();
         let restoring = Restoring { link, machine, storage, renewal: renewal.clone() };
         drop(Rt::spawn(restoring.follow(stop.clone())));

@@ -57,6 +57,10 @@ pub(crate) const READ_SNAPSHOT: MessageKind = MessageKind(34);
 /// Tells a former member that it is none any more.
 pub(crate) const FAREWELL: MessageKind = MessageKind(35);
 
+/// Why no message of Raft passes a member that has heard of a later generation.
+pub(crate) const SUPERSEDED: &str =
+    "the group was recovered by force, and this agent does not follow it yet";
+
 /// The slowest line on which replication still gets on: what carries entries gets this much more time.
 const SLOWEST_BYTES_PER_SECOND: u64 = 256 * 1024;
 
@@ -127,7 +131,19 @@ impl Link {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
-        let call = self.wire.call(to, self.message(to.id, kind, body), timeout);
+        self.ask_in((to, self.generation.number()), kind, body, timeout).await
+    }
+
+    /// Asks `to` at this very address, in this generation.
+    pub(crate) async fn ask_in(
+        &self,
+        (to, generation): (&PeerAddress, u64),
+        kind: MessageKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Bytes, WireError> {
+        let message = Message { generation, ..self.message(to.id, kind, body) };
+        let call = self.wire.call(to, message, timeout);
         let answer = tokio::time::timeout(timeout, call).await;
         let answer = answer.unwrap_or(Err(WireError::Timeout(timeout)));
         answer.inspect_err(|error| self.heed(error))
@@ -194,6 +210,9 @@ impl Peer {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Answer, RPCError<Types>> {
+        if self.link.generation.is_superseded() {
+            return Err(held_back(SUPERSEDED));
+        }
         let body = self.link.call(self.directory, body);
         let sent = Instant::now();
         let answer = self.link.ask(&self.address, kind, body, timeout).await;
