@@ -77,6 +77,20 @@ groups:
         annotations:
           summary: "{{ $value }} zones cannot be copied from their primaries"
           runbook: docs/runbooks/zone-not-copied.md
+      - alert: HoldfastZoneFrozen
+        expr: ceil(quantile by (job, group) (0.5, holdfast_zones_frozen)) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} zones may not fail over, because their move to another group does not end"
+          runbook: docs/runbooks/zone-frozen.md
+      - alert: HoldfastRegionAnswersOld
+        expr: holdfast_dns_region_view_age_seconds > 30
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has had no news of region {{ $labels.owner }} for {{ $value | humanizeDuration }}"
+          runbook: docs/runbooks/region-answers-old.md
       - alert: HoldfastReplicasDiffer
         expr: max_over_time(holdfast_state_divergent_peers[10m]) > 0 or max_over_time(holdfast_audit_divergent_peers[10m]) > 0
         labels: { severity: warning }

@@ -18,6 +18,10 @@ tests:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="a1"}', values: "1814400x80" }
       - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "0.5x80" }
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x20 0x20 1x20 0x20" }
+      - { series: 'holdfast_zones_frozen{job="holdfast", instance="a1"}', values: "0x72 1x7" }
+      - { series: 'holdfast_zones_frozen{job="holdfast", instance="a2"}', values: "0x72 1x7" }
+      - { series: 'holdfast_zones_frozen{job="holdfast", instance="a3"}', values: "1x80" }
+      - { series: 'holdfast_dns_region_view_age_seconds{job="holdfast", instance="a1", owner="eu"}', values: "10x80" }
       - { series: 'holdfast_state_divergent_peers{job="holdfast", instance="a1"}', values: "0x80" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "0x80" }
       - { series: 'holdfast_probe_results_total{job="holdfast", instance="a1", result="pass"}', values: "0+99x80" }
@@ -63,6 +67,8 @@ tests:
       - { series: 'holdfast_certificate_expiry_timestamp_seconds{job="holdfast", instance="a1"}', values: "604800x80" }
       - { series: 'holdfast_clock_offset_seconds{job="holdfast", instance="a1", group="1"}', values: "-5x80" }
       - { series: 'holdfast_zone_copies_failing{job="holdfast", instance="a1"}', values: "1x80" }
+      - { series: 'holdfast_zones_frozen{job="holdfast", instance="a1", group="2"}', values: "1x80" }
+      - { series: 'holdfast_dns_region_view_age_seconds{job="holdfast", instance="a1", owner="eu"}', values: "0+15x80" }
       - { series: 'holdfast_audit_divergent_peers{job="holdfast", instance="a1"}', values: "0x70 1 0x9" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_offline_orders{job="holdfast", instance="a1"}', values: "1x80" }
@@ -85,6 +91,8 @@ tests:
           - { labels: '{alertname="HoldfastClockOff"}', value: 1 }
           - { labels: '{alertname="HoldfastCertificateEnds"}', value: 1 }
           - { labels: '{alertname="HoldfastZoneNotCopied"}', value: 1 }
+          - { labels: '{alertname="HoldfastZoneFrozen"}', value: 1 }
+          - { labels: '{alertname="HoldfastRegionAnswersOld"}', value: 1 }
           - { labels: '{alertname="HoldfastReplicasDiffer"}', value: 1 }
           - { labels: '{alertname="HoldfastObserverInTrouble"}', value: 1 }
           - { labels: '{alertname="HoldfastQueriesLost"}', value: 1 }

@@ -32,13 +32,7 @@ pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
     let Some(global) = agent.global() else { return };
     let actor = Actor::new(ActorKind::Agent, config.node.name.as_str());
     let courier = Courier { global: global.group.clone(), region: agent.group.clone(), actor };
-    let token = agent.tasks.cancel_token();
-    agent.tasks.supervise("courier", move || {
-        let (courier, token) = (courier.clone(), token.clone());
-        async move {
-            token.run_until_cancelled(courier.run()).await;
-        }
-    });
+    agent.tasks.run("courier", courier, Courier::run);
 }
 
 #[derive(Debug, Clone)]
@@ -49,7 +43,7 @@ struct Courier {
 }
 
 impl Courier {
-    async fn run(&self) {
+    async fn run(self) {
         let mut pause = LOOK_EVERY;
         loop {
             sleep(pause).await;

@@ -274,6 +274,7 @@ impl AgentFacts {
         let fails = |copy: &CopyStatus| Problem::of(copy.stale.as_deref()).failure.is_some();
         let failing = view.copies.values().filter(|copy| fails(copy)).count();
         metrics::gauge!("holdfast_zone_copies_failing").set(failing as f64);
+        metrics::gauge!("holdfast_zones_frozen").set(view.ownership.releases.len() as f64);
         let count = |which: fn(&ServiceStatus) -> bool| {
             view.services.values().filter(|status| which(status)).count() as f64
         };

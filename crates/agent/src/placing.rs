@@ -28,29 +28,15 @@ pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
     let members = config.cluster.members.iter();
     let learners: Vec<Member> = members.filter(|one| !one.votes).map(member_of).collect();
     if group.id() == GroupId::GLOBAL && !learners.is_empty() {
-        run(tasks, "learners", (group.clone(), learners), add_learners);
+        tasks.run("learners", (group.clone(), learners), add_learners);
     }
     if let Some(why) =
         misplaced(&config.cluster).filter(|_| group.view().borrow().voters.is_empty())
     {
         tracing::warn!(why, "the first members are placed badly");
     }
-    run(tasks, "roles", (group.clone(), config.node.clone()), declare_roles);
-    run(tasks, "timers", group.clone(), |group: Group| async move { group.keep_pace().await });
-}
-
-fn run<T, F>(tasks: &Tasks, name: &'static str, with: T, work: fn(T) -> F)
-where
-    T: Clone + Send + Sync + 'static,
-    F: Future<Output = ()> + Send + 'static,
-{
-    let cancel = tasks.cancel_token();
-    tasks.supervise(name, move || {
-        let (work, cancel) = (work(with.clone()), cancel.clone());
-        async move {
-            cancel.run_until_cancelled(work).await;
-        }
-    });
+    tasks.run("roles", (group.clone(), config.node.clone()), declare_roles);
+    tasks.run("timers", group.clone(), |group: Group| async move { group.keep_pace().await });
 }
 
 /// Keeps this agent's roles in the state, also after a restore has forgotten them.

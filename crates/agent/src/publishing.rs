@@ -15,6 +15,7 @@
 //! would answer from its last view until it is told again.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use holdfast_consensus::Group;
 use holdfast_core::{AgentId, View};
 use holdfast_dns::{Publisher, beside_other_tasks};
+use tokio::fs;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -53,6 +55,8 @@ pub(crate) fn begin(
 const WITHHOLD_PAUSE: Duration = Duration::from_millis(500);
 /// Members that live tell it within this time.
 const TELL_WITHIN: Duration = Duration::from_secs(5);
+/// How long the refusal of questions waits for its file.
+const MARK_WITHIN: Duration = Duration::from_secs(2);
 
 /// Publishes the views from the first one on in which this agent is a member.
 async fn follow(
@@ -95,6 +99,15 @@ pub(crate) fn removed_file(data_dir: &Path) -> PathBuf {
     data_dir.join("removed")
 }
 
+/// Makes that file, or removes it. A new one outlasts a power cut.
+async fn mark(file: &Path, is_removed: bool) -> io::Result<()> {
+    if !is_removed {
+        return fs::remove_file(file).await;
+    }
+    fs::write(file, "").await?;
+    fs::File::open(file.with_file_name(".")).await?.sync_all().await
+}
+
 /// Refuses DNS questions as long as members of the group say that it goes on without this agent: they know better.
 async fn withhold(group: Group, publisher: Publisher, file: PathBuf, cancel: CancellationToken) {
     // A group that is begun anew has to be told again.
@@ -103,17 +116,15 @@ async fn withhold(group: Group, publisher: Publisher, file: PathBuf, cancel: Can
     let mut kept = was_told;
     loop {
         let is_told = group.is_dismissed() || was_told && begun.elapsed() < TELL_WITHIN;
-        publisher.withhold(is_told);
         if is_told != kept {
             kept = is_told;
-            let written = match is_told {
-                true => tokio::fs::write(&file, "").await,
-                false => tokio::fs::remove_file(&file).await,
-            };
-            if let Err(error) = written {
+            // The file comes first, so no restart answers what was refused before. A disk that hangs is not awaited.
+            let marked = tokio::time::timeout(MARK_WITHIN, mark(&file, is_told)).await;
+            if let Err(error) = marked.unwrap_or_else(|late| Err(late.into())) {
                 tracing::warn!(%error, "a restart may answer otherwise until other members are heard");
             }
         }
+        publisher.withhold(is_told);
         tokio::select! {
             biased;
             () = cancel.cancelled() => return,

@@ -95,16 +95,10 @@ impl Survey<'_> {
 
 /// Begins the task `residence`.
 pub(crate) fn begin(tasks: &Tasks, replicas: Arc<Replicas>, probing: Arc<Probing>) {
-    let cancel = tasks.cancel_token();
-    tasks.supervise("residence", move || {
-        let (replicas, probing, cancel) = (replicas.clone(), probing.clone(), cancel.clone());
-        async move {
-            cancel.run_until_cancelled(keep_looking(&replicas, &probing)).await;
-        }
-    });
+    tasks.run("residence", (replicas, probing), keep_looking);
 }
 
-async fn keep_looking(replicas: &Replicas, probing: &Probing) {
+async fn keep_looking((replicas, probing): (Arc<Replicas>, Arc<Probing>)) {
     let (group, mut committed) = (&replicas.group, 0);
     let (mut since, mut left): (Option<Instant>, Option<(Instant, Duration)>) = (None, None);
     loop {
@@ -113,7 +107,7 @@ async fn keep_looking(replicas: &Replicas, probing: &Probing) {
         let status = group.status().borrow().clone();
         // Under load nobody has the very last entry, so an heir needs those of the look before.
         let goal = Some(std::mem::replace(&mut committed, status.committed));
-        let Some((place, heirs)) = survey(replicas, &status) else {
+        let Some((place, heirs)) = survey(&replicas, &status) else {
             since = None;
             continue;
         };

@@ -69,6 +69,21 @@ impl Tasks {
         inner.set.spawn(GroupScope::current().around(async move { tasks.keep(name, make).await }));
     }
 
+    /// Supervises work that does not watch the token itself: it is dropped at the shutdown.
+    pub(crate) fn run<T, F>(&self, name: &'static str, with: T, work: fn(T) -> F)
+    where
+        T: Clone + Send + Sync + 'static,
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let cancel = self.cancel_token();
+        self.supervise(name, move || {
+            let (work, cancel) = (work(with.clone()), cancel.clone());
+            async move {
+                cancel.run_until_cancelled(work).await;
+            }
+        });
+    }
+
     /// Waits for every task to end. The caller cancels first.
     pub async fn ended(&self) {
         let mut set = std::mem::take(&mut self.lock().set);

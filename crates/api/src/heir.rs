@@ -17,7 +17,7 @@ use crate::agreement::{Consensus, freshen};
 use crate::refusal::Refusal;
 
 /// A region group under the global one.
-pub(crate) struct Heir {
+pub struct Heir {
     pub(crate) global: Arc<dyn Consensus>,
     region: Arc<dyn Consensus>,
     /// This agent, in whose name the region inherits.
@@ -26,12 +26,15 @@ pub(crate) struct Heir {
     proposing: Mutex<()>,
 }
 
+impl std::fmt::Debug for Heir {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Heir").field("agent", &self.agent).finish_non_exhaustive()
+    }
+}
+
 impl Heir {
-    pub(crate) fn new(
-        global: Arc<dyn Consensus>,
-        region: Arc<dyn Consensus>,
-        agent: String,
-    ) -> Self {
+    /// The region of the agent with this name.
+    pub fn new(global: Arc<dyn Consensus>, region: Arc<dyn Consensus>, agent: String) -> Self {
         let agent = Actor::new(ActorKind::Agent, agent);
         Self { global, region, agent, proposing: Mutex::new(()) }
     }
@@ -61,18 +64,23 @@ impl Heir {
         ))
     }
 
-    async fn inherit(&self, within: Duration) -> Result<(), String> {
+    /// Proposes what the region lacks. Errors: why it has not inherited that.
+    pub async fn inherit(&self, within: Duration) -> Result<(), String> {
         let _alone = self.proposing.lock().await;
         let Some(heritage) = self.due() else { return Ok(()) };
         let command = Command::Inherit(Box::new(heritage));
         let proposal = Proposal { request_id: None, actor: self.agent.clone(), command };
         let outcome = self.region.propose(proposal, within).await.map_err(|error| error.message)?;
-        outcome.result.map_err(|rejection| rejection.to_string())?;
+        outcome.result.map_err(|refusal| {
+            tracing::warn!(%refusal, "the region group refuses its heritage");
+            refusal.to_string()
+        })?;
         // Previews and dry runs read this agent's own replica.
         self.region.read_index(within).await.map(drop).map_err(|error| error.message)
     }
 
-    fn due(&self) -> Option<Heritage> {
+    /// What the region lacks, as far as this agent knows.
+    pub fn due(&self) -> Option<Heritage> {
         let global = Arc::clone(&self.global.view().borrow());
         let region = Arc::clone(&self.region.view().borrow());
         Heritage::due(&global, &region)

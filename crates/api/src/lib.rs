@@ -47,6 +47,7 @@ pub use caller::ACTOR_METADATA;
 pub use calls::{CallerToken, CallsConfig, CallsDeps, serve_calls};
 pub use context::{Deps, INDEX_METADATA};
 pub use guests::Guests;
+pub use heir::Heir;
 pub use holdfast_wire::door::ConnectionLimits;
 pub use node::{HeartbeatSink, HoldsBack, Newcomer, NodeFacts, Undelivered, Upgrade, VersionGate};
 pub use refusal::DOMAIN;

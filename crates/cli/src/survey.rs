@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::{Generation, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
@@ -14,7 +15,7 @@ use crate::failure::Failure;
 /// A voter that the leader heard this recently counts as there; several heartbeats.
 pub(crate) const HEARD_WITHIN_MS: u64 = 3_000;
 /// How long one member may take to tell how it stands.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 
 /// A member and what it said.
 #[derive(Debug)]
@@ -41,11 +42,15 @@ pub(crate) struct Survey {
 impl Member {
     /// Why the group has stopped on it, where it has.
     pub(crate) fn stopped(&self) -> Option<&str> {
-        let node = self.answer.as_ref().ok()?.node.as_ref()?;
-        let quorum = node.readiness.iter().find(|part| part.name == "quorum");
-        let why = quorum.map_or("", |part| part.detail.as_str());
-        (node.role() == pb::Role::Stopped).then_some(why)
+        stopped(self.answer.as_ref().ok()?.node.as_ref()?)
     }
+}
+
+/// Why the group has stopped on an agent, where it has.
+pub(crate) fn stopped(node: &pb::Node) -> Option<&str> {
+    let quorum = node.readiness.iter().find(|part| part.name == "quorum");
+    let why = quorum.map_or("see its log", |part| part.detail.as_str());
+    (node.role() == pb::Role::Stopped).then_some(why)
 }
 
 /// What there is to know of an agent that the group goes on without, and the next step; `None` for all others.
@@ -237,6 +242,14 @@ pub(crate) async fn knowing(client: &Client, version: u32) -> Result<Client, Fai
 /// Asks every member. Errors: none of those that the options name answered.
 pub(crate) async fn survey(client: &Client, with_state_hash: bool) -> Result<Survey, Failure> {
     let mut cluster = leader_view(client).await?;
+    if let Some(region) = client.connection().group.as_ref().filter(|_| cluster.members.is_empty())
+        && let Ok(global) = cluster_of(&client.in_group(GLOBAL_NAME), false).await
+    {
+        // The request may have been passed on to an agent that has lost the region's data.
+        let there = global.value.members.into_iter().filter(|member| member.region == *region);
+        let there: Vec<String> = there.map(|member| member.api_address).collect();
+        cluster = led(client, later(cluster, views(client, &there).await)).await;
+    }
     if !cluster.quorum && !cluster.dismissed {
         // The addressed agents may be cut off, while the members that they know go on.
         let known = cluster.members.iter().take(MAX_MEMBERS);

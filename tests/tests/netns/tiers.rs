@@ -1,11 +1,12 @@
 //! Agents that run their region's group beside the global one.
 
 use anyhow::{Result, ensure};
+use hickory_proto::op::ResponseCode;
 use holdfast_tests::cluster::{CLUSTER, LIMIT};
 use holdfast_tests::manifest::{BRISK, Service, WEB};
 use holdfast_tests::scenario::{EU, NAME, US};
 use holdfast_tests::site::HTTP;
-use holdfast_tests::{Scene, poll, regions};
+use holdfast_tests::{Scene, load, poll, regions};
 
 /// The name of the region's service.
 const CART: &str = "cart.eu.test";
@@ -86,5 +87,67 @@ fn a_regions_group_is_recovered_from_one_agent_and_ends_with_its_data_set_aside_
             })?;
         }
         scene.cluster.await_answer(&scene.cluster.running(), CART, &scene.answer_us())
+    })
+}
+
+/// Brings lost voters back, which would be a majority of the group that there was, until they refuse questions.
+fn stay_out(scene: &mut Scene, lost: &[usize]) -> Result<()> {
+    lost.iter().try_for_each(|place| scene.cluster.start_node(*place))?;
+    for &place in lost {
+        poll::until_equal("a lost voter's refusal", LIMIT, &ResponseCode::ServFail, || {
+            Ok(scene.cluster.ask(place, CART)?.code)
+        })?;
+    }
+    lost.iter().try_for_each(|place| scene.cluster.lose(*place))
+}
+
+#[test]
+fn a_region_decides_and_answers_while_the_global_group_is_recovered_by_force() -> Result<()> {
+    regions::scenario(&[("us", 1, 1), ("ap", 1, 1), ("sa", 1, 1), ("eu", 1, 0)], |scene| {
+        give_cart(scene)?;
+        // No learner has more than the leader.
+        let survivor = scene.cluster.leader()?;
+        let (living, lost) = ([survivor, 3], [(survivor + 1) % 3, (survivor + 2) % 3]);
+        lost.iter().try_for_each(|place| scene.cluster.kill9(*place))?;
+        await_ready_alone(scene, 3)?;
+
+        let (client, server) = (scene.cluster.client.clone(), scene.addresses_of(&[3])[0]);
+        load::asking(&client, ((server, 53).into(), CART), scene.eu.address(), || {
+            let recover = ["cluster", "recover", "--force-new-cluster", "--confirm", CLUSTER];
+            let said = poll::until("the recovery", LIMIT, || {
+                scene.cluster.cli_at(survivor, &recover)?.ok()
+            })?;
+            ensure!(said.contains("members without a vote: a4\n"), "{said}");
+            scene.cluster.await_ready_of(3)?;
+            stay_out(scene, &lost)
+        })?;
+        let log = std::fs::read_to_string(scene.cluster.nodes()[3].log())?;
+        ensure!(log.matches("the region's group runs").count() == 1, "it was started again");
+
+        scene.cluster.cli_at(3, &["cluster", "promote", "a4", "--yes"])?.ok()?;
+        scene.eu.kill()?;
+        scene.cluster.await_answer(&living, CART, &scene.answer_us())
+    })
+}
+
+#[test]
+fn an_agent_gives_up_global_changes_that_a_recovery_lost_and_keeps_its_region_long() -> Result<()> {
+    regions::scenario(&[("us", 1, 1), ("ap", 1, 1), ("sa", 1, 1), ("eu", 1, 0)], |scene| {
+        give_cart(scene)?;
+        scene.cluster.kill9(2)?;
+        poll::until("a change without a3", LIMIT, || scene.declare_shop())?;
+        scene.cluster.await_answer(&[3], NAME, &scene.answer_eu())?;
+        [0, 1, 3].into_iter().try_for_each(|place| scene.cluster.kill9(place))?;
+
+        scene.cluster.start_node(2)?;
+        let recover = ["cluster", "recover", "--force-new-cluster", "--confirm", CLUSTER];
+        poll::until("the recovery", LIMIT, || scene.cluster.cli_at(2, &recover)?.ok())?;
+        scene.cluster.start_node(3)?;
+        poll::until_equal("the end of the lost service", LIMIT, &ResponseCode::NXDomain, || {
+            Ok(scene.cluster.ask(3, NAME)?.code)
+        })?;
+        stay_out(scene, &[0, 1])?;
+        scene.eu.kill()?;
+        scene.cluster.await_answer(&[2, 3], CART, &scene.answer_us())
     })
 }

@@ -50,7 +50,7 @@ pub use key_command::KeyCommand;
 pub use roles::misplaced;
 pub use series::SeriesLimits;
 pub use shared::SharedConfig;
-pub use variables::ConfigVariable;
+pub use variables::{ConfigVariable, key_and_value};
 
 /// A checked configuration.
 #[derive(Debug, Clone, PartialEq)]

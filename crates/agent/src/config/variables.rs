@@ -11,20 +11,26 @@ pub struct ConfigVariable {
     value: String,
 }
 
+/// Splits the value of a `--set`, for configurations and manifests. Errors: what is wrong with it.
+pub fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as ENV=staging")?;
+    match !key.is_empty() && key.chars().all(|one| one.is_ascii_alphanumeric() || one == '_') {
+        true => Ok((key.to_owned(), value.to_owned())),
+        false => Err("a key has letters, digits and _"),
+    }
+}
+
 impl FromStr for ConfigVariable {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as POD=ns1")?;
-        if key.is_empty() || !key.chars().all(|one| one.is_ascii_alphanumeric() || one == '_') {
-            return Err("a key has letters, digits and _");
-        }
+        let (key, value) = key_and_value(text)?;
         if value.contains(|one: char| one.is_control() || "\"'\\$".contains(one)) {
             return Err(
                 "a value has no quote, backslash, $ or line break; write such a one into the file",
             );
         }
-        Ok(Self { key: key.to_owned(), value: value.to_owned() })
+        Ok(Self { key, value })
     }
 }
 

@@ -26,6 +26,7 @@ pub(super) fn describe() {
         ("holdfast_dns_answers_stale", "1 while answers are marked as stale, for lack of a quorum"),
         ("holdfast_services_undecidable", "Services whose failure the group could not decide"),
         ("holdfast_zone_copies_failing", "Copied zones that no primary has renewed for long"),
+        ("holdfast_zones_frozen", "Zones that wait for the end of a move to another group"),
         ("holdfast_certificate_expiry_timestamp_seconds", "End of the agent's certificate"),
         ("holdfast_authority_expiry_timestamp_seconds", "End of a trusted authority"),
         ("holdfast_certificates_revoked", "Revoked certificates that the agent refuses"),

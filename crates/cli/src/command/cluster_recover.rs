@@ -3,27 +3,27 @@
 //! Of two logs the one whose last entry is of the later term has more, and then the longer one; that is how voters compare
 //! them as well. Without `--force-new-cluster` nothing is changed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_core::Generation;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::client::{Client, cluster};
+use crate::client::{Answer, Client, cluster};
 use crate::command::cluster_upgrade::left_behind;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json as told};
+use crate::polling::Polling;
 use crate::reading::is_cut_off;
 use crate::session::{Outcome, Session};
-use crate::survey::{Member, Survey, dismissal, survey};
+use crate::survey::{Member, Survey, cluster_of, dismissal, survey};
 use crate::words;
 
 /// How long the survivor may take to start anew and to lead.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// The pause between two looks at it.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// First logic version in which members that answer outlast a recovery.
+const KEEPS_MEMBERS: u32 = 15;
 
 /// Why nobody goes on alone beside voters that can form a quorum again, and what to do.
 const MOST_RUN: &str = "most voters run and do not hear each other; a recovery by force could leave two clusters that both decide";
@@ -35,7 +35,7 @@ const STOP_OTHERS: &str =
 pub(crate) struct Args {
     /// Number or name of the survivor that continues [default: the one that works and has the newest log].
     member: Option<String>,
-    /// Let the survivor continue as the whole cluster, and shut out all other members for good.
+    /// Let the survivor continue as the only voter, and shut out the lost members for good.
     #[arg(long)]
     force_new_cluster: bool,
     /// Full name of the cluster, which confirms the recovery without a terminal.
@@ -54,7 +54,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let survey = survey(&client, false).await?;
     let chosen = chosen(&survey, args.member.as_deref())?;
-    let page = page(&survey, chosen);
+    let page = page(&survey, chosen).warnings(at_stake(&survey, chosen));
     if !args.force_new_cluster {
         session.out.page(&page)?;
         return Ok(Exit::Success);
@@ -70,19 +70,24 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     let name = &chosen.listed.name;
     let action = format!(
-        "let {name} go on alone as cluster {cluster_name}, and shut all other members out for good"
+        "let {name} go on as the only voter of cluster {cluster_name}, and shut lost members out for good"
     );
     session.confirm_in_full(&action, cluster_name, args.confirm.as_deref())?;
-    let survivor = client.only(&chosen.listed.api_address, client.timeout())?;
-    let generation =
-        order((&args.reason, args.although_another_has_more), &survivor, (name, cluster_name))
-            .await?;
-    let answer = leads(&client, &chosen.listed, generation).await?;
-    let text = format!(
-        "{name} goes on alone as cluster {cluster_name}, generation {}\nnext: let new agents in: holdfast cluster add, then \
-         holdfast cluster promote",
-        Generation(generation)
-    );
+    let terms = (args.reason.as_str(), args.although_another_has_more);
+    let answer = order(&client, (&chosen.listed, cluster_name), terms).await?;
+    let learners = answer.members.iter().filter(|member| !member.voter);
+    let learners: Vec<&str> = learners.map(|member| member.name.as_str()).collect();
+    let next = match learners.is_empty() {
+        true => "next: let new agents in: holdfast cluster add, then holdfast cluster promote"
+            .to_owned(),
+        false => format!(
+            "members without a vote: {}\nnext: give two more a vote: holdfast cluster promote; let new agents in: holdfast cluster add",
+            learners.join(", ")
+        ),
+    };
+    let generation = Generation(answer.generation);
+    let text =
+        format!("{name} goes on alone as cluster {cluster_name}, generation {generation}\n{next}");
     session.out.page(&Page::line(told::of(&answer), text))?;
     Ok(Exit::Success)
 }
@@ -94,63 +99,42 @@ pub(crate) async fn by_force(client: &Client, reason: &str) -> Result<String, Fa
         return Err(Failure::error(MOST_RUN).next(STOP_OTHERS));
     }
     let chosen = &chosen(&survey, None)?.listed;
-    let survivor = client.only(&chosen.api_address, client.timeout())?;
-    let generation =
-        order((reason, false), &survivor, (&chosen.name, &survey.cluster.cluster)).await?;
-    leads(client, chosen, generation).await.map(|_| chosen.name.clone())
+    order(client, (chosen, &survey.cluster.cluster), (reason, false)).await?;
+    Ok(chosen.name.clone())
 }
 
+/// Orders the recovery, and waits until the survivor leads in its new generation.
 async fn order(
+    client: &Client,
+    (survivor, cluster_name): (&pb::Member, &str),
     (reason, lose_more): (&str, bool),
-    survivor: &Client,
-    (name, cluster_name): (&str, &str),
-) -> Result<u64, Failure> {
+) -> Result<pb::GetClusterResponse, Failure> {
+    let (name, ask) = (&survivor.name, || client.only(&survivor.api_address, client.timeout()));
+    let asked = ask()?;
     let message = pb::RecoverClusterRequest {
-        request_id: survivor.request_id(),
+        request_id: asked.request_id(),
         confirm: cluster_name.to_owned(),
         reason: reason.to_owned(),
         lose_more,
     };
-    let answer = survivor.call(format!("let {name} go on alone"), async |channel| {
-        cluster(channel).recover_cluster(survivor.request(message.clone())).await
+    let answer = asked.call(format!("let {name} go on alone"), async |channel| {
+        cluster(channel).recover_cluster(asked.request(message.clone())).await
     });
-    Ok(answer.await?.value.generation)
-}
-
-/// Waits until the survivor leads in this generation.
-async fn leads(
-    client: &Client,
-    survivor: &pb::Member,
-    generation: u64,
-) -> Result<pb::GetClusterResponse, Failure> {
-    let until = tokio::time::Instant::now() + PATIENCE;
-    loop {
-        let look = client.only(&survivor.api_address, client.timeout())?;
-        let answer = look.call("look at the survivor", async |channel| {
-            cluster(channel).get_cluster(look.request(pb::GetClusterRequest::default())).await
-        });
-        let answer = answer.await.map(|answer| answer.value);
-        match answer {
-            Ok(answer)
-                if answer.generation >= generation
-                    && answer.quorum
-                    && answer.leader == survivor.id =>
-            {
-                return Ok(answer);
-            }
-            _ if tokio::time::Instant::now() >= until => {
-                let message = format!(
-                    "{} was told to go on alone, and does not lead after {}",
-                    survivor.name,
-                    words::duration(PATIENCE.as_secs() * 1000)
-                );
-                return Err(
-                    Failure::error(message).next("look at its log, and at holdfast cluster status")
-                );
-            }
-            _ => tokio::time::sleep(LOOK_EVERY).await,
+    let generation = answer.await?.value.generation;
+    let mut polling = Polling::within(PATIENCE);
+    while !polling.is_over() {
+        if let Ok(Answer { value: seen, .. }) = cluster_of(&ask()?, false).await
+            && seen.generation >= generation
+            && seen.quorum
+            && seen.leader == survivor.id
+        {
+            return Ok(seen);
         }
+        polling.pause().await;
     }
+    let waited = words::duration(PATIENCE.as_secs() * 1000);
+    let message = format!("{name} was told to go on alone, and does not lead after {waited}");
+    Err(Failure::error(message).next("look at its log, and at holdfast cluster status"))
 }
 
 /// Where a member's log ends, as logs compare; nothing of one that does not answer.
@@ -231,25 +215,30 @@ fn page(survey: &Survey, chosen: &Member) -> Page {
         "recommended": recommended.then_some(&chosen.listed.name),
         "members": data,
     });
-    let at_stake = if survey.has_quorum() { Vec::new() } else { regions_at_stake(survey) };
-    Page::new(data).table(table).warnings(at_stake).text(text)
+    Page::new(data).table(table).text(text)
 }
 
-/// Warns of each region's group that a survivor runs: its agents are shut out with all others.
-fn regions_at_stake(survey: &Survey) -> Vec<String> {
-    let has_group = |member: &&Member| {
-        let node = member.answer.as_ref().ok().and_then(|answer| answer.node.as_ref());
-        node.is_some_and(|node| node.readiness.iter().any(|part| part.name == "region-quorum"))
+/// Warns of what a recovery by force takes from the other members.
+fn at_stake(survey: &Survey, chosen: &Member) -> Vec<String> {
+    let warning = |member: &Member| {
+        let pb::Member { name, voter, .. } = &member.listed;
+        if survey.cluster.logic_version < KEEPS_MEMBERS {
+            Some(format!(
+                "{name} would be shut out for good: logic version {KEEPS_MEMBERS} is not in force"
+            ))
+        } else if member.answer.is_err() && *voter {
+            Some(format!(
+                "{name} would be shut out for good, also from its region's group; start it if it lives"
+            ))
+        } else if member.stopped().is_none() && log_end(member) > log_end(chosen) {
+            Some(format!("{name} would give up the changes that {} lacks", chosen.listed.name))
+        } else {
+            None
+        }
     };
-    let regions: BTreeSet<&String> =
-        survey.members.iter().filter(has_group).map(|member| &member.listed.region).collect();
-    let warning = |region: &String| {
-        format!(
-            "a recovery by force also shuts out the agents of group {region}, with its zones and services; first: \
-             holdfast backup create {region}.backup --in {region}; afterwards: holdfast region rebuild {region}"
-        )
-    };
-    regions.into_iter().map(warning).collect()
+    let is_due = !survey.has_quorum() && most_run(survey).is_none();
+    let others = survey.members.iter().filter(|one| is_due && one.listed.id != chosen.listed.id);
+    others.filter_map(warning).collect()
 }
 
 /// What to do, and whether that is to let the chosen survivor go on alone.
@@ -410,17 +399,15 @@ mod tests {
     }
 
     #[test]
-    fn a_region_whose_group_would_be_shut_out_is_named_with_its_backup() {
-        let mut survey = survey(&[Some((5, 80)), None, None]);
-        assert!(regions_at_stake(&survey).is_empty());
-        let survivor = &mut survey.members[0];
-        survivor.listed.region = "eu".into();
-        let node = survivor.answer.as_mut().expect("it answers").node.as_mut().expect("a node");
-        node.readiness
-            .push(pb::ReadinessPart { name: "region-quorum".into(), ..Default::default() });
-        let text =
-            page(&survey, &survey.members[0]).render(Format::Table, false).expect("printable");
-        assert!(text.contains("holdfast backup create eu.backup --in eu"), "{text}");
+    fn only_silent_voters_and_members_with_more_are_warned_of() {
+        let mut survey = survey(&[Some((5, 80)), None, None, Some((5, 81)), Some((5, 80))]);
+        survey.members[2..].iter_mut().for_each(|member| member.listed.voter = false);
+        assert_eq!(at_stake(&survey, &survey.members[0]).len(), 4, "under older rules");
+        survey.cluster.logic_version = KEEPS_MEMBERS;
+        let warnings = at_stake(&survey, &survey.members[0]);
+        let [silent, ahead] = &warnings[..] else { panic!("{warnings:?}") };
+        assert!(silent.starts_with("a2 would be shut out"), "{silent}");
+        assert_eq!(ahead, "a4 would give up the changes that a1 lacks");
     }
 
     #[test]

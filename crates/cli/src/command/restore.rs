@@ -15,9 +15,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use holdfast_backup::Series;
 use holdfast_core::State;
+use holdfast_core::state::Snapshot;
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::Instant;
 
@@ -28,7 +29,7 @@ use crate::command::backup::{Keys, refused};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::session::{Outcome, Session};
-use crate::survey::{Survey, survey};
+use crate::survey::{PATIENCE, Survey, cluster_of, survey};
 use crate::words;
 
 /// The time in which the members have to start again and to elect a leader.
@@ -95,6 +96,7 @@ async fn whole(args: &Args, (series, state): (Series, &State), session: &Session
     }
     try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
     check_certificates(&client, state).await?;
+    check_regions(&client, state, &members).await?;
     if args.dry_run {
         session.out.page(&page(Ending::Checked, &checked))?;
         return Ok(Exit::Success);
@@ -136,6 +138,27 @@ async fn check_certificates(client: &Client, state: &State) -> Result<(), Failur
     let next =
         "make new ones with `holdfast ca renew NAME --new-key`, hand them out, and repeat it";
     Err(Failure::error(message).next(next))
+}
+
+/// Errors: a member of the backup still runs its region's group, and the restored cluster would shut it out.
+async fn check_regions(client: &Client, state: &State, new: &[pb::Member]) -> Result<(), Failure> {
+    let Snapshot { membership, ownership, .. } = state.snapshot();
+    let old = membership.members.values().filter(|old| {
+        ownership.groups.keys().any(|region| region.as_str() == old.region)
+            && new.iter().all(|new| new.api_address != old.api_address)
+    });
+    let asked = old.map(|old| async move {
+        let there = client.only(&old.api_address, PATIENCE).ok()?.in_group(&old.region);
+        let seen = cluster_of(&there, false).await.ok()?.value;
+        seen.members.iter().any(|one| one.name == old.name).then_some(old)
+    });
+    let Some(living) = join_all(asked).await.into_iter().flatten().next() else { return Ok(()) };
+    let (name, region, address) = (&living.name, &living.region, &living.api_address);
+    let message =
+        format!("{name} still runs the group of region {region}, which a restore would end");
+    Err(Failure::new(Exit::Blocked, message).next(format!(
+        "go on from its newer data: holdfast cluster recover --endpoint {address}; or back up that group, and stop its agents"
+    )))
 }
 
 /// Stages the backup on the first member, and at its place on all others. Errors: one differs.

@@ -9,20 +9,18 @@ use std::time::Duration;
 use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
-use tokio::time::{Instant, sleep};
 
 use crate::client::{Client, regions};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
+use crate::polling::Polling;
 use crate::reading::read;
 use crate::session::Session;
 use crate::words;
 
 /// How long a zone may take to arrive, unless the user says otherwise.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks at a zone that is on its way.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// Most moves of one command: one that was under way, one to the global group, and one from there.
 const MOST_MOVES: usize = 3;
 
@@ -109,7 +107,7 @@ async fn list(
 /// Moves a zone to another group, and waits until it has arrived.
 pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failure> {
     let (zone, to) = (&args.zone, args.to.as_str());
-    let mover = Mover::new(session.client()?, args);
+    let mover = Mover { client: session.client()?, args };
     if args.reclaim {
         if to != GLOBAL_NAME {
             return Err(Failure::usage("--reclaim gives a zone only to the global group")
@@ -135,22 +133,15 @@ pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Resu
     let zone = zone.parse().map_err(|why| Failure::error(format!("zone {zone}: {why}")))?;
     let to = GLOBAL_NAME.parse().expect("the name of the global group is a label");
     let args = MoveArgs { zone, to, dry_run, reclaim: false };
-    Mover::new(client, &args).carry().await.map(drop)
+    Mover { client, args: &args }.carry().await.map(drop)
 }
 
 struct Mover<'a> {
     client: Client,
     args: &'a MoveArgs,
-    until: Instant,
 }
 
-impl<'a> Mover<'a> {
-    fn new(client: Client, args: &'a MoveArgs) -> Self {
-        let mut waiting = client.apart();
-        waiting.allow(PATIENCE);
-        Self { client, args, until: Instant::now() + waiting.timeout() }
-    }
-
+impl Mover<'_> {
     /// Returns what the last owner says of the zone, and whether the zone had to move.
     async fn carry(&self) -> Result<(pb::ZoneOwnership, bool), Failure> {
         let (zone, to) = (&self.args.zone, self.args.to.as_str());
@@ -260,7 +251,10 @@ impl<'a> Mover<'a> {
 
     /// Waits until the old owner has learnt the outcome of its release.
     async fn arrival(&self, old: &str, epoch: u64) -> Result<pb::ZoneOwnership, Failure> {
-        while Instant::now() < self.until {
+        let mut waiting = self.client.apart();
+        waiting.allow(PATIENCE);
+        let mut polling = Polling::within(waiting.timeout());
+        while !polling.is_over() {
             match list(&self.client.in_group(old), false).await {
                 Ok(answer) => {
                     let entry = self.entry(answer);
@@ -271,7 +265,7 @@ impl<'a> Mover<'a> {
                 Err(failure) if failure.exit() == Exit::Unavailable => {}
                 Err(failure) => return Err(failure),
             }
-            sleep(LOOK_EVERY).await;
+            polling.pause().await;
         }
         let MoveArgs { zone, to, .. } = self.args;
         let problem = format!(

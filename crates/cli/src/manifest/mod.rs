@@ -56,7 +56,7 @@ pub(crate) use self::guards::with_empty_keys;
 pub(crate) use self::other::{is_empty, is_foreign, manifest_command};
 use self::service::ServiceForm;
 use self::variables::Filled;
-pub(crate) use self::variables::{is_of_key, keys_in, with_variables};
+pub(crate) use self::variables::{keys_in, with_variables};
 use self::zone::{PlainRecords, ZoneForm};
 use crate::{output, saved};
 

@@ -54,7 +54,7 @@ pub(super) fn current<T>(read: impl FnOnce(&Variables) -> T) -> T {
 }
 
 /// Whether a key may have this character.
-pub(crate) fn is_of_key(one: char) -> bool {
+fn is_of_key(one: char) -> bool {
     one.is_ascii_alphanumeric() || one == '_'
 }
 

@@ -41,7 +41,10 @@ pub(super) async fn list(session: &Session) -> Outcome {
     let client = session.client()?.in_group(GLOBAL_NAME);
     let register = Register::read(&client, pb::Consistency::Stale).await?;
     let regions = register.regions();
-    let asked = regions.iter().map(|region| register.leader_view(&client, region));
+    let asked = regions.iter().map(async |region| {
+        register.group(region)?;
+        register.leader_view(&client, region).await
+    });
     let titles = ["REGION", "AGENTS", "GLOBAL VOTES", "GROUP", "VOTERS", "LEADER", "ZONES"];
     let (mut table, mut data) = (Table::new(titles.map(Column::new)), Vec::new());
     for (region, seen) in regions.iter().zip(join_all(asked).await) {

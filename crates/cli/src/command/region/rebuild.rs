@@ -23,7 +23,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
 use crate::session::{Outcome, Session};
-use crate::survey::HEARD_WITHIN_MS;
+use crate::survey::{HEARD_WITHIN_MS, stopped};
 
 /// Arguments of `region rebuild`.
 #[derive(Debug, clap::Args)]
@@ -56,10 +56,7 @@ impl Remains {
     fn of(views: &[pb::GetClusterResponse], lost: &[u64], members: &[u64]) -> Self {
         let is_left =
             |voter: &&pb::Member| members.contains(&voter.id) && !lost.contains(&voter.id);
-        let has_data = views.iter().filter(|seen| !seen.members.is_empty());
-        let newest =
-            has_data.max_by_key(|seen| (seen.generation, seen.last_log_term, seen.last_log_index));
-        let Some(newest) = newest else { return Self::Nothing };
+        let Some(newest) = newest(views) else { return Self::Nothing };
         let voters = newest.members.iter().filter(|member| member.voter);
         match 2 * voters.clone().filter(is_left).count() > voters.count() {
             true => Self::Majority,
@@ -107,9 +104,7 @@ fn check_survivors(
             let next = format!("repeat this when it answers at {api_address}, or stop it for good");
             return Err(Failure::new(Exit::Unavailable, what).next(next));
         };
-        if node.role() == pb::Role::Stopped {
-            let part = node.readiness.iter().find(|part| part.name == "quorum");
-            let why = part.map_or("see its log", |part| part.detail.as_str());
+        if let Some(why) = stopped(node) {
             let what = format!("{name} runs, and takes no part in group {region}: {why}");
             let next =
                 format!("mend {name}, or stop it so that it counts as lost; then repeat this");
@@ -119,25 +114,10 @@ fn check_survivors(
     Ok(())
 }
 
-/// The members of the group that answer. All but one are shut out by a recovery by force.
-fn holders(views: &[pb::GetClusterResponse]) -> Vec<&pb::Node> {
-    let with_data = views.iter().filter(|seen| !seen.members.is_empty());
-    with_data.filter_map(|seen| seen.node.as_ref()).collect()
-}
-
-/// Lets one agent go on alone, and returns the names of the running ones that this shuts out.
-async fn force(
-    client: &Client,
-    views: &[pb::GetClusterResponse],
-    args: &Args,
-) -> Result<Vec<String>, Failure> {
-    let holders = holders(views);
-    let address = holders.first().map_or("", |node| node.api_address.as_str());
-    let asked = register::fresh(client).only(address, client.timeout())?;
-    let survivor =
-        cluster_recover::by_force(&asked.in_group(args.region.as_str()), &args.reason).await?;
-    note(&format!("{survivor} goes on alone"));
-    Ok(holders.iter().map(|node| node.name.clone()).filter(|name| *name != survivor).collect())
+/// The newest view of those agents that have the group's data.
+fn newest(views: &[pb::GetClusterResponse]) -> Option<&pb::GetClusterResponse> {
+    let has_data = views.iter().filter(|seen| !seen.members.is_empty());
+    has_data.max_by_key(|seen| (seen.generation, seen.last_log_term, seen.last_log_index))
 }
 
 fn steps(remains: Remains, region: &str, lost: &[&str]) -> Vec<String> {
@@ -186,26 +166,24 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             args.confirm.as_deref(),
         )?;
     }
-    let shut_out =
-        if remains == Remains::Data { force(&client, &views, args).await? } else { Vec::new() };
+    let holder = newest(&views).and_then(|seen| seen.node.as_ref());
+    if let Some(holder) = holder.filter(|_| remains == Remains::Data) {
+        let asked = register::fresh(&client).only(&holder.api_address, client.timeout())?;
+        let survivor = cluster_recover::by_force(&asked.in_group(region), &args.reason).await?;
+        note(&format!("{survivor} goes on alone"));
+    }
     register::remove_members(&client, &lost).await?;
     if remains == Remains::Nothing {
         register::change(&client, region, pb::RegionGroupChange::Refound).await?;
     }
-    let mut register = Register::read(&client, pb::Consistency::Linearizable).await?;
-    register.cluster.members.retain(|one| !shut_out.contains(&one.name));
+    let register = Register::read(&client, pb::Consistency::Linearizable).await?;
     let seen = formed(&client, &register, region).await?;
     let next = (remains == Remains::Nothing && !register.zones_of(region).is_empty()).then(|| {
         format!(
             "holdfast cluster restore BACKUP --in {region}, or apply the region's manifests again"
         )
     });
-    let rejoin = shut_out.iter().map(|name| {
-        format!(
-            "{name} is shut out of the group: holdfast cluster remove {name}, then let it join anew"
-        )
-    });
-    session.out.page(&formed_page(region, &seen, next.as_ref()).warnings(rejoin))?;
+    session.out.page(&formed_page(region, &seen, next.as_ref()))?;
     Ok(Exit::Success)
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_agent::config::key_and_value;
 use serde_json::Value;
 
 use super::name_of;
@@ -24,14 +25,6 @@ pub(crate) struct Values {
     /// Use the defaults of variables such as `${KEY:-DEFAULT}`, also without `--set`.
     #[arg(long, requires = "file")]
     variables: bool,
-}
-
-fn key_and_value(text: &str) -> Result<(String, String), &'static str> {
-    let (key, value) = text.split_once('=').ok_or("write KEY=VALUE, such as ENV=staging")?;
-    match !key.is_empty() && key.chars().all(manifest::is_of_key) {
-        true => Ok((key.to_owned(), value.to_owned())),
-        false => Err("a key has letters, digits and _"),
-    }
 }
 
 impl Values {
