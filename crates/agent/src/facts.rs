@@ -13,7 +13,7 @@ use holdfast_core::decision::{Basis, BlockReason};
 use holdfast_core::quorum::Verdict;
 use holdfast_core::time::spelled;
 use holdfast_core::view::{Answers, CopyStatus, ServiceStatus};
-use holdfast_dns::{AnswersSource, Geo, OnDisk, Parts as DnsParts, Unsignable};
+use holdfast_dns::{AnswersSource, Geo, OnDisk, Parts as DnsParts, Unsignable, XdpStatus};
 use holdfast_probe::{LONGEST_DOUBT, Sentinels as _};
 
 use crate::checkpoints::{self, CheckpointProblems};
@@ -70,6 +70,8 @@ pub(crate) struct Sources {
     pub(crate) dns_file: Option<OnDisk>,
     /// Where clients of DNS are.
     pub(crate) geo: Geo,
+    /// How the interfaces of `dns.xdp` stand.
+    pub(crate) xdp: XdpStatus,
     /// When the process started.
     pub(crate) started_at: Timestamp,
     /// The agent's certificate; `None` in plaintext.
@@ -98,6 +100,11 @@ impl AgentFacts {
     /// Where clients of DNS are.
     pub(crate) fn geo(&self) -> &Geo {
         &self.sources.geo
+    }
+
+    /// How the interfaces of `dns.xdp` stand.
+    pub(crate) fn xdp(&self) -> &XdpStatus {
+        &self.sources.xdp
     }
 
     /// The configuration.

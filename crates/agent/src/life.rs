@@ -327,6 +327,7 @@ impl Inside<'_> {
             dns_parts: self.dns.map(|dns| dns.parts().clone()),
             dns_file: self.dns.and_then(|dns| dns.last_known_good().cloned()),
             geo: self.dns.map(|dns| dns.geo().clone()).unwrap_or_default(),
+            xdp: self.dns.map(|dns| dns.xdp().clone()).unwrap_or_default(),
             started_at: self.started_at,
             certificate,
             indicators,

@@ -275,6 +275,7 @@ async fn start_dns(
     let dns = DnsConfig {
         listen: config.listen.dns.clone(),
         threads: config.dns.threads,
+        xdp: config.dns.xdp.clone(),
         chaos: ChaosConfig {
             version: config.dns.version.clone(),
             hostname: config.dns.hostname.clone(),
@@ -396,6 +397,10 @@ impl NodeFacts for AgentFacts {
 
     fn anchor_problem(&self) -> Option<String> {
         AgentFacts::anchor_problem(self)
+    }
+
+    fn xdp_problems(&self) -> Vec<String> {
+        self.xdp().problems()
     }
 
     fn audit_alteration(&self) -> Option<String> {

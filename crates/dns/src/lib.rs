@@ -19,6 +19,8 @@
 //! This crate does itself what hickory-server 0.26.3 lacks or does unsafely. It has its own sockets
 //! and accept loop, and `Responder` checks each message first.
 //!
+//! `serve/xdp` answers UDP past the kernel's network stack, at interfaces that ask for it.
+//!
 //! TCP, TLS, HTTPS and QUIC send the replies of the same `Responder`. Over streams, `Streams` may
 //! reply with many messages (transfers), or when the group has decided (updates).
 //!
@@ -75,3 +77,4 @@ pub use transfer::{
 };
 pub use update::{Agreement, Decided, UpdatePlace, UpdatePlaces, read_update};
 pub use view::lkg;
+pub use xdp::XdpStatus;

@@ -57,6 +57,27 @@ impl RawDnsGuard {
     }
 }
 
+/// Checks the names of `dns.xdp`. Whether the interfaces exist shows when the agent starts.
+pub(super) fn interfaces(names: Vec<String>) -> Result<Vec<String>, Problem> {
+    const KEY: &str = "dns.xdp";
+    const MOST: usize = 8;
+    if names.len() > MOST {
+        return Err(problem(KEY, format!("list at most {MOST} interfaces")));
+    }
+    for (place, name) in names.iter().enumerate() {
+        let allowed = |byte: u8| byte.is_ascii_graphic() && !b"/:".contains(&byte);
+        if !(1..=15).contains(&name.len()) || !name.bytes().all(allowed) {
+            let why =
+                format!("{name:?} is no name of an interface; `ip link` lists them, like eth0");
+            return Err(problem(KEY, why));
+        }
+        if names[..place].contains(name) {
+            return Err(problem(KEY, format!("{name} is listed twice; remove one")));
+        }
+    }
+    Ok(names)
+}
+
 fn secret(base: &Path, text: &str) -> Result<CookieSecret, Problem> {
     const KEY: &str = "dns.cookie_secrets";
     let Some(file) = text.strip_prefix("file:") else {
@@ -66,4 +87,19 @@ fn secret(base: &Path, text: &str) -> Result<CookieSecret, Problem> {
     let held = saved::read(&path)
         .map_err(|error| problem(KEY, format!("cannot read {}: {error}", path.display())))?;
     held.trim().parse().map_err(|error| problem(KEY, format!("{}: {error}", path.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn xdp_takes_only_distinct_names_of_interfaces() {
+        let taken = |names: &[&str]| interfaces(names.iter().map(|&name| name.into()).collect());
+        assert!(taken(&["eth0", "enp3s0f1.100"]).is_ok());
+        for wrong in ["", "eth0:1", "eth 0", "../eth0", "a-name-of-16-chr", "eth1"] {
+            assert!(taken(&["eth1", wrong]).is_err(), "{wrong}");
+        }
+        assert!(taken(&["a", "b", "c", "d", "e", "f", "g", "h", "i"]).is_err());
+    }
 }

@@ -239,6 +239,8 @@ pub struct Dns {
     pub hostname: Option<String>,
     /// Threads of their own that answer; 1 where absent, 0 answers on the agent's.
     pub threads: usize,
+    /// Interfaces at which UDP is answered through AF_XDP; at most 8.
+    pub xdp: Vec<String>,
     /// Time without a quorum after which answers say that they are stale; never where absent.
     pub stale_after: Option<Duration>,
     /// Resolvers that are asked what the world is told; at most 16.

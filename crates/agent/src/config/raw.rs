@@ -148,6 +148,7 @@ struct RawDns {
     version: Option<String>,
     hostname: Option<String>,
     threads: Option<usize>,
+    xdp: Vec<String>,
     stale_after: Option<String>,
     query_log: Option<RawQueryLog>,
     tls: Option<RawDnsTls>,
@@ -282,6 +283,7 @@ impl Raw {
                 version: self.dns.version,
                 hostname: self.dns.hostname,
                 threads: self.dns.threads.unwrap_or(1),
+                xdp: super::dns::interfaces(self.dns.xdp)?,
                 stale_after: self.dns.stale_after.as_deref().map(stale_after).transpose()?,
                 resolvers: self
                     .dns

@@ -37,6 +37,8 @@ pub(crate) const UNSIGNABLE: &str = "holdfast_dns_unsignable_zones";
 pub(crate) const PANICS: &str = "holdfast_dns_panics_total";
 pub(crate) const GEO_BROKEN: &str = "holdfast_dns_geo_databases_broken";
 pub(crate) const QUERY_LOG_LOST: &str = "holdfast_dns_query_log_lost_total";
+pub(crate) const XDP_SERVING: &str = "holdfast_dns_xdp_serving";
+pub(crate) const XDP_FRAMES: &str = "holdfast_dns_xdp_frames_total";
 
 /// The most zones with a label of their own.
 pub(crate) const MAX_ZONES: usize = 256;
@@ -84,6 +86,8 @@ pub(crate) fn describe() {
         GEO_BROKEN,
         "Databases of places whose file cannot be read; an older one is used"
     );
+    describe_gauge!(XDP_SERVING, "1 while XDP answers at an interface, 0 while sockets do instead");
+    describe_counter!(XDP_FRAMES, "Frames that DNS took through XDP, by interface");
     describe_counter!(QUERY_LOG_LOST, "Samples of the query log that could not be written");
     describe_counter!(
         TRANSFERS,

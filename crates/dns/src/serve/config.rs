@@ -26,6 +26,9 @@ pub struct DnsConfig {
     /// 0: on the caller's runtime. Otherwise this many threads of its own, each with its own UDP socket per address,
     /// and one for TCP; at most 64.
     pub threads: usize,
+    /// The interfaces at which UDP is answered through AF_XDP, each by up to `threads` more threads. Where that is
+    /// not possible, the sockets answer.
+    pub xdp: Vec<String>,
     /// Limits of TCP.
     pub tcp: TcpConfig,
     /// What is told in class CHAOS.

@@ -21,3 +21,4 @@ pub(crate) mod tcp;
 pub(crate) mod udp;
 pub(crate) mod udp_socket;
 pub(crate) mod udp_thread;
+pub(crate) mod xdp;

@@ -43,6 +43,7 @@ use crate::shared::SharedResponder;
 use crate::tcp::{Session, TcpLoop};
 use crate::udp::UdpLoop;
 use crate::udp_thread::{UdpThread, Wake};
+use crate::xdp::{Keeper, XdpShared, XdpStatus};
 
 /// How far apart the turns of two threads begin.
 const TURN_STRIDE: u32 = 0x9e37_79b9;
@@ -53,6 +54,7 @@ const STOP_PATIENCE: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct DnsServer {
     geo: Geo,
+    xdp: XdpStatus,
     addresses: Vec<SocketAddr>,
     encrypted: Vec<(Transport, SocketAddr)>,
     kept: Kept,
@@ -96,6 +98,11 @@ impl DnsServer {
     /// Where clients are, as this server looks it up.
     pub fn geo(&self) -> &Geo {
         &self.geo
+    }
+
+    /// How the interfaces stand at which XDP is to answer.
+    pub fn xdp(&self) -> &XdpStatus {
+        &self.xdp
     }
 
     /// The addresses that are answered at, over UDP and TCP both, in the order of the configuration.
@@ -216,6 +223,9 @@ impl Start {
             .map_err(|source| DnsError::Thread { name: "dns".to_owned(), source })?;
         self.tasks.spawn(kept.clone().close(self.shutdown.clone()));
         self.count_queue_drops(&bound)?;
+        let beside = self.beside_xdp(&bound);
+        let beside =
+            beside.map_err(|source| DnsError::Thread { name: "dns-xdp".into(), source })?;
         let mut threads = if self.config.threads == 0 {
             self.serve_on(&Handle::current(), bound)?;
             Vec::new()
@@ -226,6 +236,8 @@ impl Start {
             Some(encrypted) => self.serve_encrypted(encrypted, &mut threads)?,
             None => Vec::new(),
         };
+        let xdp = beside.map(|shared| self.serve_xdp(shared, &mut threads)).transpose()?;
+        let xdp = xdp.unwrap_or_default();
         self.sign_beforehand(&mut threads)?;
         if let Some(file) = self.config.last_known_good.clone() {
             let lanes = LaneFiles::new(self.source.clone(), file.clone());
@@ -245,7 +257,42 @@ impl Start {
         let geo = self.settings.geo.clone();
         let (tasks, parts) = (self.tasks.clone(), self.parts.clone());
         let shutdown = self.shutdown.clone();
-        Ok(DnsServer { geo, addresses, encrypted, kept, tasks, threads, parts, shutdown })
+        Ok(DnsServer { geo, xdp, addresses, encrypted, kept, tasks, threads, parts, shutdown })
+    }
+
+    /// What XDP needs of the sockets; `None` where no interface asks for it.
+    fn beside_xdp(&self, bound: &[Bound]) -> io::Result<Option<XdpShared>> {
+        if self.config.xdp.is_empty() {
+            return Ok(None);
+        }
+        let socket = |bound: &Bound| Ok((bound.address, bound.udp[0].try_clone()?));
+        Ok(Some(XdpShared {
+            sockets: bound.iter().map(socket).collect::<io::Result<_>>()?,
+            later: self.later(&Handle::current()),
+            wake: Wake::new()?,
+            status: XdpStatus::default(),
+            shutdown: self.shutdown.clone(),
+        }))
+    }
+
+    /// Serves the interfaces that allow it. The status tells of the others.
+    fn serve_xdp(
+        &self,
+        shared: XdpShared,
+        threads: &mut Vec<thread::JoinHandle<()>>,
+    ) -> Result<XdpStatus, DnsError> {
+        self.tasks.spawn(shared.wake.clone().on(self.shutdown.clone()));
+        let shared = Arc::new(shared);
+        for interface in &self.config.xdp {
+            let Some(keeper) = Keeper::prepare(interface, &shared) else { continue };
+            let workers = self.config.threads.clamp(1, keeper.queues());
+            let limit = &self.config.rate_limit;
+            let responder = |number| self.unlimited(turns(number)).limited(limit, workers);
+            let responders: Vec<Responder> = (0..workers).map(responder).collect();
+            let name = format!("xdp at {interface}");
+            threads.push(self.parts.thread(name, move || keeper.run(responders))?);
+        }
+        Ok(shared.status.clone())
     }
 
     /// Signs what may be asked.

@@ -149,6 +149,7 @@ fn meant_dns(base: &Path) -> Dns {
         version: Some("none of yours".to_owned()),
         hostname: Some("ns1".to_owned()),
         threads: 3,
+        xdp: Vec::new(),
         stale_after: None,
         resolvers: all(&["9.9.9.9:53", "[2001:db8::9]:5353"]),
         query_log: Some(log),

@@ -24,6 +24,7 @@ mod retention;
 mod secrets;
 mod services;
 mod signing;
+mod xdp;
 mod zones;
 
 use holdfast_core::resource::Verb;
@@ -116,6 +117,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(checks::replicas(&survey));
     findings.extend(evidence::judge(&survey));
     findings.extend(lanes::judge(&survey));
+    findings.extend(xdp::judge(&survey));
     findings.extend(offline::judge(&offline::ask(&client, &survey).await));
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);
