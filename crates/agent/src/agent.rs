@@ -17,6 +17,7 @@ use holdfast_core::seam::{Clock, Entropy};
 use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Transfers};
 use holdfast_probe::{AddressPolicy, Prober, SchedulerConfig};
 use holdfast_wire::peer::Wire;
+use holdfast_wire::tls::ServerTls;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit_bridge::AuditBridge;
@@ -27,6 +28,7 @@ use crate::drills::{Drilling, cuttable};
 use crate::gate::Gate;
 use crate::leases::Leasing;
 use crate::observatory::Observatory;
+use crate::observe::ballots::BallotSigner;
 use crate::observe::heartbeats::Heartbeats;
 use crate::observe::hub::Hub;
 use crate::observe::reporter::Reporter;
@@ -75,6 +77,8 @@ pub struct AgentSeams {
     pub publisher: Publisher,
     /// What is answered from.
     pub answers: AnswersSource,
+    /// The certificate whose key signs its votes; `None` without TLS.
+    pub certificate: Option<ServerTls>,
 }
 
 impl std::fmt::Debug for AgentSeams {
@@ -240,7 +244,7 @@ impl RunningAgent {
             drilling,
         };
         let cast = Cast { probing, hub, heartbeats, peers };
-        agent.begin_observing(config, &cast);
+        agent.begin_observing(config, &cast, seams.certificate, &seams.clock);
         agent.begin_duties(cast, id);
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         crate::freshness::begin(&agent.tasks, &agent.group, config, &seams.publisher);
@@ -287,7 +291,20 @@ impl RunningAgent {
         self.tasks.supervise("form", move || form(group.clone(), members.clone(), token.clone()));
     }
 
-    fn begin_observing(&self, config: &AgentConfig, cast: &Cast) {
+    fn begin_observing(
+        &self,
+        config: &AgentConfig,
+        cast: &Cast,
+        certificate: Option<ServerTls>,
+        clock: &Arc<dyn Clock>,
+    ) {
+        let signer = certificate.map(|certificate| BallotSigner {
+            cluster: config.cluster.id.clone(),
+            group: self.group.id(),
+            region: config.node.region.clone(),
+            certificate,
+            clock: clock.clone(),
+        });
         let reporter = Arc::new(Reporter {
             agent: config.node.id,
             boot: self.group.boot(),
@@ -297,6 +314,7 @@ impl RunningAgent {
             hub: cast.hub.clone(),
             every: config.probe.report_every,
             sequence: Arc::default(),
+            signer,
         });
         let (probing, token) = (cast.probing.clone(), self.tasks.cancel_token());
         let probes = config.node.roles.prober;

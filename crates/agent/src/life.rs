@@ -485,6 +485,7 @@ impl Inside<'_> {
         let prober = NetProber::new(config.probe.policy.clone(), clock.clone());
         AgentSeams {
             wire: wire(tls),
+            certificate: tls.map(Renewal::server),
             clock,
             entropy: Arc::new(SystemEntropy),
             prober: Arc::new(Unsealing {

@@ -39,6 +39,7 @@ mod siem;
 mod store;
 mod tree;
 mod verify;
+mod votes;
 mod writer;
 
 pub use alteration::{Alteration, Scrubbed};
@@ -58,6 +59,7 @@ pub use siem::{cloud_event, syslog_message};
 pub use store::{AuditStore, MemoryStore, ScanOrder, SledStore, Visit};
 pub use tree::{TreeError, TreeHead};
 pub use verify::{Tampering, TamperingKind, Verification};
+pub use votes::{JudgedVerdict, VoteAudit, VoteStanding, Voucher, Vouching};
 pub use writer::Filled;
 
 #[cfg(test)]

@@ -98,6 +98,7 @@ impl Machine {
         let (oracle, disk, trace) = (stage.oracle.clone(), self.disk.clone(), stage.trace.clone());
         let wire = stage.net.boot(id, incarnation);
         let seams = AgentSeams {
+            certificate: None,
             wire: Arc::new(wire.clone()),
             clock: stage.clocks.of(id),
             entropy: Arc::new(Dice::new(seed, &format!("agent {id} {incarnation}"))),

@@ -6,9 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use holdfast_audit::{record_from_json, record_to_json};
 use holdfast_core::State;
 use holdfast_core::audit::{Head, Record};
+use holdfast_core::event::Event;
 use holdfast_tests::cluster::Cluster;
 use holdfast_tests::guide::{Guide, LIMIT, Reader};
 use holdfast_tests::lab::Lab;
+use holdfast_tests::manifest::{self, BRISK, Service, WEB};
 use holdfast_tests::poll;
 use serde_json::{Value, json};
 
@@ -124,6 +126,62 @@ fn only_the_cluster_signs(auditor: &Reader<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Declares a service with two endpoints at closed ports, and waits for their verdicts.
+fn have_two_outages(cluster: &Cluster) -> Result<()> {
+    let address = cluster.nodes()[0].address();
+    let endpoints = [("e1", address, 9), ("e2", address, 10)];
+    let service = Service { name: "shop", endpoints: &endpoints, check: WEB, failover: BRISK };
+    cluster.apply(&manifest::zone(&cluster.addresses()))?;
+    cluster.apply(&service.to_yaml())?;
+    let verdicts = || Ok(search(cluster, "verdict.changed")?.len());
+    poll::until_equal("two verdicts", LIMIT, &2, verdicts)?;
+    poll::until("signed votes in explain", LIMIT, || {
+        let said = cluster.cli(&["service", "explain", "shop"])?.stdout;
+        ensure!(said.contains(" (signed)"), "{said}");
+        Ok(())
+    })?;
+    let said = cluster.cli(&["audit", "verify", "--votes"])?.ok()?;
+    ensure!(said.starts_with("OK 2 verdicts of down: 2 signed"), "{said}");
+    Ok(())
+}
+
+/// Votes prove their verdicts, and no others, even in a chain whose hashes were all made anew.
+fn only_observers_vote(auditor: &Reader<'_>, verify: &str) -> Result<()> {
+    let said = auditor.does(verify)?;
+    ensure!(said.starts_with("OK 2 verdicts of down: 2 signed"), "{said}");
+    let text = std::fs::read_to_string(auditor.dir.join("evidence/audit.jsonl"))?;
+    let counts = |change: &dyn Fn(&mut Event), ca: &str| -> Result<Value> {
+        let (mut head, mut lines) = (Head::EMPTY, String::new());
+        for line in text.trim_start_matches('\u{feff}').lines() {
+            let mut content = record_from_json(line).map_err(anyhow::Error::msg)?.content;
+            change(&mut content.event);
+            let record = Record::after(&head, content, State::LOGIC_VERSION);
+            head = record.head();
+            lines += &(record_to_json(&record) + "\n");
+        }
+        std::fs::write(auditor.dir.join("forged.jsonl"), lines)?;
+        let words =
+            format!("! holdfast audit verify --file forged.jsonl --votes --ca {ca} -o json");
+        let votes = &serde_json::from_str::<Value>(&auditor.does(&words)?)?["votes"];
+        Ok(json!([votes["signed"], votes["too_few"], votes["forged"]]))
+    };
+    let moved = |event: &mut Event| match event {
+        Event::VerdictChanged { endpoint, .. } if endpoint.as_str() == "e1" => {
+            *endpoint = "e3".parse().expect("a name");
+        }
+        _ => {}
+    };
+    let one_left = |event: &mut Event| {
+        if let Event::VerdictChanged { signed: Some(signed), .. } = event {
+            signed.votes.truncate(1);
+        }
+    };
+    assert_eq!(counts(&moved, "evidence/authorities.pem")?, json!([1, 0, 1]));
+    assert_eq!(counts(&one_left, "evidence/authorities.pem")?, json!([0, 2, 0]));
+    assert_eq!(counts(&|_| {}, "other/ca.pem")?, json!([0, 2, 0]));
+    Ok(())
+}
+
 /// A store that takes nothing is told, and holds up no other.
 fn a_failing_store_is_told(cluster: &Cluster, blocked: &Path) -> Result<()> {
     let (leader, failing) = (cluster.leader()?, "holdfast_audit_checkpoint_targets_failing");
@@ -159,8 +217,10 @@ fn an_auditor_verifies_the_log_without_the_cluster_and_finds_each_forgery() -> R
     };
     poll::until_equal("one record of three reads", LIMIT, &1, reads)?;
 
+    have_two_outages(&cluster)?;
+
     let ([collect], [verify], [live]) = (GUIDE.steps(2)?, GUIDE.steps(3)?, GUIDE.steps(5)?);
-    let [prove, check] = GUIDE.steps(4)?;
+    let ([prove, check], [votes]) = (GUIDE.steps(4)?, GUIDE.steps(6)?);
     operator.does(&collect)?;
     cluster.cli(&["pause", "--for", "1m", "--reason", "the log grows", "--yes"])?.ok()?;
     operator.does(&prove)?;
@@ -174,7 +234,8 @@ fn an_auditor_verifies_the_log_without_the_cluster_and_finds_each_forgery() -> R
     let said = operator.does(&check)?;
     ensure!(said.contains("OK record 7 is one of") && said.contains("has only grown"), "{said}");
     forgeries_are_pinpointed(&operator, &verify)?;
-    only_the_cluster_signs(&operator)
+    only_the_cluster_signs(&operator)?;
+    only_observers_vote(&operator, &votes)
 }
 
 /// Changes a byte of the record of the pause, wherever the store has written it.

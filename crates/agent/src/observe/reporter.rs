@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_consensus::Group;
+use holdfast_core::ballot::{Ballot, SIGNED_VOTES};
 use holdfast_core::observation::{Extent, Observation, Report, Target};
 use holdfast_core::view::ServiceStatus;
 use holdfast_core::{AgentId, BootId, ServiceId, SharedMap};
@@ -22,6 +23,7 @@ use holdfast_wire::peer::{MessageKind, WireError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::ballots::BallotSigner;
 use super::hub::{Hub, RELAY_TIMEOUT};
 use crate::peers::Peers;
 
@@ -35,6 +37,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The whole digest is sent this often, whatever happened.
 const FULL_EVERY: Duration = Duration::from_secs(300);
+// A digest renews the signatures of lasting opinions, with room for clocks that differ.
+const _: () = assert!(2 * FULL_EVERY.as_secs() < Ballot::LASTS.as_secs());
 
 /// The logic version from which on observers say why they abstain; an older member would not understand it.
 const REASONS_SINCE: u32 = 2;
@@ -62,6 +66,8 @@ pub(crate) struct Reporter {
     pub(crate) every: Duration,
     /// The number of the last report of this process; outlives a restart of the task.
     pub(crate) sequence: Arc<AtomicU64>,
+    /// What signs its opinions of down; `None` without TLS.
+    pub(crate) signer: Option<BallotSigner>,
 }
 
 /// What has been sent so far.
@@ -72,6 +78,8 @@ struct Progress {
     declared: (SharedMap<ServiceId, Arc<ServiceStatus>>, u64),
     /// Whether the group knows why observers abstain.
     reasons: bool,
+    /// Whether the opinions of down have been sent with signatures.
+    signs: bool,
     pause: Duration,
 }
 
@@ -103,6 +111,7 @@ impl Reporter {
             last_full: Instant::now(),
             declared: Default::default(),
             reasons: false,
+            signs: false,
             pause: RETRY_PAUSE,
         };
         loop {
@@ -145,6 +154,8 @@ impl Reporter {
     async fn report(&self, leader: Option<AgentId>, progress: &mut Progress) -> Duration {
         let reasons = self.group.view().borrow().answers.logic_version >= REASONS_SINCE;
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
+        let signs = self.signer().is_some();
+        let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
         let full = progress.need_full || news || progress.last_full.elapsed() >= FULL_EVERY;
         let changes = self.digest.take_changes();
         let redeclared = self.redeclared(progress);
@@ -175,6 +186,12 @@ impl Reporter {
                 pause
             }
         }
+    }
+
+    /// Returns what signs, once the group accepts signatures. It would refuse a report with one before.
+    fn signer(&self) -> Option<&BallotSigner> {
+        let version = self.group.view().borrow().answers.logic_version;
+        self.signer.as_ref().filter(|_| version >= SIGNED_VOTES)
     }
 
     /// The targets declared since the last look. A declaration can void opinions that this observer still holds (a
@@ -212,8 +229,9 @@ impl Reporter {
         let mut last = None;
         for (extent, observations) in pages {
             let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
-            let report = Some(Report { agent, boot, sequence, extent, observations, ballot: None });
-            last = Some(self.send(leader, bulletin(report)).await?);
+            let mut report = Report { agent, boot, sequence, extent, observations, ballot: None };
+            report.ballot = self.signer().and_then(|signer| signer.ballot(&report));
+            last = Some(self.send(leader, bulletin(Some(report))).await?);
         }
         match last {
             Some(reply) => Ok(reply),

@@ -162,6 +162,7 @@ async fn start(
 ) -> (RunningAgent, AnswersSource) {
     let (publisher, answers) = holdfast_dns::channel();
     let seams = AgentSeams {
+        certificate: None,
         wire: Arc::new(Way(net.clone())),
         clock,
         entropy: Arc::new(SystemEntropy),

@@ -90,6 +90,7 @@ async fn start(members: u8, prober: Arc<Passing>) -> RunningAgent {
     let config = config.expect("it is right");
     let (publisher, answers) = holdfast_dns::channel();
     let seams = AgentSeams {
+        certificate: None,
         wire: Arc::new(GrpcWire::new(GrpcWireConfig::default())),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),

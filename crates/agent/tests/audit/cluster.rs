@@ -220,6 +220,7 @@ impl Cluster {
             let audit_disk = MemoryStore::new();
             let (publisher, answers) = channel();
             let seams = AgentSeams {
+                certificate: None,
                 wire: Arc::new(net.clone()),
                 clock: Arc::new(PausedClock(begun, shown)),
                 entropy: Arc::new(SystemEntropy),

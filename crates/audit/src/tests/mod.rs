@@ -12,6 +12,7 @@ mod query;
 mod siem;
 mod tree;
 mod verify;
+mod votes;
 
 use std::sync::Arc;
 

@@ -8,6 +8,7 @@ mod hold;
 mod proof;
 pub(crate) mod recent;
 pub(crate) mod retention;
+mod votes;
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -105,11 +106,14 @@ pub(crate) struct VerifyArgs {
     #[arg(long, value_name = "FILE|DIR")]
     checkpoint: Vec<PathBuf>,
     /// Verify this file of `holdfast audit prove` instead, without an agent.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "checkpoint", "first", "last"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["file", "checkpoint", "first", "last", "votes"])]
     proof: Option<PathBuf>,
     /// Accept checkpoints without a signature, which a cluster without TLS writes.
     #[arg(long)]
     allow_unsigned: bool,
+    /// Also check that each verdict of down has enough votes with valid signatures.
+    #[arg(long)]
+    votes: bool,
 }
 
 /// Arguments of `audit export`.
@@ -245,7 +249,7 @@ async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
     client.begin_again();
     let answer = verify_of(&client, args.first, args.last).await?;
     report_age(&client).await;
-    if answer.intact && !args.checkpoint.is_empty() {
+    if answer.intact && (args.votes || !args.checkpoint.is_empty()) {
         return anchored::live(&mut client, signed, args, session).await;
     }
     session.out.page(&verify_page(&answer))?;

@@ -55,6 +55,7 @@ impl RegionHost for Host {
         let (oracle, gone) = (stage.oracle.clone(), self.gone.clone());
         let purpose = format!("region tier {id} {}", self.incarnation);
         Ok(AgentSeams {
+            certificate: None,
             wire: Arc::new(self.wire.clone()),
             clock: stage.clocks.of(id),
             entropy: Arc::new(Dice::new(stage.plan.seed, &purpose)),

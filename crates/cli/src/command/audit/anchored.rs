@@ -1,4 +1,4 @@
-//! `holdfast audit verify` of an exported file, and against checkpoints.
+//! `holdfast audit verify` of an exported file, against checkpoints, and of signed votes.
 //!
 //! This program computes every hash and root itself, also of a live log, so it need not trust an
 //! agent. A file must begin with record 1, or with that of `--first`, because else nobody would
@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::VerifyArgs;
 use super::checkpoint::{self, Trust};
+use super::votes::Votes;
 use crate::client::Client;
 use crate::command::records;
 use crate::exit::Exit;
@@ -36,6 +37,8 @@ struct Found {
     /// `true` for a live log, which may have been pruned since its last checkpoint.
     is_live: bool,
     warnings: Vec<String>,
+    /// `None` without `--votes`.
+    votes: Option<Votes>,
 }
 
 /// The checkpoints of the command line, whose signatures fit.
@@ -43,13 +46,16 @@ pub(super) struct Signed {
     /// `None` if none was named.
     anchors: Option<Anchors>,
     warning: Option<String>,
+    /// `None` without `--votes`.
+    votes: Option<Votes>,
 }
 
 impl Signed {
     /// Reads them, and leaves out those beyond `--last`. Errors: one cannot be trusted.
     pub(super) fn read(args: &VerifyArgs, session: &Session) -> Result<Self, Failure> {
+        let votes = Votes::asked(args, session)?;
         if args.checkpoint.is_empty() {
-            return Ok(Self { anchors: None, warning: None });
+            return Ok(Self { anchors: None, warning: None, votes });
         }
         let (trust, mut trees) = (Trust::new(&session.options, args.allow_unsigned)?, Vec::new());
         for path in &args.checkpoint {
@@ -61,19 +67,22 @@ impl Signed {
                 }
             }
         }
-        Ok(Self { anchors: Some(Anchors::new(trees)), warning: trust.warning() })
+        Ok(Self { anchors: Some(Anchors::new(trees)), warning: trust.warning(), votes })
     }
 
     fn see(&mut self, record: &Record) {
         if let Some(anchors) = &mut self.anchors {
             anchors.see(record);
         }
+        if let Some(votes) = &mut self.votes {
+            votes.see(record);
+        }
     }
 
     fn finish(self, (first, head): (u64, Head), broken: Option<Tampering>) -> Found {
         let (anchoring, warnings) =
             (self.anchors.map(Anchors::finish), Vec::from_iter(self.warning));
-        Found { first, head, broken, anchoring, is_live: false, warnings }
+        Found { first, head, broken, anchoring, is_live: false, warnings, votes: self.votes }
     }
 }
 
@@ -126,6 +135,15 @@ pub(super) async fn live(
     session: &Session,
 ) -> Outcome {
     let first = args.first.unwrap_or(1).max(1);
+    if let Some(votes) = signed.votes.as_mut().filter(|_| first > 1) {
+        let (kind, last_sequence) = ("observer.certified".to_owned(), Some(first - 1));
+        let earlier = pb::AuditFilter { kind, last_sequence, ..Default::default() };
+        let reading = records::from_member(client, earlier, |record| {
+            votes.see(record);
+            Ok(())
+        });
+        reading.await?;
+    }
     let (first_sequence, last_sequence) = (Some(first), args.last);
     let filter = pb::AuditFilter { first_sequence, last_sequence, ..Default::default() };
     let (mut head, mut broken) = (Head { length: first - 1, ..Head::EMPTY }, None);
@@ -240,7 +258,14 @@ impl Found {
             };
             format!("OK records {first}..{last}, every hash fits{anchored}\nhead {hash}")
         };
-        let data = json!({
+        // The votes of a chain that is not intact prove nothing.
+        let votes = self.votes.take().filter(|_| fault.is_none());
+        self.warnings.extend(votes.as_ref().and_then(Votes::warning));
+        let text = match &votes {
+            Some(votes) => format!("{}\n{text}", votes.text()),
+            None => text,
+        };
+        let mut data = json!({
             "intact": fault.is_none(),
             "first_sequence": first,
             "head": { "length": last, "hash": hash.to_string() },
@@ -249,7 +274,11 @@ impl Found {
             "finding": finding,
             "warnings": self.warnings,
         });
+        if let Some(votes) = &votes {
+            data["votes"] = votes.data();
+        }
         session.out.page(&Page::line(data, text).warnings(self.warnings))?;
-        Ok(if fault.is_none() { Exit::Success } else { Exit::Error })
+        let holds = fault.is_none() && votes.as_ref().is_none_or(Votes::hold);
+        Ok(if holds { Exit::Success } else { Exit::Error })
     }
 }

@@ -127,7 +127,7 @@ pub(super) fn files_at(path: &Path) -> Result<Vec<PathBuf>, Failure> {
 #[derive(Debug)]
 pub(super) struct Trust {
     /// File of the authorities; `None` if none is given.
-    ca: Option<PathBuf>,
+    pub(super) ca: Option<PathBuf>,
     allow_unsigned: bool,
 }
 
