@@ -164,6 +164,11 @@ impl Failure {
         self.instead(given.map_or_else(|| next.to_string(), |given| format!("{given}; {next}")))
     }
 
+    /// The next step that is given.
+    pub(crate) fn next_step(&self) -> Option<&str> {
+        self.0.next.as_deref()
+    }
+
     /// The stable reason of a refusal.
     pub(crate) fn reason(&self) -> Option<&str> {
         self.0.reason.as_deref()

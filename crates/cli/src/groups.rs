@@ -10,6 +10,7 @@
 //! Commands know nothing of this. A list runs once for each group, and its pages are joined.
 //! `apply`, `diff` and `export` have many objects, and aim at each themselves.
 
+mod hints;
 mod reach;
 
 use std::cell::RefCell;
@@ -21,6 +22,7 @@ use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use self::hints::Told;
 use self::reach::{Reach, reach_of};
 use crate::cli::{Cli, Command};
 use crate::client::{Client, cluster};
@@ -49,17 +51,18 @@ pub(crate) async fn run(
         Box::pin(execute(cli.command, session)).await
     };
     let changes = match reach_of(line) {
-        Reach::Global => return once(&session).await,
+        Reach::Global => return hinted(once(&session).await, line, &session),
         Reach::Owner(object) => {
             session.about = Some(object);
-            return once(&session).await;
+            session.out.names_group = true;
+            return hinted(once(&session).await, line, &session);
         }
         Reach::All { changes } => changes,
     };
     let client = session.client()?;
     session.shared = Some(client.apart());
     if client.group().is_some() {
-        return once(&session).await;
+        return hinted(once(&session).await, line, &session);
     }
     let finished = RefCell::new(Vec::new());
     let all = in_all(&client, async |group: Client| {
@@ -89,6 +92,16 @@ pub(crate) async fn run(
     let is_strict =
         reach::leaf(line).1.try_get_one::<bool>("exit_code").ok().flatten() == Some(&true);
     conclude(parts.collect(), &session, (changes, is_strict))
+}
+
+/// Adds what people must know of other groups to the end of a command that ran in one.
+fn hinted(outcome: Outcome, line: &ArgMatches, session: &Session) -> Outcome {
+    let (command, told) = (reach::leaf(line).0, &session.out.told);
+    let exit = outcome.map_err(|failure| told.advise(&command, failure))?;
+    if let Some(text) = told.left_out(&command) {
+        note(&text);
+    }
+    Ok(exit)
 }
 
 /// Shows people the groups that have finished while another is slow. Returns why it cannot print.

@@ -56,7 +56,8 @@ impl Session {
             }
         };
         let client = if self.options.timeout.is_some() { client.limited() } else { client };
-        Ok(client.about(self.about.clone()).with_as_of(self.out.as_of.clone()))
+        let client = client.about(self.about.clone()).telling(self.out.told.clone());
+        Ok(client.with_as_of(self.out.as_of.clone()))
     }
 
     /// Makes sure that somebody wants this: by `--yes`, or by asking on a terminal. `action` is such as

@@ -76,6 +76,13 @@ fn story(scene: &mut Scene) -> Result<()> {
     }
     says(scene, ("vera", OUTSIDE), "slo list --in eu", &["carts"])?;
     let set = run(scene, ("olga", OUTSIDE), &format!("{PIN} -o json"))?.json()?;
+    ensure!(set["in"] == "eu", "the index names no group: {set}");
+    let wait = format!("wait-applied --all {}", set["index"]);
+    let unclear = run(scene, ("op", OUTSIDE), &wait)?;
+    ensure!(unclear.code == 64 && unclear.stderr.contains("--in GROUP"), "{unclear:?}");
+    says(scene, ("op", OUTSIDE), &format!("{wait} --in eu"), &["of group eu is served"])?;
+    let partial = run(scene, ("op", OUTSIDE), "dns dump")?;
+    ensure!(partial.stderr.contains("global group alone"), "{partial:?}");
     poll::until("her name in the region's audit log", LIMIT, || {
         says(scene, ("op", INSIDE), "audit search --kind override.set --in eu", &["olga", "racks"])
     })?;

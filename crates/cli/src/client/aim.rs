@@ -16,6 +16,7 @@ use tonic::transport::Channel;
 
 use super::{Client, cluster};
 use crate::failure::Failure;
+use crate::groups::Told;
 
 /// The header that names the group that is to answer.
 const GROUP_HEADER: &str = "holdfast-group";
@@ -36,6 +37,7 @@ pub(super) struct Aim {
     is_one_of_all: bool,
     /// The region groups, as the last answer that named any has them.
     heard: Arc<watch::Sender<Vec<String>>>,
+    told: Arc<Told>,
 }
 
 impl Client {
@@ -43,6 +45,7 @@ impl Client {
     pub(crate) fn in_group(&self, name: &str) -> Self {
         let mut client = self.apart();
         client.connection.group = Some(name.to_owned());
+        client.aim.told = Arc::default();
         // Each group has its own members that answer well.
         client.preferred = Arc::new(AtomicUsize::new(self.preferred.load(Ordering::Relaxed)));
         client.answered = Arc::new(AtomicBool::new(self.answered.load(Ordering::Relaxed)));
@@ -67,7 +70,20 @@ impl Client {
     #[must_use]
     pub(crate) fn about(mut self, object: Option<String>) -> Self {
         self.aim.about = object;
+        self.aim.told = Arc::default();
         self
+    }
+
+    /// Notes there what its answers say of the groups.
+    #[must_use]
+    pub(crate) fn telling(mut self, told: Arc<Told>) -> Self {
+        self.aim.told = told;
+        self
+    }
+
+    /// What its answers have said of the groups, since it was last aimed.
+    pub(crate) fn told(&self) -> &Told {
+        &self.aim.told
     }
 
     /// Is refused where another group than the asked one has this service.
@@ -116,8 +132,16 @@ impl Client {
     }
 
     pub(super) fn hear(&self, metadata: &MetadataMap) {
-        if let Some(groups) = metadata.get(GROUPS_HEADER).and_then(|value| value.to_str().ok()) {
-            self.aim.heard.send_replace(groups.split(',').map(str::to_owned).collect());
+        let text = |header: &str| metadata.get(header).and_then(|value| value.to_str().ok());
+        if let Some(groups) = text(GROUPS_HEADER) {
+            let groups: Vec<String> = groups.split(',').map(str::to_owned).collect();
+            if self.group().is_none() {
+                self.aim.told.others.get_or_init(|| groups.clone());
+            }
+            self.aim.heard.send_replace(groups);
+        }
+        if let Some(group) = text(GROUP_HEADER) {
+            self.aim.told.group.get_or_init(|| group.to_owned());
         }
     }
 

@@ -105,6 +105,8 @@ struct Applied {
     changed: bool,
     revision: u64,
     index: u64,
+    /// The region group whose log the index is of.
+    group: Option<String>,
     warnings: Vec<String>,
     /// Of a zone: its ALIASes that led to nothing when it was declared.
     dead: Vec<pb::DeadAlias>,

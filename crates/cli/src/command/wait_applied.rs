@@ -30,7 +30,7 @@ const LEAST_ROUND: Duration = Duration::from_millis(100);
 /// Arguments of `wait-applied`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
-    /// Log index of a change, as its command prints it with `-o json`; with --in, one of that group.
+    /// Log index of a change, as its command prints it with `-o json`; with region groups, --in names its group.
     index: u64,
     /// Wait for every agent that serves DNS, in all regions [default: for the agent that is asked].
     #[arg(long)]
@@ -44,10 +44,11 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let group = client.group().unwrap_or(GLOBAL_NAME).to_owned();
     let (index, all) = (args.index, args.all);
     let mut message = pb::WaitAppliedRequest { index, all, of_group: group.clone(), wait_ms: 0 };
-    let client = client.in_group(GLOBAL_NAME);
+    let (named, client) = (&client, client.in_group(GLOBAL_NAME));
     // With --all, agents that do not reply would make this one look slow.
     let mut agents =
         ask(&client, &pb::WaitAppliedRequest { all: false, ..message.clone() }).await?;
+    check_group_is_clear(index, &named.other_groups())?;
     let (mut is_whole, member) = (!all, client.last_asked().to_owned());
     while !is_whole || agents.iter().any(is_awaited) && Instant::now() < until {
         let begun = Instant::now();
@@ -63,6 +64,19 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         session.out.page(&page(&agents, (&group, index), verdict.is_ok()))?;
     }
     verdict.map(|()| Exit::Success)
+}
+
+/// Refuses to guess among groups: an index of one is usually long served in another.
+fn check_group_is_clear(index: u64, others: &[String]) -> Result<(), Failure> {
+    if others.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "cannot wait for index {index}: each group counts its own, and the groups are {GLOBAL_NAME}, {}",
+        others.join(", ")
+    );
+    let next = "add --in GROUP: the field `in` beside the index, or global where there is none";
+    Err(Failure::usage(message).next(next))
 }
 
 /// Has one agent hold a request for as long as that says.

@@ -73,7 +73,7 @@ pub(super) fn reach_of(line: &ArgMatches) -> Reach {
     if is_listed || changes { Reach::All { changes } } else { Reach::Global }
 }
 
-fn is_of(command: &str, family: &str) -> bool {
+pub(super) fn is_of(command: &str, family: &str) -> bool {
     command.strip_prefix(family).is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
 }
 

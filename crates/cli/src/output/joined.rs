@@ -45,7 +45,7 @@ impl GroupPart {
 impl Output {
     /// The same output, which holds its pages back; their data is as old as `as_of` says.
     pub(crate) fn holding(&self, as_of: AsOf) -> Self {
-        Self { held: Some(Held::default()), as_of, ..self.clone() }
+        Self { held: Some(Held::default()), as_of, told: Arc::default(), ..self.clone() }
     }
 
     /// Prints what was held back, as it is.
@@ -140,6 +140,22 @@ mod tests {
         table.row([service.into()]);
         let data = json!({ "services": [{ "id": service }], "index": index, "healthy": true });
         GroupPart { pages: vec![Page::new(data).table(table)], ..GroupPart::empty(group.into()) }
+    }
+
+    #[test]
+    fn csv_has_the_cells_of_groups_with_other_columns_under_their_titles() {
+        let part = |group: &str, titles: &[&'static str]| {
+            let mut table = Table::new(titles.iter().copied().map(Column::new));
+            table.row(titles.iter().map(|title| format!("{group}.{title}").into()));
+            let pages = vec![Page::new(json!({})).table(table)];
+            GroupPart { pages, ..GroupPart::empty(group.into()) }
+        };
+        let parts = [part("global", &["ap", "us"]), part("us", &["us"]), part("eu", &["eu", "us"])];
+        let text = Page::joined(parts.into()).render(Format::Csv, false).expect("printable");
+        assert_eq!(
+            text.lines().collect::<Vec<_>>(),
+            ["ap,us,eu,in", "global.ap,global.us,-,global", "-,us.us,-,us", "-,eu.us,eu.eu,eu"]
+        );
     }
 
     #[test]

@@ -23,6 +23,7 @@ pub(crate) use tree::tree;
 
 use self::shown::shown_lines;
 use crate::failure::Failure;
+use crate::groups::Told;
 
 /// The form of the output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -204,6 +205,10 @@ pub(crate) struct Output {
     screen: Screen,
     /// Told with the data.
     pub as_of: AsOf,
+    /// What the answers have said of the groups.
+    pub told: Arc<Told>,
+    /// Whether the agent chooses the group, so that programs must be told whose log an index is of.
+    pub names_group: bool,
     /// Takes its pages, where they are not printed at once.
     held: Option<joined::Held>,
 }
@@ -214,7 +219,8 @@ impl Output {
         let wanted = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
         let terminal = io::stdout().is_terminal();
         let screen = Screen { colour: wanted && terminal, terminal };
-        Self { format, screen, as_of: AsOf::default(), held: None }
+        let (as_of, told) = (AsOf::default(), Arc::default());
+        Self { format, screen, as_of, told, names_group: false, held: None }
     }
 
     /// Prints a page.
@@ -222,12 +228,16 @@ impl Output {
         if self.hold(page) || capture::keep_page(page) {
             return Ok(());
         }
+        let group = self.told.group.get();
+        let group = group.filter(|_| self.names_group && page.data.get("index").is_some());
         let text = match (self.as_of.get(), &page.data) {
-            (Some(as_of), Value::Object(data))
-                if matches!(self.format, Format::Json | Format::Yaml) =>
+            (as_of, Value::Object(data))
+                if matches!(self.format, Format::Json | Format::Yaml)
+                    && (as_of.is_some() || group.is_some()) =>
             {
                 let mut data = data.clone();
-                data.insert("as_of".to_owned(), as_of.clone());
+                data.extend(as_of.map(|as_of| ("as_of".to_owned(), as_of.clone())));
+                data.extend(group.map(|group| ("in".to_owned(), Value::from(group.as_str()))));
                 Page::new(data.into()).render(self.format, false)
             }
             _ => page.render_for(self.format, self.screen),

@@ -135,17 +135,27 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// The rows of equal tables of several groups, with the group in a last column.
+    /// The rows of several groups, with the group in a last column. Cells are matched by their titles.
     pub(super) fn of_groups(tables: Vec<(String, Self)>) -> Option<Self> {
-        let columns = tables.first()?.1.columns.iter().cloned();
-        let mut all = Self::new(columns.chain([Column::new("IN")]));
-        for (group, table) in tables {
-            let rows = table.rows.into_iter().filter(|row| row.len() + 1 == all.columns.len());
-            let rows: Vec<Vec<Cell>> =
-                rows.map(|row| [row, vec![Cell::new(&group)]].concat()).collect();
-            all.rows.extend(rows);
+        let mut columns = tables.first()?.1.columns.clone();
+        for column in tables.iter().flat_map(|(_, table)| &table.columns) {
+            if !columns.iter().any(|known| known.title == column.title) {
+                columns.push(column.clone());
+            }
         }
-        Some(all)
+        let mut rows: Vec<Vec<Cell>> = Vec::new();
+        for (group, table) in tables {
+            let place =
+                |wanted: &Column| table.columns.iter().position(|own| own.title == wanted.title);
+            let places: Vec<Option<usize>> = columns.iter().map(place).collect();
+            for row in &table.rows {
+                let cells = places.iter().map(|place| place.and_then(|at| row.get(at)));
+                let cells = cells.map(|cell| cell.cloned().unwrap_or_else(|| Cell::new("-")));
+                rows.push(cells.chain([Cell::new(&group)]).collect());
+            }
+        }
+        columns.push(Column::new("IN"));
+        Some(Self { columns, rows })
     }
 
     /// Whether there are no rows.

@@ -46,6 +46,9 @@ impl AgentRoles {
                 "voter" => roles.voter = true,
                 "prober" => roles.prober = true,
                 "dns" => roles.dns = true,
+                "witness" => {
+                    return Err("\"witness\" is no role; a witness has voter and prober".into());
+                }
                 other => return Err(format!("{other:?} is no role; name voter, prober or dns")),
             }
         }

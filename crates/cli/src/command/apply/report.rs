@@ -33,7 +33,7 @@ pub(super) fn page(
     let data: Vec<Value> = applied
         .iter()
         .map(|one| {
-            json!({
+            let mut row = json!({
                 "kind": one.kind,
                 "name": one.name,
                 "changed": one.changed,
@@ -41,7 +41,11 @@ pub(super) fn page(
                 "index": one.index,
                 "validate_only": validate_only,
                 "warnings": warnings_of(one, applied),
-            })
+            });
+            if let Some(group) = &one.group {
+                row["in"] = group.as_str().into();
+            }
+            row
         })
         .collect();
     let (gone, gone_data) = prune::deletions(deleted, validate_only);

@@ -95,7 +95,8 @@ async fn resource(
     });
     let pb::ApplyResourceResponse { index, revision, changed } = answer.await?.value;
     let warnings = if changed { doubts::of_resource(resource) } else { Vec::new() };
-    Ok(Applied { kind, name, changed, revision, index, warnings, ..Applied::default() })
+    let group = client.told().group.get().cloned();
+    Ok(Applied { kind, name, changed, revision, index, group, warnings, ..Applied::default() })
 }
 
 /// Sends one zone, as this part of the command, and warns of its records without a target.
@@ -154,10 +155,11 @@ async fn zone_alone(
         changed: answer.changed,
         revision: answer.revision,
         index: answer.index,
+        group: client.told().group.get().cloned(),
         warnings: answer
             .missing_keys
             .iter()
-            .map(|one| doubts::missing_key(&zone.name, one))
+            .map(|one| client.told().aim(&doubts::missing_key(&zone.name, one)))
             .chain(doubts::emptied(zone, answer.records_before as usize))
             .chain(doubts::of_zone(zone))
             .collect(),
@@ -221,6 +223,7 @@ async fn service(
         changed: answer.changed,
         revision: answer.revision,
         index: answer.index,
+        group: client.told().group.get().cloned(),
         warnings,
         dead: Vec::new(),
         answers: Some(service.dns.name.to_string()),

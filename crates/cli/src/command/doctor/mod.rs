@@ -164,6 +164,10 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     findings.extend(signing::parents(&client).await);
     findings.extend(dns::answers(&client, &survey, args.names as usize).await);
+    for finding in &mut findings {
+        finding.text = client.told().aim(&finding.text);
+        finding.next = finding.next.as_deref().map(|next| client.told().aim(next));
+    }
     session.out.page(&page(&survey.cluster.cluster, &findings))?;
     Ok(if args.exit_code { exit(&findings) } else { Exit::Success })
 }

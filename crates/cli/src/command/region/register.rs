@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::RequestId;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, cluster, regions};
@@ -57,7 +58,8 @@ impl Register {
 
     /// The zones that a region's group owns, or is about to.
     pub(super) fn zones_of(&self, region: &str) -> Vec<&str> {
-        let zones = self.listed.zones.iter();
+        // A region that is called like the global group has none of its own.
+        let zones = self.listed.zones.iter().filter(|_| region != GLOBAL_NAME);
         let owned = zones.filter(|zone| zone.owner == region || zone.moving_to == region);
         owned.map(|zone| zone.zone.as_str()).collect()
     }

@@ -78,10 +78,16 @@ impl State {
         });
         match taken.find(|(other, _)| nest(other, apex)) {
             None => Ok(()),
-            Some((other, _)) => refused(
-                format!("{apex} overlaps zone {other}, which has moved, and zones do not nest"),
-                format!("declare its names in zone {other}, or choose an apex beside it"),
-            ),
+            Some((other, _)) => {
+                let way = match apex.is_within(other) {
+                    true => format!("declare its names in zone {other}"),
+                    false => format!("give {other} to the global group, and merge it into {apex}"),
+                };
+                refused(
+                    format!("{apex} overlaps zone {other}, which has moved, and zones do not nest"),
+                    format!("{way}, or choose an apex beside it"),
+                )
+            }
         }
     }
 
