@@ -43,12 +43,24 @@ pub(crate) struct Shape {
     pub sealing: bool,
     /// Whether they take alerts from outside, of a program whose token is [`TOKEN`].
     pub calls: bool,
+    /// Further addresses of DNS.
+    pub dns_at: &'static [SocketAddr],
+    /// Further lines of `[dns]`.
+    pub dns_keys: &'static str,
 }
 
 impl Shape {
     /// Three agents as they are by default.
     pub(crate) fn three() -> Self {
-        Self { agents: 3, dns_threads: 0, cpu: None, sealing: false, calls: false }
+        Self {
+            agents: 3,
+            dns_threads: 0,
+            cpu: None,
+            sealing: false,
+            calls: false,
+            dns_at: &[],
+            dns_keys: "",
+        }
     }
 }
 
@@ -272,7 +284,8 @@ fn config_text(agent: &Agent, all: &[Agent], shape: &Shape, tls: bool) -> String
     } else {
         "insecure_plaintext = true".to_owned()
     };
-    let threads = shape.dns_threads;
+    let (threads, dns_keys) = (shape.dns_threads, shape.dns_keys);
+    let dns_at: String = shape.dns_at.iter().map(|at| format!(", \"{at}\"")).collect();
     format!(
         r#"[node]
 name = "{name}"
@@ -281,7 +294,7 @@ data_dir = "data-{name}"
 [listen]
 peer = "{peer}"
 api = "{api}"
-dns = ["{dns}"]
+dns = ["{dns}"{dns_at}]
 http = "{http}"
 {calls}
 [cluster]
@@ -297,7 +310,7 @@ allow_loopback = true
 
 [dns]
 threads = {threads}
-
+{dns_keys}
 [telemetry]
 log = "json"
 filter = "warn"

@@ -8,6 +8,7 @@
 //! holdfast-bench steps                      what a step of a plan costs beyond its hook
 //! holdfast-bench evacuate                   an order ─▶ a thousand services have left their region
 //! holdfast-bench dns --peer nsd,gdnsd       answers per second, their cost and their time, one core each
+//! holdfast-bench xdp                        the same through XDP, over veth, and under a flood
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
 //! holdfast-bench registrations --peer etcd  durable writes, three nodes each
 //! holdfast-bench alerts                     decision ─▶ notification, and what thousands of alerts cost
@@ -95,6 +96,8 @@ enum Bench {
     Evacuate(bench::plans::EvacuateArgs),
     /// DNS answers per second, their cost, and how long they take.
     Dns(bench::dns::Args),
+    /// DNS through XDP against the sockets and Knot, and under a flood; needs root.
+    Xdp(bench::dns::xdp::Args),
     /// Durable registrations per second.
     Registrations(bench::registrations::Args),
     /// What declaring costs as a group grows, and whether the leader keeps its place.
@@ -137,6 +140,7 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Steps(args) => bench::plans::steps(args, setup).await.map(Some),
         Bench::Evacuate(args) => bench::plans::evacuate(args, setup).await.map(Some),
         Bench::Dns(args) => bench::dns::run(args, setup).await.map(Some),
+        Bench::Xdp(args) => bench::dns::xdp::run(args, setup).await.map(Some),
         Bench::Registrations(args) => bench::registrations::run(args, setup).await.map(Some),
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),
         Bench::Alerts(args) => bench::alerts::run(args, setup).await.map(Some),

@@ -9,9 +9,10 @@ use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsRawFd as _, RawFd};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use nix::errno::Errno;
-use nix::sys::socket::{MsgFlags, MultiHeaders, recvmmsg, sendmmsg};
+use nix::sys::socket::sockopt::UdpGsoSegment;
+use nix::sys::socket::{MsgFlags, MultiHeaders, recvmmsg, sendmmsg, setsockopt};
 use socket2::{Domain, Socket, Type};
 use tokio::time::Instant;
 
@@ -45,13 +46,36 @@ struct Loop<'a> {
     idle: Vec<usize>,
     outgoing: Vec<Vec<u8>>,
     incoming: Vec<[u8; REPLY]>,
+    /// Whether a batch is sent as one message, which the kernel cuts into datagrams.
+    joined: bool,
     outcome: Outcome,
 }
 
 /// Asks these questions, over and over, for this long.
 pub(crate) fn run(server: SocketAddr, questions: &[DnsQuery], span: Duration) -> Result<Outcome> {
+    drive(Loop::new(connect(server)?, questions, Instant::now()), span)
+}
+
+/// The same at less cost to the generator, for questions of one length.
+pub(crate) fn run_joined(
+    server: SocketAddr,
+    questions: &[DnsQuery],
+    span: Duration,
+) -> Result<Outcome> {
+    let socket = connect(server)?;
+    cut_into(&socket, questions)?;
+    drive(Loop { joined: true, ..Loop::new(socket, questions, Instant::now()) }, span)
+}
+
+/// Has the kernel cut what the socket sends into these questions. Errors: their lengths differ.
+pub(crate) fn cut_into(socket: &UdpSocket, questions: &[DnsQuery]) -> Result<()> {
+    let length = questions.first().map_or(0, |first| first.wire.len());
+    ensure!(questions.iter().all(|one| one.wire.len() == length), "questions differ in length");
+    Ok(setsockopt(socket, UdpGsoSegment, &i32::try_from(length)?)?)
+}
+
+fn drive(mut load: Loop<'_>, span: Duration) -> Result<Outcome> {
     let began = Instant::now();
-    let mut load = Loop::new(connect(server)?, questions, began);
     let mut send = MultiHeaders::<()>::preallocate(BATCH, None);
     let mut receive = MultiHeaders::<()>::preallocate(BATCH, None);
     let mut swept = began;
@@ -92,6 +116,7 @@ impl<'a> Loop<'a> {
             idle: (0..WINDOW).collect(),
             outgoing: vec![Vec::new(); BATCH],
             incoming: vec![[0; REPLY]; BATCH],
+            joined: false,
             outcome: Outcome::default(),
         }
     }
@@ -111,7 +136,11 @@ impl<'a> Loop<'a> {
                 self.next = (self.next + 1) % self.questions.len();
             }
             self.idle.truncate(from);
-            send_all(self.socket.as_raw_fd(), headers, &self.outgoing[..count])?;
+            if self.joined {
+                self.socket.send(&self.outgoing[..count].concat())?;
+            } else {
+                send_all(self.socket.as_raw_fd(), headers, &self.outgoing[..count])?;
+            }
         }
         Ok(())
     }

@@ -7,6 +7,11 @@ use crate::process::{Launch, require};
 
 /// What starts it: one worker of each kind, errors alone in its log, no journal of the zones.
 pub(crate) fn launch(served: &Served<'_>) -> Result<Launch> {
+    launch_with(served, "")
+}
+
+/// The same, with further sections of its configuration.
+pub(crate) fn launch_with(served: &Served<'_>, sections: &str) -> Result<Launch> {
     require(&["knotd"])?;
     let home = served.dir.join("knot");
     std::fs::create_dir_all(&home)?;
@@ -23,6 +28,6 @@ pub(crate) fn launch(served: &Served<'_>) -> Result<Launch> {
         config.push_str(&format!("  - domain: {}\n    file: \"{}\"\n", zone.apex, file.display()));
     }
     let path = home.join("knot.conf");
-    std::fs::write(&path, config)?;
+    std::fs::write(&path, config + sections)?;
     Ok(Launch::new("knot", "knotd", &served.dir.join("knot.log")).arg("-c").arg(path))
 }

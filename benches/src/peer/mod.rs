@@ -79,7 +79,7 @@ impl DnsPeer {
 }
 
 /// Starts a server and waits until it answers a name.
-async fn ready(launch: Launch, served: &Served<'_>, known: &str) -> Result<Process> {
+pub(crate) async fn ready(launch: Launch, served: &Served<'_>, known: &str) -> Result<Process> {
     let mut process = launch.pinned(served.cpu).start()?;
     let name = Name::from_ascii(format!("{known}."))?;
     process.ready(START_LIMIT, async || ask::answers(served.listen, &name).await).await?;

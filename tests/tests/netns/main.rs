@@ -71,3 +71,4 @@ mod undo;
 mod updates;
 mod upgrades;
 mod validation;
+mod xdp;

@@ -21,6 +21,7 @@ mod pairs;
 mod probes;
 mod server;
 mod swap;
+pub(crate) mod xdp;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

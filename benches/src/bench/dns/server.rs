@@ -89,7 +89,7 @@ impl Field {
             dns_threads: args.threads,
             cpu: Some(SERVER_CPU),
             sealing,
-            calls: false,
+            ..Shape::three()
         };
         let cluster = Cluster::start(setup, &shape).await?;
         for zone in zones {
