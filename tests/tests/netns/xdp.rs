@@ -84,7 +84,7 @@ fn replace(scene: &mut Scene) -> Result<()> {
 fn ask(scene: &Scene, name: &str, net: u8) -> Result<()> {
     let before = metric(scene, "frames_total", name)?;
     let mut client = scene.cluster.client.command("python3");
-    client.arg(workspace().join("tests/tests/netns/xdp/client.py"));
+    client.arg(workspace().join("tests/fixtures/xdp.py"));
     client.args([name, &net.to_string(), STATION, &scene.cluster.nodes()[0].pid()?.to_string()]);
     let expected: u64 = run(&mut client)?.ok()?.trim().parse()?;
     let taken = metric(scene, "frames_total", name)? - before;
