@@ -11,10 +11,15 @@
 //! or its last reply that was taken.
 //!
 //! Invariant: no more permits exist than configured, and at most `max_per_prefix` of them for one
-//! prefix. Each operation costs the logarithm of their number.
+//! prefix.
+//!
+//! A reply only stamps its permit, without the lock. The order is mended when a connection has to
+//! leave: while the first in the order has a newer stamp, it moves there. Each move follows a reply
+//! and costs the logarithm of the number of permits, as every other operation does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use metrics::{Gauge, counter, gauge};
@@ -43,15 +48,15 @@ impl Prefix {
 pub(crate) struct Admission {
     config: TcpConfig,
     transport: Transport,
+    /// The next moment: a number that only grows.
+    next: AtomicU64,
     taken: Mutex<Taken>,
     open: Gauge,
 }
 
-/// The permits in use, ordered by their last activity.
+/// The permits in use, ordered by a moment at which each was active.
 #[derive(Debug, Default)]
 struct Taken {
-    /// The next moment: a number that only grows.
-    next: u64,
     by_moment: BTreeMap<u64, Seat>,
     by_prefix: BTreeMap<Prefix, BTreeSet<u64>>,
 }
@@ -60,15 +65,25 @@ struct Taken {
 struct Seat {
     prefix: Prefix,
     leave: CancellationToken,
+    moments: Arc<Moments>,
+}
+
+/// What a permit and its seat both know. No two permits ever have the same moment.
+#[derive(Debug, Default)]
+struct Moments {
+    /// The last activity.
+    used: AtomicU64,
+    /// The key of the seat; changes only under the lock.
+    seated: AtomicU64,
 }
 
 impl Taken {
-    fn seat(&mut self, seat: Seat) -> u64 {
-        let moment = self.next;
-        self.next += 1;
+    /// Puts a seat in the order by its last activity.
+    fn seat(&mut self, seat: Seat) {
+        let moment = seat.moments.used.load(Ordering::Relaxed);
+        seat.moments.seated.store(moment, Ordering::Relaxed);
         self.by_prefix.entry(seat.prefix).or_default().insert(moment);
         self.by_moment.insert(moment, seat);
-        moment
     }
 
     fn unseat(&mut self, moment: u64) -> Option<Seat> {
@@ -82,21 +97,44 @@ impl Taken {
         Some(seat)
     }
 
-    /// The longest idle that has to leave before one more of this prefix comes, and why.
-    fn surplus(&self, prefix: Prefix, config: &TcpConfig) -> Option<(u64, &'static str)> {
-        let here = self.by_prefix.get(&prefix);
-        if let Some(here) = here.filter(|here| here.len() >= config.max_per_prefix) {
-            return here.first().map(|moment| (*moment, "prefix"));
+    /// The first in the order, of one prefix or of all.
+    fn first(&self, among: Option<Prefix>) -> Option<u64> {
+        match among {
+            Some(prefix) => self.by_prefix.get(&prefix)?.first().copied(),
+            None => self.by_moment.keys().next().copied(),
         }
-        let full = self.by_moment.len() >= config.max_connections;
-        self.by_moment.keys().next().filter(|_| full).map(|moment| (*moment, "total"))
+    }
+
+    /// The longest idle, of one prefix or of all.
+    fn idlest(&mut self, among: Option<Prefix>) -> Option<u64> {
+        // Each moves once, unless other threads stamp meanwhile. Then none is idle, and any will do.
+        for _ in 0..self.by_moment.len() {
+            let first = self.first(among)?;
+            if self.by_moment.get(&first)?.moments.used.load(Ordering::Relaxed) == first {
+                break;
+            }
+            let seat = self.unseat(first)?;
+            self.seat(seat);
+        }
+        self.first(among)
+    }
+
+    /// The longest idle that has to leave before one more of this prefix comes, and why.
+    fn surplus(&mut self, prefix: Prefix, config: &TcpConfig) -> Option<(u64, &'static str)> {
+        if self.by_prefix.get(&prefix).is_some_and(|here| here.len() >= config.max_per_prefix) {
+            return Some((self.idlest(Some(prefix))?, "prefix"));
+        }
+        if self.by_moment.len() >= config.max_connections {
+            return Some((self.idlest(None)?, "total"));
+        }
+        None
     }
 }
 
 impl Admission {
     pub(crate) fn new(config: TcpConfig, transport: Transport) -> Arc<Self> {
         let open = gauge!(metric::CONNECTIONS, "transport" => transport.name());
-        Arc::new(Self { config, transport, taken: Mutex::default(), open })
+        Arc::new(Self { config, transport, next: AtomicU64::new(0), taken: Mutex::default(), open })
     }
 
     pub(crate) fn transport(&self) -> Transport {
@@ -106,15 +144,20 @@ impl Admission {
     /// Gives a new connection its permit. At a limit, the longest idle connection loses its own.
     pub(crate) fn admit(self: &Arc<Self>, address: IpAddr) -> ConnectionPermit {
         let prefix = Prefix::of(address);
-        let leave = CancellationToken::new();
+        let (leave, moments) = (CancellationToken::new(), Arc::<Moments>::default());
         let mut taken = self.lock();
         if let Some((moment, why)) = taken.surplus(prefix, &self.config) {
             self.dismiss(&mut taken, moment, why);
         }
-        let moment = taken.seat(Seat { prefix, leave: leave.clone() });
+        self.stamp(&moments);
+        taken.seat(Seat { prefix, leave: leave.clone(), moments: Arc::clone(&moments) });
         self.open.set(taken.by_moment.len() as f64);
         drop(taken);
-        ConnectionPermit { admission: Arc::clone(self), moment, leave }
+        ConnectionPermit { admission: Arc::clone(self), moments, leave }
+    }
+
+    fn stamp(&self, moments: &Moments) {
+        moments.used.store(self.next.fetch_add(1, Ordering::Relaxed), Ordering::Relaxed);
     }
 
     /// Tells whether half of the permits are in use, of all or of those for the address's prefix.
@@ -129,7 +172,7 @@ impl Admission {
     /// connection.
     pub(crate) fn dismiss_idlest(&self) -> bool {
         let mut taken = self.lock();
-        let idlest = taken.by_moment.keys().next().copied();
+        let idlest = taken.idlest(None);
         if let Some(moment) = idlest {
             self.dismiss(&mut taken, moment, "descriptors");
         }
@@ -153,7 +196,7 @@ impl Admission {
 #[derive(Debug)]
 pub(crate) struct ConnectionPermit {
     admission: Arc<Admission>,
-    moment: u64,
+    moments: Arc<Moments>,
     leave: CancellationToken,
 }
 
@@ -169,17 +212,14 @@ impl ConnectionPermit {
 
     /// Records that the connection is in use.
     pub(crate) fn touch(&mut self) {
-        let mut taken = self.admission.lock();
-        if let Some(seat) = taken.unseat(self.moment) {
-            self.moment = taken.seat(seat);
-        }
+        self.admission.stamp(&self.moments);
     }
 }
 
 impl Drop for ConnectionPermit {
     fn drop(&mut self) {
         let mut taken = self.admission.lock();
-        taken.unseat(self.moment);
+        taken.unseat(self.moments.seated.load(Ordering::Relaxed));
         self.admission.open.set(taken.by_moment.len() as f64);
     }
 }
@@ -230,6 +270,25 @@ mod tests {
         let places = ["2001:db8:1::1", "2001:db8:1:2::1", "2001:db8:1:3::1", "2001:db8:2::1"]
             .map(|address| admit(&admission, address));
         assert_eq!(leaving(&places), [0]);
+    }
+
+    #[test]
+    fn the_order_is_that_of_the_last_use_whoever_has_to_leave() {
+        let admission = admission(10, 3);
+        let mut places = Vec::from(
+            ["192.0.2.1", "192.0.2.2", "192.0.2.3", "203.0.113.1"].map(|a| admit(&admission, a)),
+        );
+        for used in [1, 2, 0, 3, 1] {
+            places[used].touch();
+        }
+        places.push(admit(&admission, "192.0.2.4"));
+        assert_eq!(leaving(&places), [2], "all of the prefix have asked, and this one first");
+        places[0].touch();
+        assert!(admission.dismiss_idlest());
+        assert_eq!(leaving(&places), [2, 3]);
+        places[4].touch();
+        drop(places);
+        assert!(admission.lock().by_moment.is_empty(), "a seat that has moved is given back");
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //! - A half-closed connection is served to its end.
 //! - One timer serves all deadlines of a connection. It is moved when it fires and not at each
 //!   reply, which would cost as much as an answer.
+//! - A query does not pay for the timer, the permit and the stop: they are polled [`Seldom`].
 //!
 //! When the server stops, a connection is served until it has been silent for [`DRAIN_IDLE`], at
 //! most [`DRAIN_MAX`].
@@ -30,6 +31,7 @@ use crate::admission::ConnectionPermit;
 use crate::limits::MAX_TCP;
 use crate::peer::Peer;
 use crate::respond::Responder;
+use crate::seldom::Seldom;
 use crate::shared::SharedResponder;
 use crate::streams::Messages;
 
@@ -106,8 +108,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     pub(crate) async fn run(mut self, shutdown: &CancellationToken) -> io::Result<()> {
         let leave = self.place.leave().clone();
         let write_timeout = self.place.config().write_timeout;
+        let dismissed = pin!(leave.cancelled());
         tokio::select! {
-            () = leave.cancelled() => return Ok(()),
+            () = Seldom::new(dismissed) => return Ok(()),
             ended = self.converse(shutdown) => ended?,
         }
         timeout(write_timeout, self.stream.shutdown()).await?
@@ -115,8 +118,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
     async fn converse(&mut self, shutdown: &CancellationToken) -> io::Result<()> {
         let mut stop: Option<Instant> = None;
-        let mut stopping = pin!(shutdown.cancelled());
-        let mut alarm = pin!(sleep_until(self.deadline));
+        let (stopping, alarm) = (pin!(shutdown.cancelled()), pin!(sleep_until(self.deadline)));
+        let (mut stopping, mut alarm) = (Seldom::new(stopping), Seldom::new(alarm));
         let mut open = true;
         loop {
             let left = self.answer_waiting();
@@ -141,7 +144,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 () = &mut stopping, if stop.is_none() => stop = Some(Instant::now() + DRAIN_MAX),
                 read = self.stream.read_buf(&mut self.inbox), if reads => open = read? > 0,
                 part = self.under_way.next(), if waits => self.pass_on(part.flatten()).await?,
-                () = ring(alarm.as_mut(), self.deadline) => return Ok(()),
+                () = ring(&mut alarm, self.deadline) => return Ok(()),
             }
         }
     }
@@ -230,14 +233,14 @@ fn parts_of(messages: Messages) -> BoxStream<'static, Part> {
 }
 
 /// Waits for this deadline by an alarm that is set for it or for an earlier one.
-async fn ring(mut alarm: Pin<&mut Sleep>, deadline: Instant) {
-    if deadline < alarm.deadline() {
-        alarm.as_mut().reset(deadline);
+async fn ring(alarm: &mut Seldom<Pin<&mut Sleep>>, deadline: Instant) {
+    if deadline < alarm.get().deadline() {
+        alarm.change().as_mut().reset(deadline);
     }
-    alarm.as_mut().await;
-    while alarm.deadline() < deadline {
-        alarm.as_mut().reset(deadline);
-        alarm.as_mut().await;
+    (&mut *alarm).await;
+    while alarm.get().deadline() < deadline {
+        alarm.change().as_mut().reset(deadline);
+        (&mut *alarm).await;
     }
 }
 

@@ -14,6 +14,7 @@ pub(crate) mod parts;
 pub(crate) mod precedence;
 pub(crate) mod queue_drops;
 pub(crate) mod quic;
+pub(crate) mod seldom;
 pub(crate) mod server;
 pub(crate) mod shared;
 pub(crate) mod shared_connection;
