@@ -17,6 +17,7 @@ use tonic::transport::ClientTlsConfig;
 
 use crate::Setup;
 use crate::api::Api;
+use crate::encrypted::Encrypted;
 use crate::port;
 use crate::process::{LOOK_EVERY, Launch, Process};
 use crate::wall::Anchor;
@@ -47,6 +48,8 @@ pub(crate) struct Shape {
     pub dns_at: &'static [SocketAddr],
     /// Further lines of `[dns]`.
     pub dns_keys: &'static str,
+    /// Where the only agent answers over TLS and QUIC.
+    pub encrypted: Option<Encrypted>,
 }
 
 impl Shape {
@@ -60,6 +63,7 @@ impl Shape {
             calls: false,
             dns_at: &[],
             dns_keys: "",
+            encrypted: None,
         }
     }
 }
@@ -162,8 +166,9 @@ impl Cluster {
         if shape.calls {
             secrets += &format!("tokens = [\"bench={TOKEN_SHA256}\"]\n");
         }
+        let encrypted = shape.encrypted.as_ref().map(encrypted_text).unwrap_or_default();
         for agent in &agents {
-            let text = config_text(agent, &agents, shape, setup.tls) + &secrets;
+            let text = config_text(agent, &agents, shape, setup.tls) + &encrypted + &secrets;
             std::fs::write(dir.path().join(format!("{}.toml", agent.name)), text)?;
         }
         let tls = if setup.tls { Some(issue_all(dir.path(), &agents)?) } else { None };
@@ -315,6 +320,13 @@ threads = {threads}
 log = "json"
 filter = "warn"
 "#
+    )
+}
+
+fn encrypted_text(Encrypted { listen, cert, key }: &Encrypted) -> String {
+    let (cert, key) = (cert.display(), key.display());
+    format!(
+        "\n[dns.tls]\ncert = \"{cert}\"\nkey = \"{key}\"\nlisten = [\"{listen}\"]\nquic = [\"{listen}\"]\n"
     )
 }
 

@@ -24,6 +24,7 @@ mod api;
 mod ask;
 mod bench;
 mod cluster;
+mod encrypted;
 mod load;
 mod peer;
 mod port;

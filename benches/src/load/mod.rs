@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! closed  256 questions under way, many per system call: how many answers a second a server has in it
-//! tcp     one question under way on each of some connections
+//! tcp     one question under way on each of some connections, with or without TLS
+//! quic    the same, with a stream for each question
 //! paced   questions at a fixed rate, answered or not: how long an answer takes below saturation
 //! ```
 //!
@@ -10,12 +11,14 @@
 //!
 //! A reply counts as an answer only with the right id, the question repeated byte for byte, not truncated, and with the
 //! response code and number of records that the question calls for, so that nobody wins by wrong answers. Each
-//! generator is one thread on one processor; its own time per question is far below what any server spends.
+//! generator is one thread on one processor; over UDP its own time per question is far below what any server spends.
+//! Over connections it does the same work as a server, and limits the rate as much.
 
 pub(crate) mod closed;
 pub(crate) mod dnsperf;
 pub(crate) mod listeners;
 pub(crate) mod paced;
+pub(crate) mod quic;
 pub(crate) mod tcp;
 
 use std::time::Duration;
@@ -70,6 +73,12 @@ impl Outcome {
 }
 
 impl DnsQuery {
+    /// The message with this id, behind its length.
+    fn framed(&self, id: u16) -> Result<Vec<u8>> {
+        let length = u16::try_from(self.wire.len())?;
+        Ok([&length.to_be_bytes()[..], &id.to_be_bytes(), &self.wire[2..]].concat())
+    }
+
     /// Whether these bytes are the right answer to this question, asked with this id.
     fn is_answered_by(&self, id: u16, reply: &[u8]) -> bool {
         let Some(header) = reply.first_chunk::<HEADER>() else { return false };

@@ -19,6 +19,7 @@ use clap::ValueEnum;
 use hickory_proto::rr::Name;
 
 use crate::ask;
+use crate::encrypted::Encrypted;
 use crate::process::{Launch, Process};
 use zones::ZoneData;
 
@@ -32,6 +33,15 @@ pub(crate) enum DnsPeer {
     Knot,
     Gdnsd,
     Pdns,
+}
+
+/// Which encrypted transports a server has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Speaks {
+    /// DNS over TLS.
+    pub tls: bool,
+    /// DNS over QUIC.
+    pub quic: bool,
 }
 
 /// What a peer is started with.
@@ -63,11 +73,24 @@ impl DnsPeer {
         matches!(self, Self::Nsd | Self::Knot)
     }
 
+    /// The encrypted transports of the version that is installed.
+    pub(crate) fn speaks(self) -> Result<Speaks> {
+        Ok(match self {
+            Self::Nsd => Speaks { tls: true, quic: false },
+            Self::Knot => knot::speaks()?,
+            Self::Gdnsd | Self::Pdns => Speaks { tls: false, quic: false },
+        })
+    }
+
     /// Starts it and waits until it answers the first name of the last zone.
-    pub(crate) async fn start(self, served: &Served<'_>) -> Result<Process> {
+    pub(crate) async fn start(
+        self,
+        served: &Served<'_>,
+        encrypted: Option<&Encrypted>,
+    ) -> Result<Process> {
         let launch = match self {
-            Self::Nsd => nsd::launch(served)?,
-            Self::Knot => knot::launch(served)?,
+            Self::Nsd => nsd::launch(served, encrypted)?,
+            Self::Knot => knot::launch(served, encrypted)?,
             Self::Gdnsd => gdnsd::launch(served, None)?,
             Self::Pdns => pdns::launch(served)?,
         };

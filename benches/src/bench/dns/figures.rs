@@ -111,6 +111,9 @@ impl Figures {
             let cpu = ratios(ours, theirs, |trial| trial.cpu_us);
             report.series(&format!("ratio_{server}_{kind}_{names}"), &rate);
             report.series(&format!("cpu_ratio_{server}_{kind}_{names}"), &cpu);
+            if (*kind, *server, *names) == ("tcp", "gdnsd", smallest) {
+                report.goal("rate over gdnsd's over TCP", Bound::AtLeast(1.1), rate.median());
+            }
             if *kind == MAIN && *names == smallest {
                 report.headline(&format!("ratio_{server}"), rate.median());
                 report.headline(&format!("cpu_ratio_{server}"), cpu.median());

@@ -11,6 +11,7 @@ use hickory_proto::rr::{Name, RecordType};
 use rand::seq::SliceRandom as _;
 
 use crate::load::{DnsQuery, Expected};
+use crate::peer::Speaks;
 use crate::peer::zones::{Host, ZoneData};
 
 /// What all zones of static names are under; no zone itself, since zones do not nest.
@@ -41,6 +42,10 @@ pub(crate) enum Kind {
     Edns,
     /// IPv4 addresses over TCP, on connections that stay open.
     Tcp,
+    /// The same over TLS.
+    Tls,
+    /// The same over QUIC, with a stream for each question.
+    Quic,
     /// IPv4 addresses with their signatures; all zones are signed.
     Signed,
 }
@@ -64,13 +69,24 @@ impl Kind {
             Self::Mixed => "mixed",
             Self::Edns => "edns",
             Self::Tcp => "tcp",
+            Self::Tls => "tls",
+            Self::Quic => "quic",
             Self::Signed => "signed",
+        }
+    }
+
+    /// Whether a server with these transports can be asked so.
+    pub(super) fn suits(self, speaks: Speaks) -> bool {
+        match self {
+            Self::Tls => speaks.tls,
+            Self::Quic => speaks.quic,
+            _ => true,
         }
     }
 
     fn ask(self, number: usize) -> Ask {
         match (self, number % 20) {
-            (Self::A | Self::Edns | Self::Tcp | Self::Signed, _) => Ask::A,
+            (Self::A | Self::Edns | Self::Tcp | Self::Tls | Self::Quic | Self::Signed, _) => Ask::A,
             (Self::Aaaa, _) => Ask::Aaaa,
             (Self::Nxdomain, _) => Ask::Missing,
             (Self::Mixed, 0..12) => Ask::A,

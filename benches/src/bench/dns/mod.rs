@@ -176,7 +176,8 @@ impl Run<'_> {
     ) -> Result<()> {
         let measure = async || {
             let mut trials = BTreeMap::new();
-            for server in self.shuffled() {
+            let suited = |server: &usize| kind.suits(self.field.servers[*server].speaks);
+            for server in self.shuffled().into_iter().filter(suited) {
                 let trial = self.field.measure(server, kind, questions, self.args.span()).await?;
                 trials.insert(self.field.servers[server].name, trial);
             }

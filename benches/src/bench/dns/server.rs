@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use hickory_proto::rr::Name;
+use rustls::ClientConfig;
 use tokio::time::Instant;
 
 use super::figures::Trial;
@@ -13,10 +14,11 @@ use super::kind::{self, Kind};
 use super::{Args, CLIENT_CPU, PACE, SERVER_CPU};
 use crate::ask::Asker;
 use crate::cluster::{Cluster, Shape};
+use crate::encrypted::{Certificate, Encrypted};
 use crate::load::paced::{self, Paced};
-use crate::load::{DnsQuery, Outcome, closed, on_cpu, tcp};
-use crate::peer::Served;
+use crate::load::{DnsQuery, Outcome, closed, on_cpu, quic, tcp};
 use crate::peer::zones::{Host, ZoneData};
+use crate::peer::{Served, Speaks};
 use crate::process::{Process, cpu_us};
 use crate::{Setup, port, spec};
 
@@ -35,6 +37,9 @@ pub(super) struct Server {
     pub(super) name: &'static str,
     pub(super) address: SocketAddr,
     pub(super) pid: u32,
+    pub(super) speaks: Speaks,
+    /// Where it has those transports, in a run that asks for one.
+    encrypted: Option<Encrypted>,
 }
 
 /// All servers under test.
@@ -44,6 +49,7 @@ pub(super) struct Field {
     pub(super) servers: Vec<Server>,
     pub(super) cluster: Cluster,
     peers: Vec<Process>,
+    certificate: Option<Certificate>,
 }
 
 impl Field {
@@ -55,16 +61,26 @@ impl Field {
         signed: bool,
     ) -> Result<Self> {
         let zones = kind::zones(names, signed);
-        let Self { mut servers, cluster, mut peers } = Self::of(args, setup, &zones, 1).await?;
+        let mut field = Self::of(args, setup, &zones, 1).await?;
         for peer in args.peer.iter().filter(|peer| !signed || peer.serves_signed()) {
             let listen = port::local()?;
             let served =
-                Served { dir: cluster.dir(), listen, zones: &zones, cpu: Some(SERVER_CPU) };
-            let process = peer.start(&served).await?;
-            servers.push(Server { name: peer.name(), address: listen, pid: process.id() });
-            peers.push(process);
+                Served { dir: field.cluster.dir(), listen, zones: &zones, cpu: Some(SERVER_CPU) };
+            let encrypted = field.certificate.as_ref().map(Certificate::server).transpose()?;
+            let process = peer.start(&served, encrypted.as_ref()).await?;
+            let (name, speaks) = (peer.name(), peer.speaks()?);
+            for kind in args.kinds.iter().filter(|kind| !signed && !kind.suits(speaks)) {
+                eprintln!("{name} as installed has no {}, and is left out there", kind.name());
+            }
+            field.servers.push(Server {
+                name,
+                address: listen,
+                pid: process.id(),
+                speaks,
+                encrypted,
+            });
+            field.peers.push(process);
         }
-        let field = Self { servers, cluster, peers };
         field.compare(&zones).await?;
         Ok(field)
     }
@@ -84,11 +100,16 @@ impl Field {
 
     async fn of(args: &Args, setup: &Setup, zones: &[ZoneData], agents: usize) -> Result<Self> {
         let sealing = zones.iter().any(|zone| zone.signed);
+        let encrypts =
+            agents == 1 && args.kinds.iter().any(|kind| matches!(kind, Kind::Tls | Kind::Quic));
+        let certificate = encrypts.then(|| Certificate::issue(setup)).transpose()?;
+        let encrypted = certificate.as_ref().map(Certificate::server).transpose()?;
         let shape = Shape {
             agents,
             dns_threads: args.threads,
             cpu: Some(SERVER_CPU),
             sealing,
+            encrypted: encrypted.clone(),
             ..Shape::three()
         };
         let cluster = Cluster::start(setup, &shape).await?;
@@ -99,7 +120,9 @@ impl Field {
             }
         }
         let (address, pid) = (cluster.dns()[0], cluster.pids()[0]);
-        Ok(Self { servers: vec![Server { name: OWN, address, pid }], cluster, peers: Vec::new() })
+        let speaks = Speaks { tls: true, quic: true };
+        let servers = vec![Server { name: OWN, address, pid, speaks, encrypted }];
+        Ok(Self { servers, cluster, peers: Vec::new(), certificate })
     }
 
     /// Ours.
@@ -128,7 +151,7 @@ impl Field {
         for server in 0..self.servers.len() {
             if kind == Kind::Signed {
                 self.await_signatures(server, questions).await?;
-            } else {
+            } else if kind.suits(self.servers[server].speaks) {
                 self.measure(server, kind, questions, WARM_UP).await?;
             }
         }
@@ -165,11 +188,28 @@ impl Field {
     ) -> Result<Outcome> {
         let Server { name, address, .. } = self.servers[server];
         let questions = Arc::clone(questions);
-        let generate = move || match kind {
-            Kind::Tcp => tcp::run(address, &questions, span),
-            _ => closed::run(address, &questions, span),
+        let outcome = match kind {
+            Kind::Tcp => {
+                on_cpu(CLIENT_CPU, move || tcp::run((address, None), &questions, span)).await
+            }
+            Kind::Tls => {
+                let (address, tls) = self.client(server, b"dot")?;
+                on_cpu(CLIENT_CPU, move || tcp::run((address, Some(tls)), &questions, span)).await
+            }
+            Kind::Quic => {
+                let client = self.client(server, b"doq")?;
+                on_cpu(CLIENT_CPU, move || quic::run(client, &questions, span)).await
+            }
+            _ => on_cpu(CLIENT_CPU, move || closed::run(address, &questions, span)).await,
         };
-        on_cpu(CLIENT_CPU, generate).await.with_context(|| name)
+        outcome.with_context(|| name)
+    }
+
+    /// Where a server has an encrypted protocol, and a client of it.
+    fn client(&self, server: usize, alpn: &[u8]) -> Result<(SocketAddr, Arc<ClientConfig>)> {
+        let both = self.servers[server].encrypted.as_ref().zip(self.certificate.as_ref());
+        let (encrypted, certificate) = both.context("it was started without a certificate")?;
+        Ok((encrypted.listen, certificate.client(alpn)?))
     }
 
     /// Asks a server, and tells its rate and its work. Errors: a wrong answer, or none at all.
