@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::observation::{ObserverState, Target};
+use holdfast_core::round::ProbeRound;
 use holdfast_core::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
 };
@@ -149,7 +150,7 @@ fn an_observer_without_an_opinion_says_why_and_does_not_change_its_reason_at_eac
 
 #[test]
 fn hurries_only_while_deciding() {
-    let (hurry, calm) = (ms(100), ms(5000));
+    let (hurry, calm) = (Some(ms(100)), None);
     for (samples, want) in [
         ("", hurry),
         ("p", hurry),
@@ -172,33 +173,123 @@ fn hurries_only_while_deciding() {
             };
             sampler.record(&sample, Timestamp(0));
         }
-        assert_eq!(sampler.next_gap(), want, "{samples}");
+        assert_eq!(sampler.hurry(), want, "{samples}");
     }
 }
 
 #[test]
-fn the_timeout_follows_the_latency() {
-    let mut sampler = Sampler::new(&check(1, 3));
-    assert_eq!(sampler.timeout(), ms(2000), "before any answer, the declared one");
-    for _ in 0..50 {
-        sampler.record(&pass(10), Timestamp(0));
+fn a_burst_ends_when_its_probes_agree_or_are_used_up() {
+    for (samples, left) in
+        [("p", true), ("pp", false), ("pf", true), ("pfp", false), ("aaa", false)]
+    {
+        let mut sampler = answering(&check(2, 3), 10);
+        for sample in samples.chars() {
+            sampler.confirm();
+            assert_eq!(sampler.hurry(), Some(ms(100)));
+            let sample = match sample {
+                'p' => pass(1),
+                'f' => fail(FailureKind::Refused),
+                _ => abstain(),
+            };
+            sampler.record(&sample, Timestamp(0));
+        }
+        assert_eq!(sampler.is_bursting(), left, "{samples}");
     }
-    assert_eq!(sampler.timeout(), ms(500), "a quarter of the declared one is the floor");
-    for (want, sample) in [
-        (1000, FailureKind::Timeout),
-        (1000, FailureKind::Refused),
-        (2000, FailureKind::Timeout),
-        (2000, FailureKind::Timeout),
-    ] {
-        sampler.record(&fail(sample), Timestamp(0));
-        assert_eq!(sampler.timeout(), ms(want), "after {sample:?}");
-    }
-    sampler.record(&pass(10), Timestamp(0));
-    assert_eq!(sampler.timeout(), ms(500), "an answer ends the doubling");
+}
+
+/// A sampler whose endpoint has long answered after this time.
+fn answering(check: &Check, latency: u64) -> Sampler {
+    let mut sampler = Sampler::new(check);
     for _ in 0..100 {
-        sampler.record(&pass(900), Timestamp(0));
+        sampler.record(&pass(latency), Timestamp(0));
     }
-    assert!((ms(899)..ms(1000)).contains(&sampler.timeout()), "{:?}", sampler.timeout());
+    sampler
+}
+
+/// The start and the time limit of each probe that joins a silent one, in milliseconds.
+fn joining(sampler: &Sampler) -> Vec<(u128, u128)> {
+    let mut round = ProbeRound::<()>::new(sampler.plan());
+    let next = || Some((round.joins_at()?.as_millis(), round.join()?.1.as_millis()));
+    std::iter::from_fn(next).collect()
+}
+
+#[test]
+fn a_probe_is_overdue_by_the_latency_and_keeps_its_timeout() {
+    assert_eq!(Sampler::new(&check(1, 3)).plan().overdue, None, "before any answer");
+    for (timeout, latency, overdue) in [
+        (4000, 10, Some(500)),
+        (1500, 10, Some(250)),
+        (400, 10, Some(100)),
+        (100, 10, Some(50)),
+        (40, 10, None),
+        (2000, 900, Some(900)),
+    ] {
+        let plan = answering(&Check { timeout: ms(timeout), ..check(1, 3) }, latency).plan();
+        let found = plan.overdue.map(|overdue| overdue.as_millis());
+        assert_eq!((plan.timeout, found), (ms(timeout), overdue));
+    }
+}
+
+#[test]
+fn as_many_probes_join_as_the_run_lacks_if_they_have_time() {
+    for (fall, confirm, latency, want) in [
+        (1, 100, 10, vec![(500, 1500)]),
+        (2, 100, 10, vec![(500, 1500), (1000, 1000)]),
+        (9, 100, 10, vec![(500, 1500), (1000, 1000), (1500, 500)]),
+        (3, 800, 10, vec![(800, 1200)]),
+        (3, 100, 600, vec![(900, 1099)]),
+        (3, 100, 900, vec![]),
+    ] {
+        let sampler = answering(&Check { confirm: ms(confirm), ..check(1, fall) }, latency);
+        assert_eq!(joining(&sampler), want, "fall {fall}, confirm {confirm}, latency {latency}");
+    }
+    let mut sampler = answering(&check(1, 3), 10);
+    for want in [2, 1, 0] {
+        sampler.record(&fail(FailureKind::Timeout), Timestamp(0));
+        assert_eq!(joining(&sampler).len(), want);
+    }
+    assert_eq!(sampler.plan().overdue, None, "what is down is not overdue");
+}
+
+#[test]
+fn an_overdue_probe_asks_the_others_unless_they_have_been_asked() {
+    let calm = answering(&check(2, 3), 10);
+    let (mut asked, mut failing) = (calm.clone(), calm.clone());
+    asked.confirm();
+    failing.record(&fail(FailureKind::Refused), Timestamp(0));
+    assert_eq!([calm, asked, failing].map(|sampler| sampler.plan().hints), [true, false, false]);
+}
+
+/// Results are a place and a timeout, refusal, pass or abstention. The last one ends the round.
+#[test]
+fn probes_that_joined_count_only_after_the_first_has_timed_out() {
+    for (results, want) in [
+        ("2t 1t 0t", vec![0, 1, 2]),
+        ("0t 2r 1t", vec![0, 1, 2]),
+        ("1a 0t 2t", vec![0, 2]),
+        ("1t 2t 0p", vec![0]),
+        ("1t 2t 0r", vec![0]),
+        ("1t 2t 0a", vec![0]),
+        ("1p", vec![1]),
+        ("0t 1t 2p", vec![2]),
+    ] {
+        let mut round = ProbeRound::new(answering(&check(2, 2), 10).plan());
+        while round.join().is_some() {}
+        let mut counted = None;
+        for result in results.split(' ') {
+            assert!(counted.is_none(), "{results} ended before {result}");
+            let sample = match &result[1..] {
+                "t" => fail(FailureKind::Timeout),
+                "r" => fail(FailureKind::Refused),
+                "p" => pass(1),
+                _ => abstain(),
+            };
+            let place: usize = result[..1].parse().expect("a digit");
+            counted = round.end(place, sample, place);
+        }
+        let places = counted.expect("it ends").into_iter().map(|(_, place)| place);
+        assert_eq!(places.collect::<Vec<_>>(), want, "{results}");
+    }
 }
 
 #[test]
@@ -207,8 +298,7 @@ fn retuning_keeps_the_opinion() {
     sampler.record(&pass(1), Timestamp(0));
     sampler.record(&pass(1), Timestamp(0));
     sampler.retune(&Check { interval: ms(900), timeout: ms(80), ..check(1, 1) });
-    assert_eq!((sampler.state(), sampler.next_gap()), (ObserverState::Up, ms(900)));
-    assert!(sampler.timeout() <= ms(80));
+    assert_eq!((sampler.state(), sampler.plan().timeout), (ObserverState::Up, ms(80)));
     assert_eq!(
         sampler.record(&fail(FailureKind::Reset), Timestamp(1)).changed,
         Some(ObserverState::Down)
@@ -341,10 +431,12 @@ proptest! {
     fn gaps_and_timeouts_stay_in_their_bounds(check in any_check(), samples in prop::collection::vec(any_sample(), 0..100)) {
         let mut sampler = Sampler::new(&check);
         for sample in &samples {
-            let gap = sampler.next_gap();
+            let gap = sampler.hurry().unwrap_or(Sampler::MIN_GAP);
             prop_assert!(gap >= Sampler::MIN_GAP && gap <= check.interval.max(Sampler::MIN_GAP));
-            let timeout = sampler.timeout();
-            prop_assert!(timeout >= Sampler::MIN_GAP && timeout <= check.timeout.max(Sampler::MIN_GAP));
+            let (timeout, joining) = (sampler.plan().timeout, joining(&sampler));
+            prop_assert_eq!(timeout, check.timeout.max(Sampler::MIN_GAP));
+            prop_assert!(joining.len() <= usize::from(check.fall.clamp(1, 3)));
+            prop_assert!(joining.iter().all(|(_, limit)| *limit >= timeout.as_millis() / 4));
             sampler.record(sample, Timestamp(0));
         }
     }

@@ -4,11 +4,25 @@
 //! for d = (2 − p) / (1 − p)² probes, until two pass in a row. Two of three observers say down at
 //! once at the rate Λ = 6·λ²·D, with D = d·T.
 //!
-//! Both formulas assume independent observers with one probe in each interval T. The product also
-//! probes in bursts, so its T is the mean time between two probes. Bursts also put the observers in
-//! step. With a = λ·T, a pair is down in a step with the chance (a·d)², and in that step and the one
-//! before with (a·d − a)². The difference, for three pairs, gives D = (d − ½)·T. That is an
-//! approximation, because an observer that suspects probes again at once, out of step. It is held to 25 %.
+//! Both assume one probe in each interval T. For the product, λ holds with the mean time between two
+//! probes as T. Λ does not hold with any T: a lost probe makes the others probe just then. So the
+//! product's Λ counts what follows a regular probe, of which there are three in each interval:
+//!
+//! Λ = 3/T · (2·a·b + p·b² + q²·(k + (2 − k)·u))
+//!
+//! - q is the chance that a probe begins a run that ends in down.
+//! - 2·a·b: its observer says down, with the chance a, and so does another in its burst, with b.
+//! - p·b²: the probe is lost, and both others say down in their bursts.
+//! - q² for each of the two regular turns of the others, while the first observer is still down. In k
+//!   turns its probes are still open. In the others the new hint wakes it, and it stays down only if it
+//!   loses one of two probes: u = 1 − (1 − p)².
+//!
+//! | probes | q | a | b | k |
+//! |---|---|---|---|---|
+//! | follow one another | p^fall | q | (2 − p)·q: at once, or after one pass | 0 |
+//! | overlap | p^(fall + 1) | q + (p − q)·q: in this round, or in the next | (2 − q)·q: in one of two rounds | 1 |
+//!
+//! Chains of two hints are left out. They need one more lost probe.
 
 use std::fmt;
 
@@ -68,8 +82,6 @@ pub struct RateComparison {
     pub counted: u64,
     /// The formula's count.
     pub predicted: f64,
-    /// By how many percent they may differ.
-    pub tolerance: u8,
 }
 
 impl RateComparison {
@@ -78,9 +90,9 @@ impl RateComparison {
         self.predicted >= 900.0
     }
 
-    /// Returns `true` if the count is within its tolerance of the formula.
+    /// Returns `true` if the count is within 10 % of the formula.
     pub fn agrees(&self) -> bool {
-        (self.counted as f64 / self.predicted - 1.0).abs() * 100.0 <= self.tolerance.into()
+        (self.counted as f64 / self.predicted - 1.0).abs() <= 0.1
     }
 }
 
@@ -95,43 +107,73 @@ impl fmt::Display for RateComparison {
     }
 }
 
+/// How the observers of a comparison probe.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ProbeManner {
+    /// Once in each interval, as the textbook assumes.
+    Textbook,
+    /// As the product does with a timeout of 200 ms, in which no probe joins another.
+    OneByOne,
+    /// As the product does with its default timeout of 2.5 s; for a `fall` of at most 3.
+    Overlapping,
+}
+
+/// The share of probes that are lost.
+const LOSS: f64 = 0.1;
+/// The interval in seconds.
+const INTERVAL: f64 = 5.0;
+
+impl ProbeManner {
+    /// The chance q that a probe begins a run that ends in down.
+    fn run(self, fall: u16) -> f64 {
+        LOSS.powi(i32::from(fall) + i32::from(self == Self::Overlapping))
+    }
+
+    /// Λ: the false verdicts on one endpoint in a second.
+    fn verdicts(self, fall: u16) -> f64 {
+        let (p, q) = (LOSS, self.run(fall));
+        let (a, b, k) = match self {
+            Self::Textbook => {
+                let (lambda, d) = ((1.0 - p) * q / INTERVAL, (2.0 - p) / (1.0 - p).powi(2));
+                return 6.0 * lambda * lambda * d * INTERVAL;
+            }
+            Self::OneByOne => (q, (2.0 - p) * q, 0.0),
+            Self::Overlapping => (q + (p - q) * q, (2.0 - q) * q, 1.0),
+        };
+        let u = 1.0 - (1.0 - p).powi(2);
+        3.0 / INTERVAL * (2.0 * a * b + p * b * b + q * q * (k + (2.0 - k) * u))
+    }
+}
+
 /// Runs two endpoints under three observers at 10 % loss, and compares λ and Λ. Errors: a property fails.
-///
-/// `hurries` selects the product's hints and bursts, in place of one probe in each interval.
 pub fn rates(
     seed: u64,
     hours: u64,
     fall: u16,
-    hurries: bool,
+    manner: ProbeManner,
 ) -> Result<[RateComparison; 2], String> {
-    let timing = if hurries { ProbeTiming::Turns } else { ProbeTiming::Grid };
-    let swarm = Swarm {
-        loss_permille: 100,
-        timing,
-        fall,
-        timeout_ms: 200,
-        ..Swarm::calm(seed, Offer::Regional)
+    let (timing, timeout_ms) = match manner {
+        ProbeManner::Textbook => (ProbeTiming::Grid, 200),
+        ProbeManner::OneByOne => (ProbeTiming::Turns, 200),
+        ProbeManner::Overlapping => (ProbeTiming::Turns, 2500),
     };
-    let (_, totals) = live(&swarm, hours)?;
-    let (p, seconds, slots) = (0.1_f64, (hours * 3600) as f64, 6.0);
-    let probes_down = (2.0 - p) / (1.0 - p).powi(2);
-    let gap = if hurries { seconds * slots / totals.probes as f64 } else { 5.0 };
-    let dwell = gap * if hurries { probes_down - 0.5 } else { probes_down };
-    let lambda = (1.0 - p) * p.powi(fall.into()) / gap;
-    let how =
-        format!("{}, fall {fall}, T {gap:.2} s", if hurries { "bursts" } else { "no bursts" });
+    let calm = Swarm::calm(seed, Offer::Regional);
+    let (_, totals) = live(&Swarm { loss_permille: 100, timing, fall, timeout_ms, ..calm }, hours)?;
+    let (seconds, endpoints, slots) = ((hours * 3600) as f64, 2.0, 6.0);
+    let gap = match manner {
+        ProbeManner::Textbook => INTERVAL,
+        ProbeManner::OneByOne | ProbeManner::Overlapping => seconds * slots / totals.probes as f64,
+    };
     Ok([
         RateComparison {
-            name: format!("observer says down ({how})"),
+            name: format!("observer says down ({manner:?}, fall {fall}, T {gap:.2} s)"),
             counted: totals.opinions_down,
-            predicted: lambda * slots * seconds,
-            tolerance: 10,
+            predicted: (1.0 - LOSS) * manner.run(fall) / gap * slots * seconds,
         },
         RateComparison {
-            name: format!("two of three say down ({how}, D {dwell:.2} s)"),
+            name: format!("two of three say down ({manner:?}, fall {fall})"),
             counted: totals.verdicts_down,
-            predicted: 6.0 * lambda * lambda * dwell * 2.0 * seconds,
-            tolerance: if hurries { 25 } else { 10 },
+            predicted: manner.verdicts(fall) * endpoints * seconds,
         },
     ])
 }

@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
+use holdfast_model::days::ProbeManner::{OneByOne, Overlapping, Textbook};
 use holdfast_model::shrink::{property_of, shrink, written};
 use holdfast_model::{ModelSabotage, ModelTotals, Swarm, days, patterns, run, speeds};
 
@@ -174,8 +175,8 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
          {verdicts_down} verdicts of down, no failover"
     );
     let mut differs = None;
-    for (fall, hurries) in [(2, false), (2, true), (3, true)] {
-        for rate in days::rates(seed, hours, fall, hurries)? {
+    for (fall, manner) in [(2, Textbook), (2, OneByOne), (1, Overlapping), (3, Overlapping)] {
+        for rate in days::rates(seed, hours, fall, manner)? {
             println!("10 % loss, {rate}");
             differs = differs.or((rate.is_meaningful() && !rate.agrees()).then_some(rate.name));
         }

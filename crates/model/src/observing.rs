@@ -1,12 +1,14 @@
-//! Observers as the agent runs them: real samplers at their turns, hints, bursts, reports and silence.
+//! Observers as the agent runs them: real samplers and rounds at their turns, hints, reports and silence.
 //!
-//! This follows `probe::slot` and `agent::observe`. An observer of the global group reports a silent
-//! endpoint as down only after two failures while it reached another region. Regions have no anchors.
+//! This follows `probe::attempt`, `probe::slot` and `agent::observe`. An observer of the global group
+//! reports a silent endpoint as down only after two failures of probes that began after another region
+//! had answered. Regions have no anchors.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use holdfast_core::observation::{Extent, Observation, ObserverState, Report};
+use holdfast_core::round::ProbeRound;
 use holdfast_core::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
 };
@@ -29,6 +31,23 @@ const PROOFS: u8 = 2;
 /// The pause after which a paused process looks whether it runs again.
 const WAKING: Micros = 100 * MS;
 
+/// What was known when a probe began.
+#[derive(Clone, Copy)]
+pub(crate) struct Start {
+    wall: Timestamp,
+    /// Whether a sentinel had answered since the failure began.
+    is_vouched: bool,
+}
+
+/// A round under way.
+struct Running {
+    round: ProbeRound<Start>,
+    began: Micros,
+    last_start: Micros,
+    hints: bool,
+    was_overdue: bool,
+}
+
 /// One site on the schedule of an observer.
 struct Slot {
     sampler: Sampler,
@@ -36,9 +55,9 @@ struct Slot {
     phase: Micros,
     due: Micros,
     token: u64,
-    is_running: bool,
-    /// Probes that a burst has left, and its passes and failures in a row.
-    burst: Option<(u16, u16, u16)>,
+    running: Option<Running>,
+    /// When a sentinel can first have answered since the present failure began.
+    vouched_at: Option<Micros>,
     /// Proofs of the present failure; `None` without a failure.
     proofs: Option<u8>,
     shown: ObserverState,
@@ -75,17 +94,6 @@ impl Observer {
 impl Slot {
     fn is_in_doubt(&self) -> bool {
         self.sampler.state() == ObserverState::Down && self.proofs < Some(PROOFS)
-    }
-
-    fn count_in_burst(&mut self, finding: &Finding, (rise, fall): (u16, u16)) {
-        let Some((left, passes, failures)) = self.burst else { return };
-        let (passes, failures) = match finding {
-            Finding::Pass => (passes + 1, 0),
-            Finding::Fail(_) => (0, failures + 1),
-            Finding::Abstain(_) => (passes, failures),
-        };
-        let goes_on = left > 1 && passes < rise && failures < fall;
-        self.burst = goes_on.then_some((left - 1, passes, failures));
     }
 }
 
@@ -127,8 +135,8 @@ impl World {
             phase,
             due: 0,
             token: 0,
-            is_running: false,
-            burst: None,
+            running: None,
+            vouched_at: None,
             proofs: None,
             shown: ObserverState::Unknown,
         });
@@ -143,23 +151,79 @@ impl World {
     fn schedule(&mut self, seat: usize, site: usize, due: Micros) {
         let token = self.token();
         let Some(slot) = self.slot(seat, site) else { return };
-        (slot.due, slot.token, slot.is_running) = (due, token, false);
+        (slot.due, slot.token, slot.running) = (due, token, None);
         self.after(due - self.now, Due::Probe { seat, site, token });
     }
 
+    /// The round that an event belongs to, unless it is over.
+    fn running(&mut self, seat: usize, site: usize, token: u64) -> Option<&mut Running> {
+        self.slot(seat, site).filter(|slot| slot.token == token)?.running.as_mut()
+    }
+
+    /// Begins a round.
     pub(crate) fn probe(&mut self, seat: usize, site: usize, token: u64) {
-        let agent = self.seats[seat].agent;
-        let runs = self.net.runs(agent);
+        let (runs, now) = (self.net.runs(self.seats[seat].agent), self.now);
         let Some(slot) = self.slot(seat, site).filter(|slot| slot.token == token) else { return };
         if !runs {
-            return self.schedule(seat, site, self.now + WAKING);
+            return self.schedule(seat, site, now + WAKING);
         }
-        slot.is_running = true;
-        let timeout = micros(slot.sampler.timeout());
-        let (finding, takes) = self.try_site(agent, site, timeout);
-        let sample = Box::new(Sample { finding, latency: Duration::from_micros(takes) });
-        let wall = stamp(self.now + self.net.ahead(agent));
-        self.after(takes, Due::Probed { seat, site, token, sample, wall });
+        let plan = slot.sampler.plan();
+        let (round, hints) = (ProbeRound::new(plan), plan.hints);
+        slot.running =
+            Some(Running { round, began: now, last_start: now, hints, was_overdue: false });
+        let takes = self.send_probe((seat, site), token, (0, plan.timeout));
+        if let Some(overdue) = plan.overdue.map(micros).filter(|overdue| *overdue < takes) {
+            self.after(overdue, Due::Overdue { seat, site, token });
+        }
+    }
+
+    /// Sends the probe with this place and time limit, and returns how long it takes.
+    fn send_probe(&mut self, at: (usize, usize), token: u64, which: (usize, Duration)) -> Micros {
+        let ((seat, site), now) = (at, self.now);
+        let agent = self.seats[seat].agent;
+        self.oracle.totals.probes += 1;
+        let (finding, takes) = self.try_site(agent, site, micros(which.1));
+        let sample = Sample { finding, latency: Duration::from_micros(takes) };
+        let vouched_at = self.slot(seat, site).and_then(|slot| slot.vouched_at);
+        let is_vouched = vouched_at.is_some_and(|at| at <= now) && self.net.has_sentinel(agent);
+        let start = Start { wall: stamp(now + self.net.ahead(agent)), is_vouched };
+        let ended = Box::new((which.0, sample, start));
+        self.after(takes, Due::Probed { seat, site, token, ended });
+        takes
+    }
+
+    pub(crate) fn overdue(&mut self, seat: usize, site: usize, token: u64) {
+        let runs = self.net.runs(self.seats[seat].agent);
+        let Some(running) = self.running(seat, site, token).filter(|_| runs) else { return };
+        running.was_overdue = true;
+        if running.hints {
+            self.hint(seat, site);
+        }
+        self.ask_sentinels(seat, site);
+        self.await_join(seat, site, token);
+    }
+
+    fn ask_sentinels(&mut self, seat: usize, site: usize) {
+        let answered = self.now + self.swarm.round_trip_ms * MS;
+        if let Some(slot) = self.slot(seat, site) {
+            slot.vouched_at.get_or_insert(answered);
+        }
+    }
+
+    fn await_join(&mut self, seat: usize, site: usize, token: u64) {
+        let Some(running) = self.running(seat, site, token) else { return };
+        if let Some(at) = running.round.joins_at().map(|after| running.began + micros(after)) {
+            self.after(at - self.now, Due::Join { seat, site, token });
+        }
+    }
+
+    pub(crate) fn join(&mut self, seat: usize, site: usize, token: u64) {
+        let (runs, now) = (self.net.runs(self.seats[seat].agent), self.now);
+        let Some(running) = self.running(seat, site, token).filter(|_| runs) else { return };
+        let Some(which) = running.round.join() else { return };
+        running.last_start = now;
+        self.send_probe((seat, site), token, which);
+        self.await_join(seat, site, token);
     }
 
     /// What a probe finds, and after how long.
@@ -184,61 +248,72 @@ impl World {
         }
     }
 
-    pub(crate) fn probed(
-        &mut self,
-        at: (usize, usize),
-        token: u64,
-        sample: &Sample,
-        wall: Timestamp,
-    ) {
-        let (seat, site) = at;
-        let (agent, is_global) = (self.seats[seat].agent, self.seats[seat].group == 0);
-        if self.slot(seat, site).is_none_or(|slot| slot.token != token) {
-            return;
-        }
-        if !self.net.runs(agent) {
+    /// Takes the result of a probe. If that ends its round, records it and plans the next one.
+    pub(crate) fn probed(&mut self, at: (usize, usize), token: u64, ended: (usize, Sample, Start)) {
+        let ((seat, site), (place, sample, start)) = (at, ended);
+        let agent = self.seats[seat].agent;
+        let runs = self.net.runs(agent);
+        let Some(running) = self.running(seat, site, token) else { return };
+        if !runs {
             return self.schedule(seat, site, self.now + WAKING);
         }
-        self.oracle.note_probe(at, &sample.finding, wall, self.now);
-        let hasty = self.is_sabotaged(ModelSabotage::HastyObservers);
+        let Some(samples) = running.round.end(place, sample, start) else { return };
+        let (last_start, was_overdue) = (running.last_start, running.was_overdue);
+        let mut suspects = false;
+        for (sample, start) in samples {
+            suspects |= self.record(at, &sample, start);
+        }
         let observer = &mut self.seats[seat].observer;
         let Some(slot) = observer.slots[site].as_mut() else { return };
-        let recorded = slot.sampler.record(sample, wall);
-        match &sample.finding {
-            Finding::Fail(failure) => {
-                (1..if hasty { self.swarm.fall } else { 1 }).for_each(|_| {
-                    slot.sampler.record(sample, wall);
-                });
-                let proves = u8::from(self.net.has_sentinel(agent));
-                let proofs = slot.proofs.map_or(0, |proofs| proofs.saturating_add(proves));
-                let is_certain = failure.kind.is_answer() || !is_global;
-                slot.proofs = Some(if is_certain { PROOFS } else { proofs });
-            }
-            Finding::Pass if slot.sampler.state() != ObserverState::Down => slot.proofs = None,
-            Finding::Pass | Finding::Abstain(_) => {}
-        }
-        slot.count_in_burst(&sample.finding, (self.swarm.rise, self.swarm.fall));
         let shown = if slot.is_in_doubt() { ObserverState::Unknown } else { slot.sampler.state() };
         if std::mem::replace(&mut slot.shown, shown) != shown {
             observer.changed.insert(site);
             self.oracle.totals.opinions_down += u64::from(shown == ObserverState::Down);
         }
-        let may_hurry = self.swarm.timing != ProbeTiming::Grid;
-        let hurries = may_hurry && (slot.sampler.is_deciding() || slot.burst.is_some());
         let (due, phase) = (slot.due, slot.phase);
-        let next = match hurries {
-            true => self.now + self.swarm.confirm_ms() * MS,
-            false => self.next_turn(agent, phase, due),
+        let next = match slot.sampler.hurry().filter(|_| self.swarm.timing != ProbeTiming::Grid) {
+            Some(gap) => self.now.max(last_start + micros(gap)),
+            None => self.next_turn(agent, phase, due),
         };
         self.schedule(seat, site, next);
-        if recorded.suspect && may_hurry {
+        if suspects && !was_overdue {
             self.hint(seat, site);
         }
         self.report(seat);
     }
 
+    /// Records a sample that counts. Returns `true` at the first failure of a site that was not down.
+    fn record(&mut self, at: (usize, usize), sample: &Sample, start: Start) -> bool {
+        let ((seat, site), wall) = (at, start.wall);
+        self.oracle.note_probe(at, &sample.finding, wall, self.now);
+        let is_hasty = self.is_sabotaged(ModelSabotage::HastyObservers);
+        let (again, is_global) =
+            (if is_hasty { self.swarm.fall } else { 1 }, self.seats[seat].group == 0);
+        let Some(slot) = self.slot(seat, site) else { return false };
+        let recorded = slot.sampler.record(sample, wall);
+        match &sample.finding {
+            Finding::Fail(failure) => {
+                for _ in 1..again {
+                    slot.sampler.record(sample, wall);
+                }
+                let proofs = slot.proofs.unwrap_or(0).saturating_add(start.is_vouched.into());
+                let is_certain = failure.kind.is_answer() || !is_global;
+                slot.proofs = Some(if is_certain { PROOFS } else { proofs });
+                self.ask_sentinels(seat, site);
+            }
+            Finding::Pass if slot.sampler.state() != ObserverState::Down => {
+                (slot.proofs, slot.vouched_at) = (None, None);
+            }
+            Finding::Pass | Finding::Abstain(_) => {}
+        }
+        recorded.suspect
+    }
+
     /// Asks every observer of the seat's group to confirm.
     fn hint(&mut self, seat: usize, site: usize) {
+        if self.swarm.timing == ProbeTiming::Grid {
+            return;
+        }
         for other in self.groups[self.seats[seat].group].seats.clone() {
             if self.are_linked(seat, other) {
                 let way = self.delay(self.seats[seat].agent, self.seats[other].agent);
@@ -259,10 +334,10 @@ impl World {
 
     /// Begins a burst of probes, unless one is under way.
     pub(crate) fn confirm(&mut self, seat: usize, site: usize) {
-        let probes = self.swarm.rise.max(self.swarm.fall);
-        let Some(slot) = self.slot(seat, site).filter(|slot| slot.burst.is_none()) else { return };
-        slot.burst = Some((probes, 0, 0));
-        if !slot.is_running {
+        let slot = self.slot(seat, site).filter(|slot| !slot.sampler.is_bursting());
+        let Some(slot) = slot else { return };
+        slot.sampler.confirm();
+        if slot.running.is_none() {
             self.schedule(seat, site, self.now);
         }
     }

@@ -74,7 +74,6 @@ impl Oracle {
         now: Micros,
     ) {
         let raw = &mut self.raw[at.0][at.1];
-        self.totals.probes += 1;
         match found {
             Finding::Pass => {
                 raw.failures.clear();

@@ -18,7 +18,7 @@ use crate::catalogue::Catalogue;
 use crate::leases::{Guard, Holder, Lease};
 use crate::liveness::Outage;
 use crate::net::Net;
-use crate::observing::Observer;
+use crate::observing::{Observer, Start};
 use crate::oracle::Oracle;
 use crate::raft::Group;
 use crate::serving::{Resolver, Server};
@@ -40,7 +40,9 @@ pub(crate) enum Due {
     Mend(usize),
     Tick,
     Probe { seat: usize, site: usize, token: u64 },
-    Probed { seat: usize, site: usize, token: u64, sample: Box<Sample>, wall: Timestamp },
+    Overdue { seat: usize, site: usize, token: u64 },
+    Join { seat: usize, site: usize, token: u64 },
+    Probed { seat: usize, site: usize, token: u64, ended: Box<(usize, Sample, Start)> },
     Confirm { seat: usize, site: usize },
     Bulletin { seat: usize, term: u64, report: Box<Report> },
     Reported { seat: usize, boot: u64, term: u64 },
@@ -223,9 +225,9 @@ impl World {
             Due::Elect { group, token } => return self.elect(group, token),
             Due::Read { holder, seat, sent, upto } => return self.renew(holder, seat, sent, upto),
             Due::Probe { seat, site, token } => self.probe(seat, site, token),
-            Due::Probed { seat, site, token, sample, wall } => {
-                self.probed((seat, site), token, &sample, wall);
-            }
+            Due::Overdue { seat, site, token } => self.overdue(seat, site, token),
+            Due::Join { seat, site, token } => self.join(seat, site, token),
+            Due::Probed { seat, site, token, ended } => self.probed((seat, site), token, *ended),
             Due::Confirm { seat, site } => self.confirm(seat, site),
             Due::Bulletin { seat, term, report } => self.take_bulletin(seat, term, *report),
             Due::Reported { seat, boot, term } => self.reported(seat, boot, term),

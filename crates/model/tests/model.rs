@@ -172,7 +172,8 @@ fn loss_and_faults_of_vantage_points_move_nothing() {
 
 #[test]
 fn observers_say_down_at_the_rate_of_the_formula() {
-    let [observers, _] = days::rates(1, 12, 2, false).expect("all properties hold");
+    let [observers, _] =
+        days::rates(1, 12, 2, days::ProbeManner::Textbook).expect("all properties hold");
     assert!(observers.agrees(), "{observers}");
 }
 
@@ -180,4 +181,13 @@ fn observers_say_down_at_the_rate_of_the_formula() {
 fn a_region_decides_within_three_seconds_after_a_refusal() {
     let figures = speeds::cases()[0].measure(12).expect("each trial has a failover");
     assert!(figures.p99 <= 3000, "{figures:?}");
+}
+
+#[test]
+fn a_black_hole_is_left_within_five_seconds_with_the_default_timeout() {
+    for name in ["region, black hole", "leader's region dies"] {
+        let case = speeds::cases().into_iter().find(|case| case.name == name).expect("a case");
+        let figures = case.measure(4).expect("each trial has a failover");
+        assert!(figures.p99 <= 5000, "{name}: {figures:?}");
+    }
 }

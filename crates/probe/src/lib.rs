@@ -3,7 +3,7 @@
 //! ```text
 //!  View ─▶ Scheduler ─▶ Prober ─▶ Sample ─▶ Sampler (core) ─▶ Digest ══▶ reporter
 //!             ▲  when, how many     what was found   thresholds    latest opinion per target
-//!             └── ConfirmHandle (the leader asks for a burst)
+//!             └── ConfirmHandle (an observer asks for a burst)
 //! ```
 //!
 //! Each kind of check has an `async fn` that probes under one deadline, and returns the raw result.
@@ -16,6 +16,7 @@
 //! - No probe connects to an address that the [`AddressPolicy`] denies.
 //! - Decisions about health are taken in the core, and never here.
 
+mod attempt;
 mod board;
 mod connect;
 mod digest;

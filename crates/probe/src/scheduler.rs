@@ -1,4 +1,4 @@
-//! Runs the schedule: one task with a timer, and one spawned task per probe under way.
+//! Runs the schedule: one task with a timer, and one spawned task per round of probes under way.
 //!
 //! ```text
 //!  view ─▶ Board ─ due ─▶ gate (per host, then global) ─▶ Prober ─▶ Sampler ─▶ Digest
@@ -6,32 +6,31 @@
 //!            └──── next due ◀──── else the sample is Abstain(Late) ◀────┘
 //! ```
 //!
-//! A target has at most one probe under way, so the number of tasks is bounded by the number of targets, and the
+//! A target has at most one round under way, so the number of tasks is bounded by the number of targets, and the
 //! number of open connections by `max_concurrency`. Time is tokio's; nothing here reads a clock of its own, so a
 //! paused runtime drives it deterministically.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
 use holdfast_core::observation::{ObserverState, Target};
-use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
+use holdfast_core::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::Address;
 use holdfast_core::stagger::Stagger;
-use holdfast_core::{AgentName, Timestamp, View};
+use holdfast_core::{AgentName, View};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::attempt::{Attempt, Done, Means};
 use crate::board::{Board, Change, Services, SlotId};
 use crate::digest::Digest;
 use crate::metrics;
-use crate::prober::{ProbeSpec, Prober};
+use crate::prober::Prober;
 use crate::sentinels::{NoSentinels, SentinelSilence, Sentinels};
 use crate::slot::Slot;
 
@@ -71,6 +70,10 @@ struct Wanted {
 }
 
 impl ConfirmHandle {
+    fn new(limit: usize) -> Self {
+        Self(Arc::new(Wanted { targets: Mutex::default(), limit, news: Notify::new() }))
+    }
+
     /// Asks for a burst on each of `targets`: probes at the confirm gap until a run decides, at most the larger of
     /// `rise` and `fall`. Unknown targets are ignored, and so is asking again while a burst is under way.
     pub fn confirm(&self, targets: &[Target]) {
@@ -90,15 +93,6 @@ impl ConfirmHandle {
     }
 }
 
-/// A probe that has ended.
-#[derive(Debug)]
-pub(crate) struct Done {
-    id: SlotId,
-    pub(crate) sample: Sample,
-    /// When it began, by the wall clock.
-    pub(crate) wall: Timestamp,
-}
-
 /// Probes what a view declares.
 pub struct Scheduler {
     agent: AgentName,
@@ -108,6 +102,8 @@ pub struct Scheduler {
     digest: Arc<Digest>,
     sentinels: Arc<dyn Sentinels>,
     confirms: ConfirmHandle,
+    /// The targets whose probes are overdue, until all observers are asked to look.
+    overdue: ConfirmHandle,
     board: Board,
     /// Whether downs in doubt are shown as unknown.
     masking: bool,
@@ -142,8 +138,6 @@ impl Scheduler {
         clock: Arc<dyn Clock>,
         digest: Arc<Digest>,
     ) -> Self {
-        let wanted =
-            Wanted { targets: Mutex::default(), limit: config.max_targets, news: Notify::new() };
         Self {
             board: Board::new(agent.clone(), config.max_targets),
             agent,
@@ -151,7 +145,8 @@ impl Scheduler {
             clock,
             digest,
             sentinels: Arc::new(NoSentinels),
-            confirms: ConfirmHandle(Arc::new(wanted)),
+            confirms: ConfirmHandle::new(config.max_targets),
+            overdue: ConfirmHandle::new(config.max_targets),
             masking: false,
             seen: (None, false),
             passed_in_silence: None,
@@ -184,7 +179,7 @@ impl Scheduler {
     /// Probes what the view declares until `cancel`. Goes on with the last view when its sender is gone.
     pub async fn run(mut self, mut view: watch::Receiver<Arc<View>>, cancel: CancellationToken) {
         let mut watched = true;
-        let confirms = self.confirms.clone();
+        let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
         let first = view.borrow_and_update().clone();
         self.reconcile(&first);
         loop {
@@ -200,6 +195,7 @@ impl Scheduler {
                     self.reconcile(&latest);
                 }
                 () = confirms.0.news.notified() => self.burst(),
+                () = overdue.0.news.notified() => self.hint_overdue(),
                 () = at(due) => self.start_due(),
                 () = at(look) => self.look_for_sentinels(),
             }
@@ -241,18 +237,23 @@ impl Scheduler {
             let limit = self.config.per_host.max(1);
             let gate =
                 self.hosts.entry(slot.host()).or_insert_with(|| Arc::new(Semaphore::new(limit)));
-            let attempt = Attempt {
-                id,
-                kind: slot.kind(),
-                spec: slot.spec(),
-                due: slot.due,
-                patience: slot.patience(),
-                host: gate.clone(),
+            let means = Means {
+                prober: self.prober.clone(),
+                clock: self.clock.clone(),
+                sentinels: self.sentinels.clone(),
                 global: self.global.clone(),
+                overdue: self.overdue.clone(),
             };
-            self.running.spawn(attempt.run(self.prober.clone(), self.clock.clone()));
-            if let Some(slot) = self.board.slot_mut(id) {
-                slot.answered = self.sentinels.answered();
+            let (spec, plan, host) = (slot.spec(), slot.plan(), gate.clone());
+            let (due, patience) = (slot.due, slot.patience());
+            self.running.spawn(Attempt { id, spec, plan, due, patience, host, means }.run());
+        }
+    }
+
+    fn hint_overdue(&self) {
+        for target in self.overdue.take() {
+            if !self.masking && self.board.id_of(&target).is_some() {
+                self.digest.suspect(target);
             }
         }
     }
@@ -266,8 +267,9 @@ impl Scheduler {
         let recorded = slot.record(&done, now);
         let proven = proven != slot.is_proven();
         let target = slot.target.clone();
-        if done.sample.finding == Finding::Pass {
-            self.note_pass(now.checked_sub(done.sample.latency).unwrap_or(now));
+        if let Some((_, start)) = done.samples.iter().find(|(one, _)| one.finding == Finding::Pass)
+        {
+            self.note_pass(start.at);
         }
         self.board.put_back(done.id);
         if let Some(state) = recorded.changed {
@@ -281,7 +283,7 @@ impl Scheduler {
             self.next_look = Some(now);
         }
         self.publish(done.id);
-        if recorded.suspect && !self.masking {
+        if recorded.suspect && !done.was_overdue && !self.masking {
             self.digest.suspect(target);
         }
     }
@@ -378,52 +380,9 @@ impl Scheduler {
 }
 
 /// Waits for a moment, or for ever.
-async fn at(moment: Option<Instant>) {
+pub(crate) async fn at(moment: Option<Instant>) {
     match moment {
         Some(moment) => sleep_until(moment).await,
         None => std::future::pending().await,
     }
-}
-
-/// A probe that is due.
-struct Attempt {
-    id: SlotId,
-    kind: &'static str,
-    spec: ProbeSpec,
-    due: Instant,
-    patience: Duration,
-    host: Arc<Semaphore>,
-    global: Arc<Semaphore>,
-}
-
-impl Attempt {
-    async fn run(self, prober: Arc<dyn Prober>, clock: Arc<dyn Clock>) -> Done {
-        let latest = self.due + self.patience;
-        let gates = timeout_at(latest, async {
-            (self.host.acquire_owned().await, self.global.acquire_owned().await)
-        })
-        .await;
-        let now = Instant::now();
-        metrics::started(now - self.due);
-        let wall = clock.now();
-        let sample = if gates.is_err() || now > latest {
-            let why = "this machine is overloaded: the probe could not begin in time";
-            abstained(AbstentionKind::Late, why)
-        } else {
-            let probe = AssertUnwindSafe(prober.probe(self.spec));
-            probe.catch_unwind().await.unwrap_or_else(|_| {
-                tracing::error!(
-                    kind = self.kind,
-                    "a probe panicked; this is a defect of holdfast, please report it"
-                );
-                abstained(AbstentionKind::Resources, "the probe panicked; see the agent's log")
-            })
-        };
-        metrics::finished(self.kind, &sample);
-        Done { id: self.id, sample, wall }
-    }
-}
-
-fn abstained(kind: AbstentionKind, why: &str) -> Sample {
-    Sample { finding: Finding::Abstain(Abstention::new(kind, why)), latency: Duration::ZERO }
 }

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use holdfast_core::DnsName;
 use holdfast_core::observation::{Observation, ObserverState, Target};
-use holdfast_core::sample::Finding;
+use holdfast_core::round::RoundPlan;
+use holdfast_core::sample::{Finding, Sample};
 use holdfast_core::sampler::{Recorded, Sampler};
 use holdfast_core::spec::{Address, Check, Endpoint};
 use tokio::time::Instant;
 
+use crate::attempt::{Done, Start};
 use crate::prober::ProbeSpec;
 use crate::rhythm::{Rhythm, Turn};
 use crate::sentinels::SentinelSilence;
@@ -21,14 +23,6 @@ const PROOFS: u8 = 2;
 /// An endpoint that works for this long after the sentinels fell silent does not depend on the
 /// failed network.
 const OUTLIVED: Duration = Duration::from_secs(5);
-
-/// A burst of probes that an observer asked for, at the confirm gap, until the result is clear.
-#[derive(Debug, Clone, Copy)]
-struct Burst {
-    left: u16,
-    passes: u16,
-    failures: u16,
-}
 
 /// The declaration of a target: its endpoint and its check.
 #[derive(Debug, Clone)]
@@ -51,7 +45,6 @@ pub(crate) struct Slot {
     fingerprint: u64,
     sampler: Sampler,
     rhythm: Rhythm,
-    burst: Option<Burst>,
     /// True if the service's answers depend on latency.
     pub(crate) steers: bool,
     /// The thresholds of the service's objectives about latency.
@@ -70,8 +63,6 @@ pub(crate) struct Slot {
     passed_at: Option<Instant>,
     /// The start of the last probe that passed before this outage.
     worked_until: Option<Instant>,
-    /// The start of the last sentinel probe that was answered before the running probe.
-    pub(crate) answered: Option<Instant>,
 }
 
 impl Slot {
@@ -85,7 +76,6 @@ impl Slot {
             check,
             fingerprint,
             rhythm,
-            burst: None,
             steers: false,
             thresholds: Vec::new(),
             due: rhythm.first(Instant::now()),
@@ -95,7 +85,6 @@ impl Slot {
             proofs: 0,
             passed_at: None,
             worked_until: None,
-            answered: None,
         }
     }
 
@@ -115,7 +104,6 @@ impl Slot {
             self.sampler.retune(&check);
             self.rhythm = self.rhythm.retuned(check.interval);
             self.fingerprint = fingerprint;
-            self.burst = None;
         }
         self.service = service;
         self.endpoint = endpoint;
@@ -137,10 +125,6 @@ impl Slot {
         self.check.interval / 2
     }
 
-    pub(crate) fn kind(&self) -> &'static str {
-        self.check.kind.label()
-    }
-
     pub(crate) fn observation(&self) -> Observation {
         self.sampler.observation(self.target.clone(), self.fingerprint)
     }
@@ -151,25 +135,41 @@ impl Slot {
             service: self.service.clone(),
             endpoint: self.endpoint.clone(),
             check: self.check.clone(),
-            timeout: self.sampler.timeout(),
+            timeout: self.check.timeout,
         }
+    }
+
+    pub(crate) fn plan(&self) -> RoundPlan {
+        self.sampler.plan()
     }
 
     /// Begins a burst of probes, unless one is under way.
     pub(crate) fn confirm(&mut self) {
-        let left = self.check.rise.max(self.check.fall).max(1);
-        self.burst.get_or_insert(Burst { left, passes: 0, failures: 0 });
+        self.sampler.confirm();
     }
 
     pub(crate) fn is_bursting(&self) -> bool {
-        self.burst.is_some()
+        self.sampler.is_bursting()
     }
 
-    /// Records the sample of the probe that has ended, and schedules the next one.
-    pub(crate) fn record(&mut self, done: &crate::scheduler::Done, now: Instant) -> Recorded {
-        let recorded = self.sampler.record(&done.sample, done.wall);
-        let began = now.checked_sub(done.sample.latency).unwrap_or(now);
-        match &done.sample.finding {
+    /// Records the samples of the round that has ended, and schedules the next one.
+    pub(crate) fn record(&mut self, done: &Done, now: Instant) -> Recorded {
+        let mut all = Recorded { changed: None, suspect: false };
+        for (sample, start) in &done.samples {
+            let Recorded { changed, suspect } = self.count(sample, start);
+            all = Recorded { changed: changed.or(all.changed), suspect: suspect || all.suspect };
+        }
+        self.running = false;
+        self.due = match self.sampler.hurry() {
+            Some(gap) => now.max(done.last_start + gap),
+            None => self.rhythm.following(self.due, now),
+        };
+        all
+    }
+
+    fn count(&mut self, sample: &Sample, start: &Start) -> Recorded {
+        let (recorded, began) = (self.sampler.record(sample, start.wall), start.at);
+        match &sample.finding {
             Finding::Pass => {
                 if self.sampler.state() != ObserverState::Down {
                     (self.failing_since, self.proofs) = (None, 0);
@@ -183,7 +183,7 @@ impl Slot {
                 let first = *self.failing_since.get_or_insert(began);
                 if failure.kind.is_answer() {
                     self.proofs = PROOFS;
-                } else if self.answered.is_some_and(|at| at >= first) {
+                } else if start.answered.is_some_and(|at| at >= first) {
                     self.proofs = self.proofs.saturating_add(1);
                 }
             }
@@ -195,13 +195,6 @@ impl Slot {
         if self.steers || !self.thresholds.is_empty() {
             self.sampler.follow_latency(&self.thresholds);
         }
-        self.count(&done.sample.finding);
-        self.running = false;
-        self.due = if self.sampler.is_deciding() || self.burst.is_some() {
-            now + self.confirm_gap()
-        } else {
-            self.rhythm.following(self.due, now)
-        };
         recorded
     }
 
@@ -221,23 +214,5 @@ impl Slot {
     /// Schedules the next probe again after the times of a waiting slot have changed.
     pub(crate) fn reschedule(&mut self, now: Instant) {
         self.due = self.due.min(self.rhythm.after(now));
-    }
-
-    fn confirm_gap(&self) -> Duration {
-        self.check.confirm.clamp(Sampler::MIN_GAP, self.check.interval.max(Sampler::MIN_GAP))
-    }
-
-    fn count(&mut self, finding: &Finding) {
-        let Some(burst) = &mut self.burst else { return };
-        burst.left -= 1;
-        match finding {
-            Finding::Pass => (burst.passes, burst.failures) = (burst.passes + 1, 0),
-            Finding::Fail(_) => (burst.passes, burst.failures) = (0, burst.failures + 1),
-            Finding::Abstain(_) => {}
-        }
-        let decided = burst.passes >= self.check.rise || burst.failures >= self.check.fall;
-        if decided || burst.left == 0 {
-            self.burst = None;
-        }
     }
 }

@@ -97,10 +97,10 @@ pub(crate) fn within(apex: &str, mut service: Service) -> Service {
     service
 }
 
-/// The same service with a probe every 5 s, a timeout of 1 s, and the usual thresholds.
+/// The same service with a probe every 5 s, and the defaults of that interval.
 pub(crate) fn timed(mut service: Service) -> Service {
     let (ms, check) = (Duration::from_millis, &mut service.checks[0]);
-    (check.interval, check.timeout, check.confirm, check.fall) = (ms(5000), ms(1000), ms(500), 3);
+    (check.interval, check.timeout, check.confirm, check.fall) = (ms(5000), ms(2500), ms(500), 3);
     service
 }
 

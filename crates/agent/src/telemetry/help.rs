@@ -49,7 +49,7 @@ pub(super) fn describe() {
         "holdfast_backup_turns_total",
         "Backups and rehearsals that this agent tried"
     );
-    describe_counter!("holdfast_suspicions_total", "First failures that made all observers look");
+    describe_counter!("holdfast_suspicions_total", "Failed or overdue probes that made all look");
     describe_counter!("holdfast_task_restarts_total", "Background tasks that began again");
     describe_counter!("holdfast_lease_renewal_failures_total", "Renewals that no quorum confirmed");
     describe_counter!(UNSETTLED, "Decisions whose rules did not settle");

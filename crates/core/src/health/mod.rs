@@ -16,6 +16,7 @@ pub mod quorum;
 pub mod recovery;
 pub mod removals;
 pub mod reroute;
+pub mod round;
 pub mod safety;
 pub mod sample;
 pub mod sampler;

@@ -10,10 +10,11 @@
 //! A run is a series of passes, or of failures, without the other kind in between. The opinion
 //! changes only when a run reaches its threshold, so one failed probe changes nothing unless `fall`
 //! is 1. While a run is short of its threshold, the next probe comes after the `confirm` gap
-//! instead of the interval.
+//! instead of the interval. So it does in a burst, which an observer that suspects asks of all.
 //!
-//! The timeout adapts as TCP's does (Jacobson 1988, RFC 6298), in integers only. It is the smoothed
-//! latency plus four times its deviation, doubled after each timeout, and at most the declared one.
+//! A probe is overdue when TCP would send again (Jacobson 1988, RFC 6298): after the smoothed
+//! latency plus four times its deviation, in integers only. It stays open for the declared timeout,
+//! and other probes join it ([`crate::round`]).
 //!
 //! An abstention says nothing about the endpoint and leaves the run as it is. After
 //! [`Sampler::MAX_ABSTENTIONS`] in a row, the opinion is too old, and a new run is needed. A
@@ -28,6 +29,7 @@ use core::time::Duration;
 
 use crate::latency::band;
 use crate::observation::{Observation, ObserverState, Target};
+use crate::round::RoundPlan;
 use crate::sample::{Abstention, Failure, FailureKind, Finding, Sample};
 use crate::spec::Check;
 use crate::time::Timestamp;
@@ -39,7 +41,7 @@ pub struct Recorded {
     pub changed: Option<ObserverState>,
     /// `true` at the first failure of a target that was not down.
     ///
-    /// Then the other observers should probe at once.
+    /// Then the other observers should probe at once, unless the probe was overdue before.
     pub suspect: bool,
 }
 
@@ -52,6 +54,27 @@ enum Run {
 
 impl Run {
     const NONE: Self = Self::Passes(0);
+}
+
+/// Probes at the confirm gap that an observer asked for, until their result is clear.
+#[derive(Debug, Clone, Copy)]
+struct Burst {
+    left: u16,
+    passes: u16,
+    failures: u16,
+}
+
+impl Burst {
+    /// Returns what is left of the burst after a probe.
+    fn after(self, finding: &Finding, tuning: &Tuning) -> Option<Self> {
+        let (passes, failures) = match finding {
+            Finding::Pass => (self.passes + 1, 0),
+            Finding::Fail(_) => (0, self.failures + 1),
+            Finding::Abstain(_) => (self.passes, self.failures),
+        };
+        let goes_on = self.left > 1 && passes < tuning.rise && failures < tuning.fall;
+        goes_on.then_some(Self { left: self.left - 1, passes, failures })
+    }
 }
 
 /// State and opinion of one observer on one target.
@@ -77,6 +100,7 @@ pub struct Sampler {
     /// Another failure than `failure`, and how often it came in a row.
     other_failure: Option<(Failure, u8)>,
     round_trip: RoundTrip,
+    burst: Option<Burst>,
 }
 
 impl Sampler {
@@ -88,8 +112,6 @@ impl Sampler {
     pub const MIN_GAP: Duration = Duration::from_millis(10);
     /// Number of passes for which a reported latency stays, unless it is far from the truth.
     pub const LATENCY_HOLD: u16 = 32;
-    /// Shortest adaptive timeout, which is also at least a quarter of the declared one.
-    pub const MIN_TIMEOUT: Duration = Duration::from_millis(50);
 
     /// Creates a sampler without an opinion.
     pub fn new(check: &Check) -> Self {
@@ -109,6 +131,7 @@ impl Sampler {
             failure: None,
             other_failure: None,
             round_trip: RoundTrip::default(),
+            burst: None,
         }
     }
 
@@ -116,7 +139,18 @@ impl Sampler {
     ///
     /// It is for a check whose question is unchanged.
     pub fn retune(&mut self, check: &Check) {
-        self.tuning = Tuning::of(check);
+        (self.tuning, self.burst) = (Tuning::of(check), None);
+    }
+
+    /// Begins a burst of at most the larger of `rise` and `fall` probes, unless one is under way.
+    pub fn confirm(&mut self) {
+        let left = self.tuning.rise.max(self.tuning.fall);
+        self.burst.get_or_insert(Burst { left, passes: 0, failures: 0 });
+    }
+
+    /// Returns `true` while a burst is under way.
+    pub fn is_bursting(&self) -> bool {
+        self.burst.is_some()
     }
 
     /// Records the sample of a probe that began at `wall`.
@@ -129,11 +163,14 @@ impl Sampler {
                 self.pass(sample, wall);
             }
             Finding::Fail(failure) => {
-                self.learn(failure, sample.latency);
+                if failure.kind == FailureKind::Slow {
+                    self.round_trip.answered(sample.latency);
+                }
                 suspect = self.fail(failure, sample, wall);
             }
             Finding::Abstain(why) => self.abstain(why, wall),
         }
+        self.burst = self.burst.and_then(|burst| burst.after(&sample.finding, &self.tuning));
         Recorded { changed: (self.state != before).then_some(self.state), suspect }
     }
 
@@ -192,7 +229,7 @@ impl Sampler {
     /// Returns `true` if a run is short of its threshold, so the next probe should come soon.
     ///
     /// An observer that abstains does not hurry: it is overloaded, or not allowed to probe.
-    pub fn is_deciding(&self) -> bool {
+    fn is_deciding(&self) -> bool {
         self.abstentions == 0
             && match self.run {
                 Run::Passes(n) => self.state != ObserverState::Up && n < self.tuning.rise,
@@ -200,14 +237,25 @@ impl Sampler {
             }
     }
 
-    /// Returns the time to the next probe: the interval, or the `confirm` gap while deciding.
-    pub fn next_gap(&self) -> Duration {
-        if self.is_deciding() { self.tuning.confirm } else { self.tuning.interval }
+    /// Returns the `confirm` gap, if the next probe should begin so soon after the last one began.
+    pub fn hurry(&self) -> Option<Duration> {
+        (self.is_deciding() || self.is_bursting()).then_some(self.tuning.confirm)
     }
 
-    /// Returns the timeout of the next probe, at most the declared one.
-    pub fn timeout(&self) -> Duration {
-        self.round_trip.timeout(self.tuning.timeout)
+    /// Plans the next round of probes.
+    ///
+    /// Nothing is overdue at an endpoint that is down, or that has never answered.
+    pub fn plan(&self) -> RoundPlan {
+        let Tuning { timeout, confirm, fall, .. } = self.tuning;
+        let alone = RoundPlan::alone(timeout);
+        let usual = self.round_trip.usual(timeout).filter(|_| self.state != ObserverState::Down);
+        let Some(usual) = usual else { return alone };
+        let failures = match self.run {
+            Run::Failures(n) => n,
+            Run::Passes(_) => 0,
+        };
+        let joined = alone.joined(usual, confirm, fall.saturating_sub(failures));
+        joined.hinting(failures == 0 && !self.is_bursting())
     }
 
     fn pass(&mut self, sample: &Sample, wall: Timestamp) {
@@ -296,29 +344,12 @@ impl Sampler {
         self.since = since;
         self.abstention = None;
     }
-
-    fn learn(&mut self, failure: &Failure, latency: Duration) {
-        match failure.kind {
-            FailureKind::Timeout => self.round_trip.timed_out(),
-            FailureKind::Slow => self.round_trip.answered(latency),
-            FailureKind::Refused
-            | FailureKind::Reset
-            | FailureKind::Unreachable
-            | FailureKind::NoAddress
-            | FailureKind::Certificate
-            | FailureKind::Protocol
-            | FailureKind::Status
-            | FailureKind::Content
-            | FailureKind::Silent => {}
-        }
-    }
 }
 
 /// Timing and thresholds of a check, with safe values: none is zero, and the confirm gap is at most
 /// the interval.
 #[derive(Debug, Clone, Copy)]
 struct Tuning {
-    interval: Duration,
     confirm: Duration,
     timeout: Duration,
     rise: u16,
@@ -329,7 +360,6 @@ impl Tuning {
     fn of(check: &Check) -> Self {
         let interval = check.interval.max(Sampler::MIN_GAP);
         Self {
-            interval,
             confirm: check.confirm.clamp(Sampler::MIN_GAP, interval),
             timeout: check.timeout.max(Sampler::MIN_GAP),
             rise: check.rise.max(1),
@@ -338,22 +368,21 @@ impl Tuning {
     }
 }
 
-/// Smoothed latency with its deviation in microseconds, and the number of doubled timeouts since an
-/// answer.
+/// Smoothed latency with its deviation in microseconds.
 #[derive(Debug, Clone, Copy, Default)]
 struct RoundTrip {
     estimate: Option<(u64, u64)>,
-    doublings: u32,
 }
 
 impl RoundTrip {
-    const MAX_DOUBLINGS: u32 = 16;
+    /// No answer is overdue before a quarter of the timeout, within these bounds, nor before an
+    /// eighth of it.
+    const SOONEST: (Duration, Duration) = (Duration::from_millis(50), Duration::from_millis(250));
     /// Longest latency that counts, which is a day, so that the arithmetic cannot overflow.
     const MAX_MICROS: u64 = 86_400_000_000;
 
     fn answered(&mut self, latency: Duration) {
         let sample = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX).min(Self::MAX_MICROS);
-        self.doublings = 0;
         self.estimate = Some(match self.estimate {
             None => (sample, sample / 2),
             Some((smooth, deviation)) => (
@@ -371,14 +400,10 @@ impl RoundTrip {
         has_left.then(|| Duration::from_micros(smooth))
     }
 
-    fn timed_out(&mut self) {
-        self.doublings = (self.doublings + 1).min(Self::MAX_DOUBLINGS);
-    }
-
-    fn timeout(&self, limit: Duration) -> Duration {
-        let Some((smooth, deviation)) = self.estimate else { return limit };
-        let base = Duration::from_micros(smooth.saturating_add(deviation.saturating_mul(4)));
-        let floor = Sampler::MIN_TIMEOUT.max(limit / 4).min(limit);
-        base.max(floor).saturating_mul(1 << self.doublings).min(limit)
+    /// Returns the time after which an answer is overdue; `None` before the first answer.
+    fn usual(&self, timeout: Duration) -> Option<Duration> {
+        let (smooth, deviation) = self.estimate?;
+        let measured = Duration::from_micros(smooth.saturating_add(deviation.saturating_mul(4)));
+        Some(measured.max((timeout / 4).clamp(Self::SOONEST.0, Self::SOONEST.1)).max(timeout / 8))
     }
 }

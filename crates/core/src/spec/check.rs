@@ -25,15 +25,13 @@ pub struct Check {
     pub interval: Duration,
     /// Time after which a probe without an answer has failed; at least 10 ms and less than
     /// `interval`.
-    ///
-    /// It is the upper limit of the adaptive timeout.
     pub timeout: Duration,
     /// Passes in a row before an observer calls an endpoint up; 1–100.
     pub rise: u16,
     /// Failures in a row before an observer calls an endpoint down; 1–100.
     pub fall: u16,
-    /// Time between probes while an observer is making up its mind; at least 10 ms, at most
-    /// `interval`.
+    /// Time from the start of one probe to that of the next while an observer is making up its
+    /// mind; at least 10 ms, at most `interval`.
     pub confirm: Duration,
 }
 

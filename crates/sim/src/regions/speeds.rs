@@ -91,7 +91,7 @@ async fn pools(stage: &Arc<Stage>, samples: usize) -> Result<Times, String> {
             decision(stage, Trouble::Refuses),
         )?;
         times.entry("a region decides: refused connection").or_default().push(refused);
-        times.entry("a region decides: black hole, timeout 1 s").or_default().push(hung);
+        times.entry("a region decides: black hole").or_default().push(hung);
         let what = "the global group decides: refused connection, 150 ms round trip";
         times.entry(what).or_default().push(global);
         stage.world.mend();

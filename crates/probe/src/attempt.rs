@@ -1,0 +1,171 @@
+//! Runs one round of probes (`core::round`) of a target that is due.
+//!
+//! The first probe waits at the gates, for half an interval at most. A probe that joins it needs
+//! places of its own and does not wait for them. So where the gates are full, probes follow one
+//! another.
+
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
+use holdfast_core::Timestamp;
+use holdfast_core::round::{ProbeRound, RoundPlan};
+use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
+use holdfast_core::seam::Clock;
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use crate::board::SlotId;
+use crate::metrics;
+use crate::prober::{ProbeSpec, Prober};
+use crate::scheduler::{ConfirmHandle, at};
+use crate::sentinels::Sentinels;
+
+/// What was known when a probe began.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Start {
+    pub(crate) at: Instant,
+    pub(crate) wall: Timestamp,
+    /// The start of the last attempt that a sentinel had answered.
+    pub(crate) answered: Option<Instant>,
+}
+
+/// A round that has ended.
+#[derive(Debug)]
+pub(crate) struct Done {
+    pub(crate) id: SlotId,
+    /// The samples that count.
+    pub(crate) samples: Vec<(Sample, Start)>,
+    /// When its last probe began.
+    pub(crate) last_start: Instant,
+    /// True if its first probe was overdue. Then all observers have been asked to look.
+    pub(crate) was_overdue: bool,
+}
+
+/// What all attempts of a scheduler use.
+#[derive(Clone)]
+pub(crate) struct Means {
+    pub(crate) prober: Arc<dyn Prober>,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) sentinels: Arc<dyn Sentinels>,
+    pub(crate) global: Arc<Semaphore>,
+    /// Takes the targets that all observers should look at.
+    pub(crate) overdue: ConfirmHandle,
+}
+
+/// A round that is due.
+pub(crate) struct Attempt {
+    pub(crate) id: SlotId,
+    pub(crate) spec: ProbeSpec,
+    pub(crate) plan: RoundPlan,
+    pub(crate) due: Instant,
+    pub(crate) patience: Duration,
+    pub(crate) host: Arc<Semaphore>,
+    pub(crate) means: Means,
+}
+
+/// A place at the gate of the host, and one at that of the agent.
+type Places<'a> = (SemaphorePermit<'a>, SemaphorePermit<'a>);
+
+impl Attempt {
+    pub(crate) async fn run(self) -> Done {
+        let latest = self.due + self.patience;
+        let gates = async {
+            Some((self.host.acquire().await.ok()?, self.means.global.acquire().await.ok()?))
+        };
+        let places = timeout_at(latest, gates).await.ok().flatten();
+        let start = self.start();
+        metrics::started(start.at - self.due);
+        if let Some(places) = places.filter(|_| start.at <= latest) {
+            return self.round(start, places).await;
+        }
+        let why = "this machine is overloaded: the probe could not begin in time";
+        let sample = abstained(AbstentionKind::Late, why);
+        metrics::finished(self.spec.check.kind.label(), &sample);
+        let samples = vec![(sample, start)];
+        Done { id: self.id, samples, last_start: start.at, was_overdue: false }
+    }
+
+    async fn round(&self, first: Start, places: Places<'_>) -> Done {
+        let (mut round, mut open) = (ProbeRound::new(self.plan), FuturesUnordered::new());
+        open.push(self.probe((0, self.plan.timeout), first, places));
+        let (mut last_start, mut was_overdue, mut has_room) = (first.at, false, true);
+        loop {
+            let overdue = self.plan.overdue.filter(|_| !was_overdue).map(|after| first.at + after);
+            let joins = round.joins_at().filter(|_| was_overdue && has_room);
+            // A probe that began late puts the next one off.
+            let soonest = last_start + self.spec.check.confirm;
+            let joins = joins.map(|after| soonest.max(first.at + after));
+            tokio::select! {
+                biased;
+                Some((place, sample, start)) = open.next() => {
+                    if let Some(samples) = round.end(place, sample, start) {
+                        return Done { id: self.id, samples, last_start, was_overdue };
+                    }
+                }
+                () = fairly_at(overdue) => {
+                    was_overdue = true;
+                    self.means.sentinels.look();
+                    if self.plan.hints {
+                        self.means.overdue.confirm(std::slice::from_ref(&self.spec.target));
+                    }
+                }
+                () = at(joins) => {
+                    let joined = self.free_places().and_then(|free| round.join().zip(Some(free)));
+                    has_room = joined.is_some();
+                    if let Some((which, places)) = joined {
+                        let start = self.start();
+                        last_start = start.at;
+                        open.push(self.probe(which, start, places));
+                    }
+                }
+            }
+        }
+    }
+
+    fn free_places(&self) -> Option<Places<'_>> {
+        Some((self.host.try_acquire().ok()?, self.means.global.try_acquire().ok()?))
+    }
+
+    fn start(&self) -> Start {
+        let Means { clock, sentinels, .. } = &self.means;
+        Start { at: Instant::now(), wall: clock.now(), answered: sentinels.answered() }
+    }
+
+    async fn probe(
+        &self,
+        (place, timeout): (usize, Duration),
+        start: Start,
+        places: Places<'_>,
+    ) -> (usize, Sample, Start) {
+        let (kind, spec) =
+            (self.spec.check.kind.label(), ProbeSpec { timeout, ..self.spec.clone() });
+        let probe = AssertUnwindSafe(self.means.prober.probe(spec));
+        let sample = probe.catch_unwind().await.unwrap_or_else(|_| {
+            tracing::error!(
+                kind,
+                "a probe panicked; this is a defect of holdfast, please report it"
+            );
+            abstained(AbstentionKind::Resources, "the probe panicked; see the agent's log")
+        });
+        drop(places);
+        metrics::finished(kind, &sample);
+        (place, sample, start)
+    }
+}
+
+/// Waits for a moment, and then for as long again as this machine was late for it.
+///
+/// A probe that this machine held up can end meanwhile. So overload starts few bursts.
+async fn fairly_at(moment: Option<Instant>) {
+    at(moment).await;
+    if let Some(moment) = moment {
+        sleep_until(Instant::now() + moment.elapsed()).await;
+    }
+}
+
+fn abstained(kind: AbstentionKind, why: &str) -> Sample {
+    Sample { finding: Finding::Abstain(Abstention::new(kind, why)), latency: Duration::ZERO }
+}
