@@ -231,6 +231,16 @@ fn a_probe_is_overdue_by_the_latency_and_keeps_its_timeout() {
 }
 
 #[test]
+fn a_pass_that_waited_for_the_end_of_an_outage_is_not_measured() {
+    let mut sampler = answering(&check(1, 3), 10);
+    sampler.record(&fail(FailureKind::Timeout), Timestamp(0));
+    sampler.record(&pass(1000), Timestamp(0));
+    assert_eq!(sampler.plan().overdue, Some(ms(250)));
+    sampler.record(&pass(1000), Timestamp(0));
+    assert!(sampler.plan().overdue > Some(ms(1000)), "the next one is");
+}
+
+#[test]
 fn as_many_probes_join_as_the_run_lacks_if_they_have_time() {
     for (fall, confirm, latency, want) in [
         (1, 100, 10, vec![(500, 1500)]),

@@ -14,7 +14,8 @@
 //!
 //! A probe is overdue when TCP would send again (Jacobson 1988, RFC 6298): after the smoothed
 //! latency plus four times its deviation, in integers only. It stays open for the declared timeout,
-//! and other probes join it ([`crate::round`]).
+//! and other probes join it ([`crate::round`]). The first pass after a failure is not measured (Karn's
+//! rule): it may have waited for the end of the outage, and would slow the next decision.
 //!
 //! An abstention says nothing about the endpoint and leaves the run as it is. After
 //! [`Sampler::MAX_ABSTENTIONS`] in a row, the opinion is too old, and a new run is needed. A
@@ -159,7 +160,9 @@ impl Sampler {
         let mut suspect = false;
         match &sample.finding {
             Finding::Pass => {
-                self.round_trip.answered(sample.latency);
+                if matches!(self.run, Run::Passes(_)) {
+                    self.round_trip.answered(sample.latency);
+                }
                 self.pass(sample, wall);
             }
             Finding::Fail(failure) => {
