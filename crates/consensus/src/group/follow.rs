@@ -89,12 +89,14 @@ impl Following {
             match standing {
                 Some(Standing::Kept(peer, applied)) => {
                     let runs = self.machine.halted().borrow().is_none();
-                    if runs && self.is_part_of(&peer, by).await {
-                        if self.enter(by) {
-                            return true;
-                        }
-                    } else if self.begin_anew(&peer, by, applied).await {
-                        return false;
+                    let fits = runs && self.is_part_of(&peer, by).await;
+                    let is_done = if fits {
+                        self.enter(by)
+                    } else {
+                        self.begin_anew(&peer, by, applied).await
+                    };
+                    if is_done {
+                        return fits;
                     }
                 }
                 Some(Standing::LeftOut) => {
