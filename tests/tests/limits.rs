@@ -316,6 +316,10 @@ const ROWS: &[(&str, &[Value])] = &[
         "zones that are frozen in a group at once",
         &[("core/src/log/regions.rs", "MOST_RELEASES", "")],
     ),
+    (
+        "bytes of each kind that region groups inherit, once there is such a group",
+        &[("core/src/state/ownership/heritage_room.rs", "MOST_BYTES", "")],
+    ),
     ("apexes that have ever moved", &[("core/src/log/regions.rs", "MOST_OWNERS", "")]),
     ("zones", &[(APPLY, "zone.rs/MAX_ZONES", "")]),
     ("members", &[("core/src/log/membership.rs", "MAX_MEMBERS", "")]),

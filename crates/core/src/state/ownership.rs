@@ -9,6 +9,7 @@
 mod acquire;
 mod content;
 mod guard;
+mod heritage_room;
 mod learn;
 mod register;
 mod release;

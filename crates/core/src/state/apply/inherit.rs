@@ -110,8 +110,8 @@ impl State {
             Command::DeleteResource { key, .. } => had.keys.contains(key).then(|| format!("{key}")),
             Command::ChangeAccess(_) => Some("grants and lockdowns".into()),
             Command::ChangeSealing(SealingChange::Use(_)) => Some("the key that seals".into()),
-            Command::ChangeSettings(_) if is_client => Some("its settings".into()),
-            Command::ChangeCredentials(_) if is_client => {
+            Command::ChangeSettings(_) => Some("its settings".into()),
+            Command::ChangeCredentials(_) if actor.kind != ActorKind::System => {
                 Some("revocations and join tokens".into())
             }
             Command::RequestMembership(MembershipChange::TransferLeadership(_)) => None,

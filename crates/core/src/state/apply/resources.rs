@@ -81,6 +81,7 @@ impl State {
             let (what, limit) = (key.kind.plural(), ResourceKind::LIMIT);
             return Err(Rejection::LimitReached { what, limit: limit as u64 });
         }
+        self.check_inheritable(resource)?;
         self.check_depth(resource)?;
         self.check_fault(&resource.spec)?;
         self.keep_an_admin(&key, Some(&state))?;

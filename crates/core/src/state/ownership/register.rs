@@ -48,6 +48,7 @@ impl State {
             return Ok(Reply::Stored { revision: known.id.0.into(), changed: false });
         }
         let founders = self.founders(region)?;
+        self.check_heritage_fits()?;
         let first_voters = self.first_voters(region, &founders)?;
         // A lost generation may have given out ids that this one does not know.
         let lost = u32::try_from(self.data.generation / 1000).unwrap_or(u32::MAX);

@@ -1,5 +1,6 @@
 //! The register, and moves of a zone between two real states.
 
+mod heritage;
 mod model;
 mod moves;
 mod register;

@@ -256,3 +256,47 @@ fn a_zone_is_reclaimed_only_from_a_region_without_members() {
     two.settle();
     assert_eq!((two.owner(), serves(&two.global).as_str()), ((GroupId::GLOBAL, 3), "e2"));
 }
+
+#[test]
+fn a_zone_is_declined_where_its_safety_rule_is_missing() {
+    let mut two = Two::new();
+    let rule = || resource(ResourceKind::SafetyRule, json!({ "min_regions": 1 }));
+    apply(&mut two.global, rule());
+    two.send(&apex(), EU);
+    assert_eq!(two.owner(), (GroupId::GLOBAL, 2));
+    assert!(two.global.data.ownership.declined[&apex()].contains("safety rule one"));
+    apply(&mut two.region, rule());
+    two.send(&apex(), EU);
+    assert_eq!(two.owner(), (EU, 3));
+}
+
+#[test]
+fn a_tsig_key_that_two_zones_use_stays_for_each_and_replaces_no_other() {
+    let name = named::<DnsName>("key.test");
+    let key = |algorithm| {
+        let key = TsigKey { algorithm, secret: sealed() };
+        Command::ApplyTsigKey { name: name.clone(), key, replace: true }
+    };
+    let mut two = Two::new();
+    apply(&mut two.global, key(TsigAlgorithm::HmacSha256));
+    for mut keyed in [zone(), bare("other.test")] {
+        keyed.transfer.keys.push(name.clone());
+        apply(&mut two.global, declare_zone(keyed));
+    }
+    two.send(&named("other.test"), EU);
+    assert!(two.global.data.tsig_keys.contains_key(&name), "the shop's zone needs it");
+    apply(&mut two.region, key(TsigAlgorithm::HmacSha512));
+    two.send(&apex(), EU);
+    assert_eq!(two.owner(), (GroupId::GLOBAL, 2));
+    assert_eq!(two.region.data.tsig_keys[&name].algorithm, TsigAlgorithm::HmacSha512);
+}
+
+#[test]
+fn a_pin_travels_with_its_zone() {
+    let mut two = Two::new();
+    apply(&mut two.global, pin("us"));
+    two.send(&apex(), EU);
+    see(&mut two.region, [Up, Up]);
+    assert_eq!((two.region.data.overrides.len(), serves(&two.region).as_str()), (1, "e2"));
+    assert!(two.global.data.overrides.is_empty());
+}
