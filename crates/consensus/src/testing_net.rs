@@ -18,7 +18,8 @@ use holdfast_wire::peer::{
 };
 use tokio::time::Instant;
 
-use crate::codec::rpc::{Call, decode_append};
+use crate::codec::rpc::{Answer, Call, decode_append};
+use crate::promises::Promise;
 use crate::testing::{Records, mutation, person};
 use crate::{
     Fatal, Group, GroupConfig, GroupStatus, Groups, Listens, Member, MemoryDisk, ProposeError,
@@ -39,6 +40,10 @@ struct NetState {
     snapshots: usize,
     /// By how much each answer is late.
     delay: Duration,
+    /// By how much more the answers of these agents are.
+    slow: BTreeMap<AgentId, Duration>,
+    /// Whether Raft's answers say that the log is empty.
+    hides_ends: bool,
     /// How many snapshots are lost on their way from now on; nobody tells their senders.
     lost_snapshots: usize,
     /// To whom the next entries are lost on their way.
@@ -102,6 +107,27 @@ impl Net {
     /// From now on, each round trip takes so much longer.
     pub(crate) fn delay(&self, by: Duration) {
         self.lock().delay = by;
+    }
+
+    /// From now on, each answer of `agent` takes so much longer.
+    pub(crate) fn slow_down(&self, agent: u64, by: Duration) {
+        self.lock().slow.insert(AgentId(agent), by);
+    }
+
+    /// From now on, no answer says where a log ends.
+    pub(crate) fn hide_ends(&self) {
+        self.lock().hides_ends = true;
+    }
+
+    /// An answer as it arrives.
+    fn shown(&self, from: AgentId, kind: MessageKind, bytes: Bytes) -> Bytes {
+        let kinds = [MessageKind::AppendEntries, MessageKind::Vote, MessageKind::PreVote];
+        if !self.lock().hides_ends || !kinds.contains(&kind) {
+            return bytes;
+        }
+        let answer = Answer::decode(&bytes).expect("as it was sent");
+        let durable = Promise { index: 0, ..answer.durable().expect("it says so") };
+        Answer::encode(answer.body.to_vec(), answer.clock(), (from, durable))
     }
 
     pub(crate) fn heal(&self) {
@@ -190,7 +216,8 @@ impl Net {
 
     async fn back(&self, from: AgentId, to: AgentId) -> Result<(), WireError> {
         let delay = self.lock().delay;
-        tokio::time::sleep(LATENCY + delay).await;
+        let more = self.lock().slow.get(&to).copied().unwrap_or_default();
+        tokio::time::sleep(LATENCY + delay + more).await;
         self.pass(to, from).await
     }
 }
@@ -212,7 +239,7 @@ impl Wire for End {
     ) -> Result<Bytes, WireError> {
         tokio::time::sleep(LATENCY).await;
         self.check()?;
-        let (from, to) = (message.from, message.to);
+        let (from, to, kind) = (message.from, message.to, message.kind);
         let node = self.net.route(from, address).await?;
         if self.net.loses(&message) {
             std::future::pending::<()>().await;
@@ -221,7 +248,7 @@ impl Wire for End {
         let work = tokio::spawn(async move { node.handle(&certified(from), message).await });
         let answer = work.await.map_err(|error| WireError::Broken(error.to_string()))?;
         self.net.back(from, to).await?;
-        answer.map_err(WireError::Refused)
+        answer.map(|bytes| self.net.shown(to, kind, bytes)).map_err(WireError::Refused)
     }
 
     async fn snapshot(

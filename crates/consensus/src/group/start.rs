@@ -45,7 +45,7 @@ use crate::identity::{self, Identity, LOG, Rules, is_retired};
 use crate::log_store::{
     Fatal, JOURNAL_SINCE, LogIo, LogStore, MemoryDisk, RedbIo, Stored, Unreadable, Write,
 };
-use crate::network::{Gate, IDENTIFY, Link, Network, Places};
+use crate::network::{Gate, IDENTIFY, Link, Network, Places, Tidings};
 use crate::promises::{self, Promise, Promises};
 use crate::restoration;
 use crate::rt::Rt;
@@ -160,7 +160,7 @@ impl Group {
         let machine = StateMachine::new(config.group, seams.audit.clone(), snapshots);
         machine.inherit(log.last_index());
         let _ = slot.set(machine.clone());
-        let (network, sm) = (Network(link.clone()), machine.clone());
+        let (network, sm) = (Network(link.clone(), log.clone()), machine.clone());
         let id = config.me.id.0;
         let raft = Raft::new(id, Arc::new(raft_config), network, log.clone(), sm).await;
         let halted = machine.halted().borrow().clone();
@@ -262,6 +262,7 @@ fn link(
         wire: seams.wire.clone(),
         gate: Gate::new(config.me.id.0, config.timings.election_max),
         places: Places::default(),
+        tidings: Tidings::default(),
         stamper: Arc::new(Stamper::new(clocks.clone())),
         clocks,
         promises,

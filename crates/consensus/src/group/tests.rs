@@ -1,5 +1,6 @@
 //! Groups of three and more in one process, on simulated disks and a paused clock.
 
+mod far;
 mod links;
 mod proposals;
 mod starts;

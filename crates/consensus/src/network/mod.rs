@@ -9,6 +9,8 @@ mod commits;
 mod gate;
 mod patience;
 mod places;
+mod search;
+mod tidings;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -16,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use holdfast_core::audit::Hash;
 use holdfast_core::{AgentId, GroupId};
 use holdfast_wire::peer::{
@@ -39,12 +41,15 @@ use crate::codec::{self, CodecError, encode};
 use crate::config::Listens;
 use crate::generation::Life;
 use crate::group::{Heard, Stamper};
+use crate::log_store::LogStore;
 use crate::promises::{Promise, Promises};
 use crate::types::{LogId, NodeRecord, RaftSnapshot, Types, Vote};
 use commits::SparingCommits;
 pub(crate) use gate::Gate;
 use patience::Patience;
 pub(crate) use places::Places;
+use search::Search;
+pub(crate) use tidings::Tidings;
 
 /// Asks a node for its data directory and what it knows of the sender.
 pub(crate) const IDENTIFY: MessageKind = MessageKind(32);
@@ -82,6 +87,7 @@ pub(crate) struct Link {
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) gate: Gate,
     pub(crate) places: Places,
+    pub(crate) tidings: Tidings,
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) stamper: Arc<Stamper>,
     pub(crate) promises: Promises,
@@ -143,10 +149,11 @@ impl Link {
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
         let message = Message { generation, ..self.message(to.id, kind, body) };
+        let sent = Instant::now();
         let call = self.wire.call(to, message, timeout);
         let answer = tokio::time::timeout(timeout, call).await;
         let answer = answer.unwrap_or(Err(WireError::Timeout(timeout)));
-        answer.inspect_err(|error| self.heed(error))
+        answer.inspect(|_| self.tidings.note_answer(to.id, sent)).inspect_err(|error| self.heed(error))
     }
 
     /// The question who somebody is, which says where this member listens.
@@ -179,7 +186,7 @@ impl Link {
 }
 
 /// Makes connections for openraft.
-pub(crate) struct Network(pub(crate) Arc<Link>);
+pub(crate) struct Network(pub(crate) Arc<Link>, pub(crate) LogStore);
 
 impl RaftNetworkFactory<Types> for Network {
     type Network = Peer;
@@ -188,17 +195,22 @@ impl RaftNetworkFactory<Types> for Network {
         let address = PeerAddress { id: AgentId(target), address: node.address.clone() };
         let appends = Patience::new(self.0.patience);
         let (link, directory) = (self.0.clone(), node.directory);
-        Peer { link, address, directory, appends, snapshots_failed: 0 }
+        let (log, search) = (self.1.clone(), Search::Open);
+        Peer { link, log, address, directory, appends, replicates: false, search, snapshots_failed: 0 }
     }
 }
 
 /// One peer, as openraft calls it.
 pub(crate) struct Peer {
     link: Arc<Link>,
+    /// This member's own.
+    log: LogStore,
     address: PeerAddress,
     directory: u128,
-    /// With entries.
     appends: Patience,
+    /// True once it was given entries. Heartbeats have a `Peer` of their own.
+    replicates: bool,
+    search: Search,
     /// Since the last one that arrived, those that it may have been too slow for.
     snapshots_failed: u32,
 }
@@ -220,6 +232,7 @@ impl Peer {
         let answer = Answer::decode(&answer).map_err(undecodable)?;
         self.link.clocks.hear(self.address.id, answer.clock(), sent);
         if let Some(durable) = answer.durable() {
+            self.link.tidings.note_end(self.address.id, durable.index);
             // Up to which index it may have acknowledged entries, only a leader knows.
             self.link.promises.note(self.address.id, Promise { index: 0, ..durable });
         }
@@ -266,12 +279,13 @@ impl Peer {
 
     /// How long an append may take. openraft allows one heartbeat interval for each, which a megabyte of entries on
     /// a slow line would exceed every time, so that the peer would never catch up. No heartbeat waits behind it: large
-    /// messages are calls of their own on the wire.
-    fn append_timeout(&mut self, option: &RPCOption, entries: usize, bytes: usize) -> Duration {
-        if entries == 0 {
+    /// messages are calls of their own on the wire. A message between entries gets as long as they do, because
+    /// replication pauses after each that is late.
+    fn append_timeout(&mut self, option: &RPCOption, bytes: usize) -> Duration {
+        if !self.replicates {
             return option.soft_ttl();
         }
-        let reached = self.link.gate.last_acknowledged(self.address.id.0);
+        let reached = self.link.tidings.answered(self.address.id);
         option.soft_ttl().max(self.appends.begin(reached)) + transfer(bytes)
     }
 }
@@ -310,13 +324,15 @@ impl RaftNetworkV2<Types> for Peer {
         }
         let sent = Instant::now();
         let body = rpc::encode_append(&rpc);
-        let timeout = self.append_timeout(&option, rpc.entries.len(), body.len());
+        self.replicates |= !rpc.entries.is_empty();
+        let timeout = self.append_timeout(&option, body.len());
         let index = |id: &LogId| id.index;
         let (previous, last) = (rpc.prev_log_id.as_ref().map(index), rpc.entries.last());
         let range = (rpc.vote.leader_id().term(), previous, last.map(|entry| entry.log_id.index));
         let answer = self.ask(MessageKind::AppendEntries, body, timeout).await?;
-        if range.2.is_some() {
-            self.appends.end();
+        match range.2 {
+            Some(_) => self.appends.end(),
+            None => self.appends.end_empty(),
         }
         let reply = rpc::decode_append_reply(&answer.body).map_err(undecodable)?;
         self.note_append(range, &reply, answer.durable()).map_err(held_back)?;
@@ -334,7 +350,21 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential(self, SparingCommits::new(input), option)
+        // Raft can cancel only the stream, so all waiting belongs into that.
+        let results = stream::once(async move {
+            let mut input = input.fuse();
+            let first = input.next().await;
+            if let Some(step) = &first
+                && let Some(reply) = self.shorten(step, &option).await
+            {
+                let alone: AppendResults<'s> = Box::pin(stream::iter([reply]));
+                return Ok(alone);
+            }
+            let input = SparingCommits::new(stream::iter(first).chain(input));
+            stream_append_sequential::<Types, Self, _>(self, input, option).await
+        });
+        let results: AppendResults<'s> = Box::pin(results.try_flatten());
+        Box::pin(std::future::ready(Ok(results)))
     }
 
     async fn vote(
@@ -379,7 +409,7 @@ impl RaftNetworkV2<Types> for Peer {
         let install = INSTALL_PATIENCE.saturating_mul(1 << self.snapshots_failed.min(6));
         let timeout = option.soft_ttl().min(install + transfer(body.len()));
         let begun = Instant::now();
-        let chunks = futures_util::stream::iter(chunks_of(body)).boxed();
+        let chunks = stream::iter(chunks_of(body)).boxed();
         // openraft keeps a connection when the member moves.
         let place = self.link.places.of(&self.address);
         let call = self.link.wire.snapshot(&place, head, chunks, timeout);

@@ -5,7 +5,8 @@
 //! together. A peer that is slow gets twice the time that it took with the entries before, so that it does not receive
 //! everything twice.
 //!
-//! Of a peer that does not answer heartbeats either nobody knows how slow it is: after a cut it must not wait.
+//! Of a peer that answers nothing else either nobody knows how slow it is: after a cut it must not wait. Any answer counts,
+//! since a far or busy peer misses every heartbeat.
 
 use std::time::Duration;
 
@@ -35,6 +36,13 @@ impl Patience {
     /// The entries were answered.
     pub(super) fn end(&mut self) {
         self.took = self.sent.take().map_or(Duration::ZERO, |sent| sent.elapsed());
+    }
+
+    /// A message without entries was answered. Entries take no less.
+    pub(super) fn end_empty(&mut self) {
+        let before = self.took;
+        self.end();
+        self.took = self.took.max(before);
     }
 }
 

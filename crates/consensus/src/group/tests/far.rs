@@ -1,0 +1,137 @@
+//! Members that are far apart, with a long log: new leaders, catching up, and handing over.
+
+use holdfast_core::Rejection;
+use openraft::Instant as _;
+use openraft::async_runtime::WatchReceiver as _;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use super::*;
+use crate::testing_net::asked;
+
+const ROUND_TRIP: Duration = Duration::from_millis(100);
+/// The timers that agents choose at this round trip.
+const FAR: Timings = Timings::from_millis(250, 750, 1500);
+
+async fn start(cluster: &mut Cluster, id: u64) {
+    let config = GroupConfig { timings: FAR, ..cluster.config(id) };
+    cluster.try_start(config).await.expect("it starts");
+}
+
+/// Adds so many hundred entries to the log.
+async fn fill(cluster: &Cluster, leader: u64, hundreds: u64) {
+    let before = cluster.status(leader).last_log_index;
+    for _ in 0..hundreds {
+        let one = |_| cluster.group(leader).propose(None, person(), declaration(1));
+        futures_util::future::try_join_all((0..100).map(one)).await.expect("they are agreed on");
+    }
+    cluster.wait_status(leader, |status| status.applied >= before + 100 * hundreds).await;
+}
+
+/// Three members with 4,000 entries, and their leader. Without `tells_ends`, leaders have to bisect.
+async fn far_apart(tells_ends: bool) -> (Cluster, u64) {
+    let mut cluster = Cluster::new(3, SyncPolicy::Immediate);
+    for id in 1..=3 {
+        start(&mut cluster, id).await;
+    }
+    cluster.group(1).initialize(&[1, 2, 3].map(member)).await.expect("it forms");
+    let leader = cluster.leader().await;
+    fill(&cluster, leader, 40).await;
+    cluster.agree().await;
+    cluster.net.delay(ROUND_TRIP);
+    if !tells_ends {
+        cluster.net.hide_ends();
+    }
+    (cluster, leader)
+}
+
+/// Waits until one of these members has won an election.
+async fn elected(cluster: &Cluster, among: &[u64]) -> u64 {
+    for _ in 0..10_000 {
+        if let Some(id) = among.iter().find(|id| cluster.status(**id).role == RaftRole::Leader) {
+            return *id;
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    panic!("none of {among:?} is elected");
+}
+
+/// The round trips from an election to the first commit. No confirmation may be younger than a round trip.
+async fn round_trips_to_commit(tells_ends: bool) -> u128 {
+    let (mut cluster, former) = far_apart(tells_ends).await;
+    let last = cluster.status(former).last_log_index;
+    cluster.kill(former);
+    let leader = elected(&cluster, &others(former)).await;
+    let (begun, mut metrics) =
+        (Instant::now(), cluster.group(leader).raft().expect("it runs").metrics());
+    loop {
+        let now = metrics.borrow_and_update().clone();
+        for (id, sent) in now.heartbeat.iter().flatten().filter(|(id, _)| **id != leader) {
+            let age = sent.as_ref().map(|sent| (**sent).elapsed());
+            assert!(age.is_none_or(|age| age >= ROUND_TRIP), "agent {id} cannot have answered");
+        }
+        if now.last_applied.is_some_and(|applied| applied.index > last) {
+            return begun.elapsed().as_millis() / ROUND_TRIP.as_millis();
+        }
+        assert!(begun.elapsed() < Duration::from_secs(10), "nothing is committed");
+        metrics.changed().await.expect("it runs");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_commits_within_four_round_trips_and_only_real_answers_confirm_it() {
+    let (told, bisected) = (round_trips_to_commit(true).await, round_trips_to_commit(false).await);
+    println!("{told} round trips, and {bisected} by bisection");
+    assert!(told <= 4 && bisected >= 8, "{told} round trips, and {bisected} by bisection");
+}
+
+/// A leader dies with entries that nobody else has. It comes back busy, and is to lead again as soon as it is ready.
+async fn hand_back(tells_ends: bool) -> Option<Rejection> {
+    let (mut cluster, former) = far_apart(tells_ends).await;
+    cluster.net.isolate(&[former]);
+    assert!(propose(&cluster, former, ROUND_TRIP).await.is_err(), "it is alone");
+    cluster.stop(former).await;
+    cluster.net.heal();
+    let leader = cluster.leader().await;
+    fill(&cluster, leader, 1).await;
+    let (mut writers, group) = (JoinSet::new(), cluster.group(leader).clone());
+    writers.spawn(async move {
+        loop {
+            // Those during the hand-over may fail.
+            let _ = group.propose(None, person(), declaration(2)).await;
+        }
+    });
+    cluster.net.slow_down(former, ROUND_TRIP / 2);
+    start(&mut cluster, former).await;
+    cluster.wait_status(former, |status| status.quorum_ok).await;
+    let lead = asked(1, MembershipChange::TransferLeadership(AgentId(former)));
+    let outcome = cluster.group(leader).propose_within(lead, Duration::from_millis(5600)).await;
+    let refusal = outcome.expect("an answer").result.err();
+    drop(writers);
+    assert_eq!(cluster.leader().await, if refusal.is_none() { former } else { leader });
+    cluster.agree().await;
+    refusal
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_far_voter_that_has_just_returned_takes_over_under_steady_writes() {
+    assert_eq!(hand_back(true).await, None);
+    let bisected = hand_back(false).await;
+    let Some(Rejection::Membership { problem, .. }) = bisected else { panic!("{bisected:?}") };
+    assert!(problem.ends_with("entries behind"), "{problem}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_is_too_far_for_heartbeats_still_gets_the_log() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.leader().await;
+    let (far, group) = (others(leader)[0], cluster.group(leader).clone());
+    cluster.net.slow_down(far, ROUND_TRIP);
+    let mut tasks = JoinSet::new();
+    tasks.spawn(async move { group.keep_pace().await });
+    let index = Some(cluster.declare(leader, 1).await.index);
+    let has_it = |status: &GroupStatus| {
+        status.members.iter().any(|one| one.id.0 == far && one.matched >= index)
+    };
+    cluster.wait_status(leader, has_it).await;
+}
