@@ -168,7 +168,13 @@ impl Machine {
     pub(crate) fn crash(&mut self, stage: &Stage, kind: &'static str) {
         self.struck.push(kind);
         if let Some((_, answers)) = self.dns.take() {
-            let kept = |group: GroupId| Some(answers.of_group(group)?.current()?.agreed().clone());
+            let kept = |group: GroupId| {
+                let lane = answers.of_group(group)?;
+                lane.current().map(|view| lane.for_file(&view))
+            };
+            if let Some(global) = kept(GroupId::GLOBAL).filter(|_| !stage.regions.is_empty()) {
+                self.disk.keep(global);
+            }
             self.lanes = stage.regions.iter().filter_map(|region| kept(region.group)).collect();
         }
         let Some(running) = self.running.take() else { return };

@@ -7,6 +7,7 @@
 //!   each pause is twice as long as the one before, up to [`LONGEST_PAUSE`].
 //! - A failed write is tried again after a back-off of at most 10 s, with the newest view.
 //! - A view that came from the file is not written back.
+//! - A zone that has moved stays in the file until that of its new owner has it.
 //!
 //! So after a crash, the file is older than the served view by a write and its pause. A slow or
 //! full disk costs an old file, never an answer. [`OnDisk`] reports how far the file is behind, and
@@ -241,7 +242,8 @@ impl LkgWriter {
 
     async fn write(&self, newest: Arc<Published>) -> Result<(), LkgError> {
         let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
-        let write = move || lkg::save(&path, &cluster, newest.agreed());
+        let (source, answers) = (self.source.clone(), self.source.for_file(&newest));
+        let write = move || lkg::save(&path, &cluster, &answers).map(|()| source.note_filed(answers));
         let written = tokio::task::spawn_blocking(write).await;
         written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
     }

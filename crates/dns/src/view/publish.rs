@@ -18,6 +18,7 @@
 
 mod directory;
 mod joined;
+mod kept;
 mod lanes;
 mod large;
 
@@ -226,6 +227,8 @@ struct Overlay {
 struct Shared {
     group: GroupId,
     current: ArcSwapOption<Published>,
+    /// What the last-known-good file holds.
+    filed: ArcSwapOption<Answers>,
     overlay: ArcSwap<Overlay>,
     /// True while servers answer SERVFAIL although there is a view. Only the global lane's counts.
     withheld: AtomicBool,
@@ -379,6 +382,7 @@ impl AnswersSource {
 
     /// Publishes answers from disk, unless newer ones are served.
     pub fn restore(&self, answers: Arc<Answers>) -> PublishOutcome {
+        self.note_filed(Arc::clone(&answers));
         self.shared.publish(&self.lanes, answers, Services::default(), false)
     }
 
@@ -431,6 +435,7 @@ impl Shared {
         Self {
             group,
             current: ArcSwapOption::empty(),
+            filed: ArcSwapOption::empty(),
             overlay: ArcSwap::default(),
             withheld: AtomicBool::new(false),
             foreign: AtomicBool::new(false),

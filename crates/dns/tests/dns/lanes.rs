@@ -143,6 +143,74 @@ fn a_zone_whose_owner_is_not_known_here_is_a_failure_and_no_denial() {
     assert_eq!(older.host(SHOP), Err(ResponseCode::ServFail), "epoch 1 is over");
 }
 
+impl Server {
+    /// Another process, which has only the files. It reads them in this order.
+    fn restarted(&self, order: [GroupId; 2]) -> Self {
+        let next = Self::of(&[]);
+        for lane in order.into_iter().filter_map(|group| self.1.of_group(group)) {
+            let file = lane.for_file(&lane.current().expect("a view"));
+            next.0.lane(lane.group()).1.restore(file);
+        }
+        next
+    }
+}
+
+#[test]
+fn restarts_during_a_move_change_no_answer() {
+    for order in (0..32_u32).filter(|order| order.count_ones() == 3) {
+        for files in [[GLOBAL, EU], [EU, GLOBAL]] {
+            let mut lanes = moves().map(Vec::into_iter);
+            let mut server = Server::of(&[lanes[0].next().expect("the first")]);
+            for step in 0..5 {
+                let lane = usize::from(order & (1 << step) != 0);
+                lanes[lane].next().expect("so many").publish(&server.0);
+                let host = server.host(SHOP).expect("an answer");
+                server = server.restarted(files).restarted(files);
+                assert_eq!(server.host(SHOP), Ok(host), "{order:05b}, step {step}");
+            }
+            assert_eq!(server.host(SHOP), Ok(12), "{order:05b}");
+        }
+    }
+}
+
+#[test]
+fn a_file_keeps_no_zone_that_is_deleted_or_has_an_exclusive_name() {
+    let [global, region] = moves();
+    let deleted = Of::group(EU, 3).owner("eu.test", EU, 1);
+    let server = Server::of(&[global[0].clone(), global[1].clone(), deleted]);
+    assert_eq!(server.restarted([GLOBAL, EU]).host(SHOP), Err(ResponseCode::Refused));
+    let exclusive = global[0].clone().leased("shop.eu.test");
+    let server = Server::of(&[exclusive, global[1].clone(), region[0].clone()]);
+    let file = server.1.for_file(&server.1.current().expect("a view"));
+    assert_eq!(*file, global[1].0);
+}
+
+#[tokio::test]
+async fn a_zone_leaves_a_file_only_when_the_file_of_its_new_owner_has_it() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let (path, cluster) = (directory.path().join("answers.lkg"), "prod".to_owned());
+    let min_interval = Duration::from_millis(100);
+    let file = LastKnownGood { path, cluster, group: GLOBAL, min_interval };
+    let config = || DnsConfig { last_known_good: Some(file.clone()), ..loopback() };
+    let [global, region] = moves();
+    let later = |index| Of(Answers { index, ..global[1].0.clone() });
+    for (views, host, is_kept) in [
+        (vec![global[0].clone(), global[1].clone()], None, true),
+        (vec![later(3)], Some(10), true),
+        (vec![region[1].clone()], Some(10), true),
+        (vec![later(4)], Some(11), false),
+    ] {
+        let running = start(config()).await.expect("starts");
+        let reply = exchange_udp(running.address(), &[query(SHOP, RecordType::A, None)]).await;
+        assert_eq!(host_in(&reply).ok(), host);
+        views.into_iter().for_each(|view| view.publish(&running.publisher));
+        running.server.on_disk().await;
+        running.stop().await;
+        let kept = lkg::load(&file.path, "prod", GLOBAL).expect("whole").expect("a file");
+        assert_eq!(kept.zones.contains_key(&name("eu.test")), is_kept, "after {host:?}");
+    }
+}
+
 #[test]
 fn a_region_answers_only_what_it_has_acquired() {
     let region = Of::group(EU, 1).zone("hf.test", 66).zone("other.test", 66);

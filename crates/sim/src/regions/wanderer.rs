@@ -6,21 +6,16 @@
 //! | S1 | an epoch of the zone's service has one answer, whichever group gave it |
 //! | S2, L4 | no agent's answer goes back to an earlier epoch, or away |
 //! | S6 | no agent outside the first region answers its exclusive service |
-//!
-//! One gap is by design. An agent may know of a new owner before it has that owner's data. It keeps
-//! the former data in memory only, so after a restart it answers SERVFAIL until the feed comes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_agent::world::AnswersSource;
 use holdfast_core::regions::ZoneMove;
 use holdfast_core::spec::{Address, Service};
 use holdfast_core::{AgentId, Command, DnsName, Epoch, GroupId, View};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tokio_util::sync::CancellationToken;
 
 use super::faults::MOVE;
 use crate::catalogue;
@@ -111,32 +106,8 @@ struct Seen {
     /// The epoch of the service in the zone that was released, by the owner epoch.
     frozen: BTreeMap<u64, Option<Epoch>>,
     answers: BTreeMap<Epoch, Vec<Address>>,
-    latest: BTreeMap<AgentId, Latest>,
-}
-
-/// The latest answer of an agent.
-struct Latest {
-    epoch: Epoch,
-    /// The owner epoch of the data that gave it.
-    owner_epoch: u64,
-    /// Cancelled once the process that gave it has ended.
-    gone: CancellationToken,
-}
-
-/// The owner epoch that a lane knows.
-fn owner_epoch(lane: &AnswersSource) -> u64 {
-    let known = lane.current().and_then(|now| now.answers().owners.get(&apex()).copied());
-    known.map_or(0, |owner| owner.epoch)
-}
-
-impl Latest {
-    /// Tells whether the agent has started again, knows of a later owner, and answers SERVFAIL.
-    fn awaits_owner(&self, live: &Live, service: &Service) -> bool {
-        let lanes = live.answers.groups().into_iter().filter_map(|it| live.answers.of_group(it));
-        self.gone.is_cancelled()
-            && lanes.map(|lane| owner_epoch(&lane)).max() > Some(self.owner_epoch)
-            && live.answers.for_name(&service.dns.name).current().is_none()
-    }
+    /// The epoch that each agent answered last, also before a restart.
+    latest: BTreeMap<AgentId, Epoch>,
 }
 
 impl Seen {
@@ -176,19 +147,17 @@ impl Seen {
             if is_foreign && writers::answered(&lane, &first.vault).is_some() {
                 return Err(format!("S6: agent {agent} answers a writer of another region"));
             }
-            let before = self.latest.get(&agent);
+            let before = self.latest.get(&agent).copied();
             let Some((epoch, addresses)) = answer(&live, service) else {
-                if before.is_some_and(|before| !before.awaits_owner(&live, service)) {
+                if before.is_some() {
                     return Err(format!("L4: agent {agent} no longer answers {}", service.id));
                 }
                 continue;
             };
-            let before = before.map(|before| before.epoch);
             if before > Some(epoch) {
                 return Err(format!("S2: agent {agent} goes back from {before:?} to {epoch}"));
             }
-            let owner_epoch = owner_epoch(&live.answers.for_name(&service.dns.name));
-            self.latest.insert(agent, Latest { epoch, owner_epoch, gone: live.gone.clone() });
+            self.latest.insert(agent, epoch);
             if *self.answers.entry(epoch).or_insert_with(|| addresses.clone()) != addresses {
                 return Err(format!("S1: {} has two answers at epoch {epoch}", service.id));
             }

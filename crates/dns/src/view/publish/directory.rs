@@ -7,7 +7,7 @@
 //! |---|---|
 //! | has the zone at that epoch | that lane |
 //! | has that epoch, and no such zone | nowhere: it is no zone of this server |
-//! | lacks that epoch, or has lost the data | the view that answered it last; SERVFAIL without one |
+//! | lacks that epoch, or has lost the data | the view that answered it last, or one from a file; SERVFAIL without one |
 //!
 //! Invariant: no apex goes back to a lower owner epoch. A region's lane never answers a zone that
 //! the region has not acquired.
@@ -74,16 +74,23 @@ impl Directory {
             apexes.extend(view.answers.zones.keys().chain(view.answers.owners.keys()));
         }
         let route = |apex: &DnsName| match decide(apex, views)? {
-            Route::Dark => Some(match self.routes.get(apex) {
-                Some(Route::Lane(group)) => {
-                    before.get(group).cloned().map_or(Route::Dark, Route::Left)
-                }
-                Some(left) => left.clone(),
-                None => Route::Dark,
-            }),
+            Route::Dark => Some(self.left(apex, before, views).map_or(Route::Dark, Route::Left)),
             route => Some(route),
         };
         Self::new(apexes.into_iter().filter_map(|at| Some((at.clone(), route(at)?))).collect())
+    }
+
+    /// The view with the latest data of an apex whose owner's lane lacks it.
+    fn left(&self, apex: &DnsName, before: &Views, views: &Views) -> Option<Arc<Published>> {
+        let last = match self.routes.get(apex) {
+            Some(Route::Lane(group)) => before.get(group),
+            Some(Route::Left(view)) => Some(view),
+            Some(Route::Dark) | None => None,
+        };
+        let rank = |view: &&Arc<Published>| held_at(&view.answers, apex);
+        let filed = views.values().filter(|view| !view.position.live && rank(view).is_some());
+        // Of equals the last one is taken.
+        filed.chain(last).max_by_key(rank).cloned()
     }
 
     /// The route of the closest apex at or above a name in wire form. It allocates nothing.
@@ -99,6 +106,19 @@ impl Directory {
 fn knowledge(answers: &Answers, apex: &DnsName) -> Option<((usize, u64), ZoneOwner)> {
     let mut above = std::iter::successors(Some(apex.clone()), DnsName::parent);
     above.find_map(|at| answers.owners.get(&at).map(|owner| ((at.wire_len(), owner.epoch), *owner)))
+}
+
+/// The rank of a group's data of a zone. `None` unless it has the zone as its owner.
+pub(super) fn held_at(answers: &Answers, apex: &DnsName) -> Option<(usize, u64)> {
+    let (rank, owner) = knowledge(answers, apex)
+        .map_or(((0, 0), GroupId::GLOBAL), |(rank, owner)| (rank, owner.group));
+    (owner == answers.group && answers.zones.contains_key(apex)).then_some(rank)
+}
+
+/// Tells whether a group lacks a zone, and knows that another owns it.
+pub(super) fn has_moved(answers: &Answers, apex: &DnsName) -> bool {
+    !answers.zones.contains_key(apex)
+        && knowledge(answers, apex).is_some_and(|(_, owner)| owner.group != answers.group)
 }
 
 /// The route of an apex by these views alone; `None` if it is no zone of this server.

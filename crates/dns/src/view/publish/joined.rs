@@ -24,7 +24,7 @@ pub(super) type Views = BTreeMap<GroupId, Arc<Published>>;
 #[derive(Debug, Default)]
 pub(super) struct Joined {
     pub(super) views: Views,
-    directory: Arc<Directory>,
+    pub(super) directory: Arc<Directory>,
     /// True if some names have no view, or one from disk. Otherwise queries need not look.
     pub(super) is_partial: bool,
 }
