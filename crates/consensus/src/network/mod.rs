@@ -153,7 +153,9 @@ impl Link {
         let call = self.wire.call(to, message, timeout);
         let answer = tokio::time::timeout(timeout, call).await;
         let answer = answer.unwrap_or(Err(WireError::Timeout(timeout)));
-        answer.inspect(|_| self.tidings.note_answer(to.id, sent)).inspect_err(|error| self.heed(error))
+        answer
+            .inspect(|_| self.tidings.note_answer(to.id, sent))
+            .inspect_err(|error| self.heed(error))
     }
 
     /// The question who somebody is, which says where this member listens.
@@ -196,7 +198,16 @@ impl RaftNetworkFactory<Types> for Network {
         let appends = Patience::new(self.0.patience);
         let (link, directory) = (self.0.clone(), node.directory);
         let (log, search) = (self.1.clone(), Search::Open);
-        Peer { link, log, address, directory, appends, replicates: false, search, snapshots_failed: 0 }
+        Peer {
+            link,
+            log,
+            address,
+            directory,
+            appends,
+            replicates: false,
+            search,
+            snapshots_failed: 0,
+        }
     }
 }
 

@@ -243,7 +243,8 @@ impl LkgWriter {
     async fn write(&self, newest: Arc<Published>) -> Result<(), LkgError> {
         let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
         let (source, answers) = (self.source.clone(), self.source.for_file(&newest));
-        let write = move || lkg::save(&path, &cluster, &answers).map(|()| source.note_filed(answers));
+        let write =
+            move || lkg::save(&path, &cluster, &answers).map(|()| source.note_filed(answers));
         let written = tokio::task::spawn_blocking(write).await;
         written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
     }

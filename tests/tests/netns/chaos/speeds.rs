@@ -6,7 +6,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RData, RecordType};
 use holdfast_check::GLOBAL;
@@ -24,12 +24,22 @@ use super::{let_pass, setting};
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Between two rounds of questions.
 const ASK_EVERY: Duration = Duration::from_millis(10);
-/// Each service with its group and its check.
+/// Each service with its group and its check. `rise` only shortens the time between two trials.
 const SERVICES: [(&str, &str, &str); 3] = [
-    ("region", "eu", "type: http, path: /, interval: 5s"),
-    ("region-timeout-1s", "eu", "type: http, path: /, interval: 5s, timeout: 1s"),
-    ("global", GLOBAL, "type: http, path: /, interval: 5s"),
+    ("region", "eu", "type: http, path: /, interval: 5s, rise: 1"),
+    ("region-timeout-1s", "eu", "type: http, path: /, interval: 5s, rise: 1, timeout: 1s"),
+    ("global", GLOBAL, "type: http, path: /, interval: 5s, rise: 1"),
 ];
+
+/// The names of all cases.
+const ALL: &str = "refused,black-hole,death";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Case {
+    Refused,
+    BlackHole,
+    Death,
+}
 
 fn set(scene: &Scene) -> Result<()> {
     REGIONS.into_iter().try_for_each(|region| scene.form_group(region))?;
@@ -109,30 +119,42 @@ fn lay(scene: &Scene, milliseconds: u64) -> Result<DelayLine> {
     Ok(line)
 }
 
-fn endpoint_fails(scene: &mut Scene, trials: usize) -> Result<()> {
+/// The first endpoint refuses connections, or swallows all packets. The three services are timed side by side.
+fn endpoint_fails(scene: &mut Scene, case: Case, trials: usize) -> Result<()> {
     let (line, all) = (lay(scene, 150)?, scene.cluster.running());
-    let (mut refused, mut swallowed) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
     for _ in 0..trials {
         rest(scene)?;
         let fault = Instant::now();
-        scene.eu.kill()?;
-        refused.push(time(scene, &SERVICES, &all, fault)?);
-        scene.eu.revive()?;
-        rest(scene)?;
-        let (fault, hole) = (Instant::now(), Drops::black_hole(&scene.eu.host)?);
-        swallowed.push(time(scene, &SERVICES, &all, fault)?);
-        hole.lift()?;
+        if case == Case::Refused {
+            scene.eu.kill()?;
+            times.push(time(scene, &SERVICES, &all, fault)?);
+            scene.eu.revive()?;
+        } else {
+            let hole = Drops::black_hole(&scene.eu.host)?;
+            times.push(time(scene, &SERVICES, &all, fault)?);
+            hole.lift()?;
+        }
     }
-    for (fault, times, goal) in
-        [("refused", refused, "goal 3 s"), ("black hole", swallowed, "goal 5 s")]
-    {
-        let region = tell(&format!("{fault}: region"), &times, 0, goal);
-        tell(&format!("{fault}: region, with timeout 1s"), &times, 1, goal);
-        let global = tell(&format!("{fault}: global"), &times, 2, "");
-        let [p50, p99] = [global[0] - region[0], global[1] - region[1]];
-        println!("{fault}: global adds {p50:+.2} s to p50 and {p99:+.2} s to p99; goal 0.5 s");
-    }
+    let (fault, goal) =
+        if case == Case::Refused { ("refused", "goal 3 s") } else { ("black hole", "goal 5 s") };
+    let region = tell(&format!("{fault}: region"), &times, 0, goal);
+    tell(&format!("{fault}: region, with timeout 1s"), &times, 1, goal);
+    let global = tell(&format!("{fault}: global"), &times, 2, "");
+    let [p50, p99] = [global[0] - region[0], global[1] - region[1]];
+    println!("{fault}: global adds {p50:+.2} s to p50 and {p99:+.2} s to p99; goal 0.5 s");
     line.lift().map(drop)
+}
+
+/// Has the first agent lead. A refusal is printed, and spoils no measurement.
+fn lead_in_eu(scene: &Scene) -> Result<()> {
+    poll::until("a leader in eu", LIMIT, || {
+        if scene.cluster.leader()? != 0 {
+            let handed = scene.cluster.cli(&["cluster", "transfer-leader", "a1", "--yes"])?.ok();
+            handed.inspect_err(|error| println!("the hand-over is repeated: {error:#}"))?;
+        }
+        Ok(())
+    })
 }
 
 /// The agents of `eu` fall silent with the global leader among them, and the endpoint refuses.
@@ -141,9 +163,7 @@ fn region_dies(scene: &mut Scene, trials: usize) -> Result<()> {
     let (dead, living) = (scene.places_in("eu"), scene.places_outside("eu"));
     let mut times = Vec::new();
     for _ in 0..trials {
-        if scene.cluster.leader()? != 0 {
-            scene.cluster.cli(&["cluster", "transfer-leader", "a1", "--yes"])?.ok()?;
-        }
+        lead_in_eu(scene)?;
         rest(scene)?;
         ensure!(scene.cluster.leader()? == 0, "the leader has left eu");
         let fault = Instant::now();
@@ -158,13 +178,28 @@ fn region_dies(scene: &mut Scene, trials: usize) -> Result<()> {
     line.lift().map(drop)
 }
 
-/// `HOLDFAST_TRIALS` says how often each fault is measured.
+/// The cases that a list with commas names. Errors: one is unknown.
+fn cases_of(names: &str) -> Result<Vec<Case>> {
+    let case = |name: &str| match name.trim() {
+        "refused" => Ok(Case::Refused),
+        "black-hole" => Ok(Case::BlackHole),
+        "death" => Ok(Case::Death),
+        other => bail!("HOLDFAST_CASES: {other:?} is no case; choose from {ALL}"),
+    };
+    names.split(',').map(case).collect()
+}
+
+/// `HOLDFAST_CASES` chooses the faults, and `HOLDFAST_TRIALS` says how often each is measured.
 #[test]
 fn failovers_of_both_tiers_are_timed_long() -> Result<()> {
     let trials = setting("HOLDFAST_TRIALS")?.unwrap_or(3_usize).max(1);
+    let cases = cases_of(setting::<String>("HOLDFAST_CASES")?.as_deref().unwrap_or(ALL))?;
     let mut scene = regions::scene_with(&REGIONS.map(|region| (region, 3, 1)), "", |_| Ok(()))?;
-    let told = set(&scene)
-        .and_then(|()| endpoint_fails(&mut scene, trials))
-        .and_then(|()| region_dies(&mut scene, trials));
+    let told = set(&scene).and_then(|()| {
+        cases.into_iter().try_for_each(|case| match case {
+            Case::Death => region_dies(&mut scene, trials),
+            Case::Refused | Case::BlackHole => endpoint_fails(&mut scene, case, trials),
+        })
+    });
     told.map_err(|error| anyhow::anyhow!("{error:#}{}", logs(scene.dir())))
 }
