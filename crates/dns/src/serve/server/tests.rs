@@ -9,6 +9,7 @@ use super::*;
 fn server(shutdown: &CancellationToken) -> DnsServer {
     DnsServer {
         geo: Geo::default(),
+        xdp: XdpStatus::default(),
         addresses: Vec::new(),
         encrypted: Vec::new(),
         kept: Kept::of(&[], None, &crate::publish::channel().1).expect("nothing is kept"),
