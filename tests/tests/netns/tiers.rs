@@ -102,7 +102,7 @@ fn stay_out(scene: &mut Scene, lost: &[usize]) -> Result<()> {
 }
 
 #[test]
-fn a_region_decides_and_answers_while_the_global_group_is_recovered_by_force() -> Result<()> {
+fn a_region_decides_and_answers_while_the_global_group_is_recovered_by_force_long() -> Result<()> {
     regions::scenario(&[("us", 1, 1), ("ap", 1, 1), ("sa", 1, 1), ("eu", 1, 0)], |scene| {
         give_cart(scene)?;
         // No learner has more than the leader.
