@@ -300,6 +300,13 @@ async fn ask(client: &Client, member: &pb::Member, with_state_hash: bool) -> Mem
         Ok(client) => cluster_of(&client, with_state_hash).await,
         Err(failure) => Err(failure),
     };
+    // An agent that does not run a region's group passes the question on.
+    let answer = answer.and_then(|answer| match &answer.value.node {
+        Some(other) if other.id != member.id && client.connection().group.is_some() => {
+            Err(Failure::error(format!("{} answers in its place", other.name)))
+        }
+        _ => Ok(answer),
+    });
     let offset =
         answer.as_ref().ok().and_then(|answer| offset_ms(answer.date?, before, clock::now()));
     Member {
