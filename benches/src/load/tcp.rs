@@ -44,18 +44,12 @@ pub(crate) fn run(
         stream.set_nodelay(true)?;
         let tls = tls.clone().map(|config| shake_hands(config, &mut stream)).transpose()?;
         stream.set_nonblocking(true)?;
-        connections.push(Connection {
-            stream,
-            tls,
-            question: 0,
-            id: number as u16,
-            read: Vec::new(),
-        });
+        let mut one = Connection { stream, tls, question: 0, id: number as u16, read: Vec::new() };
+        // At once: after a handshake, Knot waits for the first question and serves nobody else.
+        one.ask(questions, &mut next)?;
+        connections.push(one);
     }
     let began = Instant::now();
-    for one in &mut connections {
-        one.ask(questions, &mut next)?;
-    }
     while began.elapsed() < span {
         let mut waited: Vec<PollFd<'_>> = connections
             .iter()
