@@ -8,7 +8,7 @@ use holdfast_tests::cluster::{Build, LIMIT};
 use holdfast_tests::lab::Host;
 use holdfast_tests::process::{Process, run};
 use holdfast_tests::scenario::{NAME, staged};
-use holdfast_tests::{Scene, binary, dns, poll};
+use holdfast_tests::{Scene, binary, dns, manifest, poll};
 
 /// The address of the agent that joins.
 const EDGE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 14);
@@ -16,6 +16,8 @@ const EDGE: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 14);
 const WITNESS: usize = 2;
 /// The fewest entries between two snapshots.
 const SNAPSHOT_EVERY: u64 = 100;
+/// How often so many entries are written at most.
+const MOST_ROUNDS: usize = 4;
 
 fn cli(scene: &Scene, line: &str) -> Result<String> {
     scene.cluster.cli(&line.split(' ').collect::<Vec<_>>())?.ok()
@@ -71,23 +73,27 @@ fn join(scene: &Scene, host: &Host, dir: &Path, roles: &str) -> Result<Process> 
 }
 
 /// Writes so many entries that the log no longer has the first ones.
+///
+/// A member whose audit store lags puts its snapshot off, until as many further entries have come.
 fn outrun_the_log(scene: &Scene) -> Result<()> {
-    // One after the other: commands that arrive together share an entry.
-    for seconds in (1..=SNAPSHOT_EVERY).rev() {
-        cli(scene, &format!("settings set --ttl-floor {seconds}s"))?;
+    let zone = manifest::zone(&[EDGE]);
+    for round in 0..MOST_ROUNDS {
+        let named = |n| zone.replace(manifest::ZONE, &format!("z{round}-{n}.test"));
+        scene.cluster.apply(&(0..SNAPSHOT_EVERY).map(named).collect::<Vec<_>>().join("---\n"))?;
+        if check_snapshots(scene, 3).is_ok() {
+            break;
+        }
     }
-    await_snapshots(scene, 3)
+    poll::until("the snapshots", LIMIT, || check_snapshots(scene, 3))
 }
 
-/// Waits until so many members have a snapshot.
-fn await_snapshots(scene: &Scene, members: usize) -> Result<()> {
-    poll::until("the snapshots", LIMIT, || {
-        let seen = scene.cluster.cli(&["cluster", "status", "--output", "json"])?.json()?;
-        let index = |place: usize| seen["members"][place]["answer"]["snapshot_index"].as_u64();
-        let indexes: Vec<_> = (0..members).map(index).collect();
-        ensure!(indexes.iter().all(|index| *index > Some(0)), "they are at {indexes:?}");
-        Ok(())
-    })
+/// Checks that so many members have a snapshot.
+fn check_snapshots(scene: &Scene, members: usize) -> Result<()> {
+    let seen = scene.cluster.cli(&["cluster", "status", "--output", "json"])?.json()?;
+    let index = |place: usize| seen["members"][place]["answer"]["snapshot_index"].as_u64();
+    let indexes: Vec<_> = (0..members).map(index).collect();
+    ensure!(indexes.iter().all(|index| *index > Some(0)), "they are at {indexes:?}");
+    Ok(())
 }
 
 fn story(scene: &mut Scene) -> Result<()> {
@@ -107,7 +113,7 @@ fn story(scene: &mut Scene) -> Result<()> {
     let _next = join(scene, &host, &dir, "dns")?;
     let (_, metrics) = host.http((EDGE, 7480).into(), "/metrics")?;
     ensure!(!metrics.contains("holdfast_probe_results_total{"), "it probes");
-    await_snapshots(scene, 4)?;
+    poll::until("its snapshot", LIMIT, || check_snapshots(scene, 4))?;
 
     scene.eu.kill()?;
     poll::until_equal("the failover", LIMIT, &scene.answer_us(), || {
