@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use quinn::crypto::rustls::QuicClientConfig;
-use quinn::{Connection, Endpoint};
+use quinn::{Connection, Endpoint, NoneTokenStore};
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -24,7 +24,9 @@ pub(crate) fn run(
     questions: &Arc<Vec<DnsQuery>>,
     span: Duration,
 ) -> Result<Outcome> {
-    let config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
+    let mut config = quinn::ClientConfig::new(Arc::new(QuicClientConfig::try_from(tls)?));
+    // With the token of an earlier connection, the handshake with Knot 3.4 fails.
+    config.token_store(Arc::new(NoneTokenStore));
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into())?;
         let mut connections = Vec::new();
