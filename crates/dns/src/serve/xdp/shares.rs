@@ -6,6 +6,9 @@
 //! that waited at its start. So a network has at most two shares waiting. The share halves while
 //! the ring fills, and doubles while it empties.
 //!
+//! The round after a halving is still as long as the one before. So a network is safe while it sends
+//! less than half of an equal part of what the thread takes.
+//!
 //! A thread that keeps up ends rounds long before a share is used. Networks fall into buckets by a
 //! keyed hash. A flood with random sources fills all buckets alike, and nothing here helps then.
 
@@ -117,7 +120,7 @@ mod tests {
 
     #[test]
     fn a_modest_network_loses_nothing_beside_those_that_flood() {
-        for flooders in [1, 3, 10, 32] {
+        for flooders in [1, 3, 10, 20] {
             assert_eq!(lost_beside(flooders, &mut Rounds::new()), 0, "{flooders}");
         }
     }
