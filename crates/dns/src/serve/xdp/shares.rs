@@ -65,26 +65,30 @@ pub(super) struct Rounds {
     share: u32,
     /// The frames to take until the round ends.
     left: u32,
+    /// The most frames that waited in this round. Its end says too little: a full ring loses frames
+    /// that count against their shares, and then runs empty.
+    peak: u32,
 }
 
 impl Rounds {
     pub(super) fn new() -> Self {
-        Self { round: 1, share: MOST, left: 0 }
+        Self { round: 1, share: MOST, left: 0, peak: 0 }
     }
 
     /// Notes that the thread took frames while others go on waiting. True if a round begins.
     pub(super) fn took(&mut self, frames: u32, waiting: u32) -> bool {
         self.left = self.left.saturating_sub(frames);
+        self.peak = self.peak.max(waiting);
         // An empty ring ends a round too: the program has counted frames that never arrived.
         if self.left > 0 && waiting > 0 {
             return false;
         }
-        if waiting > FRAMES / 4 {
+        if self.peak > FRAMES / 2 {
             self.share = (self.share / 2).max(LEAST);
-        } else if waiting < FRAMES / 8 {
+        } else if self.peak < FRAMES / 4 {
             self.share = (self.share * 2).min(MOST);
         }
-        (self.round, self.left) = (self.round.wrapping_add(1), waiting);
+        (self.round, self.left, self.peak) = (self.round.wrapping_add(1), waiting, 0);
         true
     }
 }
@@ -120,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_modest_network_loses_nothing_beside_those_that_flood() {
-        for flooders in [1, 3, 10, 20] {
+        for flooders in [1, 3, 16, 32] {
             assert_eq!(lost_beside(flooders, &mut Rounds::new()), 0, "{flooders}");
         }
     }
@@ -130,7 +134,7 @@ mod tests {
         let mut rounds = Rounds::new();
         lost_beside(640, &mut rounds);
         assert_eq!(rounds.share, LEAST);
-        assert!((0..8).all(|_| rounds.took(0, 0)));
+        assert!((0..9).all(|_| rounds.took(0, 0)));
         assert_eq!(rounds.share, MOST);
     }
 }
