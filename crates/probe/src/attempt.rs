@@ -5,7 +5,7 @@
 //! another.
 
 use std::panic::AssertUnwindSafe;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
@@ -63,6 +63,8 @@ pub(crate) struct Attempt {
     pub(crate) due: Instant,
     pub(crate) patience: Duration,
     pub(crate) host: Arc<Semaphore>,
+    /// Gone once the target is removed.
+    pub(crate) declared: Weak<()>,
     pub(crate) means: Means,
 }
 
@@ -125,7 +127,9 @@ impl Attempt {
         }
     }
 
+    /// Places for a probe that joins; `None` if there is no room, or the target is removed.
     fn free_places(&self) -> Option<Places<'_>> {
+        self.declared.upgrade()?;
         Some((self.host.try_acquire().ok()?, self.means.global.try_acquire().ok()?))
     }
 

@@ -246,7 +246,9 @@ impl Scheduler {
             };
             let (spec, plan, host) = (slot.spec(), slot.plan(), gate.clone());
             let (due, patience) = (slot.due, slot.patience());
-            self.running.spawn(Attempt { id, spec, plan, due, patience, host, means }.run());
+            let declared = Arc::downgrade(&slot.declared);
+            let attempt = Attempt { id, spec, plan, due, patience, host, declared, means };
+            self.running.spawn(attempt.run());
         }
     }
 

@@ -1,5 +1,6 @@
 //! One target on the schedule, with its check, its sampler and the time of its next probe.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::DnsName;
@@ -52,6 +53,8 @@ pub(crate) struct Slot {
     /// The time at which the next probe is due, or at which the running one was.
     pub(crate) due: Instant,
     pub(crate) running: bool,
+    /// Dropped with the slot, which tells a round under way to begin no more probes.
+    pub(crate) declared: Arc<()>,
     /// True while the sampler says down.
     pub(crate) down: bool,
     /// The start of the first failure of this outage. One pass does not end it while the sampler
@@ -80,6 +83,7 @@ impl Slot {
             thresholds: Vec::new(),
             due: rhythm.first(Instant::now()),
             running: false,
+            declared: Arc::new(()),
             down: false,
             failing_since: None,
             proofs: 0,
