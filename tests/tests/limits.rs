@@ -26,6 +26,8 @@ const ZONE: &str = "core/src/spec/zone.rs";
 const REVISION: &str = "core/src/log/revision.rs";
 const APPLY: &str = "core/src/state/apply";
 const INCIDENT: &str = "core/src/incident";
+const BALLOT: &str = "core/src/health/ballot.rs";
+const VOTES: &str = "cli/src/command/audit/votes.rs";
 
 /// The first cell of each row, and its values in order.
 const ROWS: &[(&str, &[Value])] = &[
@@ -81,6 +83,10 @@ const ROWS: &[(&str, &[Value])] = &[
         "callers whose reads of secrets an agent remembers",
         &[("api/src/attester.rs", "MOST_CALLERS", "")],
     ),
+    ("certificates of an observer that signs votes", &[(BALLOT, "CHAIN_LENGTH", "")]),
+    ("bytes of these certificates", &[(BALLOT, "CHAIN_BYTES", "")]),
+    ("verdicts of one standing that `audit verify --votes` shows", &[(VOTES, "MOST_SHOWN", "")]),
+    ("the same in JSON", &[(VOTES, "MOST_LISTED", "")]),
     (
         "alterations of its audit store that an agent keeps",
         &[("audit/src/alteration.rs", "MOST_KEPT", "")],
