@@ -4,7 +4,7 @@
 //! The first thing that does not hold ends the run. What is shown here is what a node publishes; nothing is taken
 //! from its inside.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -37,6 +37,8 @@ struct State {
     shown: BTreeMap<AgentId, u64>,
     /// How many records each node has shown.
     lengths: BTreeMap<AgentId, u64>,
+    /// The voters that each node has shown last.
+    voters: BTreeMap<AgentId, Arc<BTreeSet<AgentId>>>,
     /// The group's records, as whoever was first showed them.
     chain: Vec<Record>,
     currency: Currency,
@@ -137,6 +139,11 @@ impl Oracle {
         *state.lengths.entry(node).or_default() += records.len() as u64;
         let short = hash.map_or_else(String::new, |hash| hash.to_string()[..12].to_owned());
         note!(self.0.trace, "state {node} index {index} hash {short} records +{}", records.len());
+        // No record says when the voters changed, so S3 cannot tell which ones a verdict of this batch had.
+        let before = state.voters.insert(node, Arc::clone(&view.voters));
+        let unsure = before.filter(|before| *before != view.voters);
+        let unsure = unsure.map(|_| View { voters: Arc::default(), ..view.clone() });
+        let view = unsure.as_ref().unwrap_or(view);
         let checked = state.checker.check(&Witness { node, view, records, hash });
         let joined = records.iter().try_for_each(|record| self.join(&mut state, node, record));
         drop(state);
