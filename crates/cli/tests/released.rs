@@ -214,10 +214,13 @@ const KEPT: &[(&str, &str)] = &[
     ("audit verify --file export.jsonl --checkpoint checkpoint.json --ca ca.pem", "/checkpoints"),
     ("audit verify --proof proof.json --ca ca.pem", "/record/sequence"),
 ];
+/// The same for the releases whose observers sign their votes.
+const VOTES: (&str, &str) =
+    ("audit verify --votes --file export.jsonl --ca ca.pem", "/votes/signed");
 
 #[test]
 fn backups_checkpoints_and_proofs_of_each_release_verify() {
-    for (release, _) in list::of_each_release("kept/checkpoint.json") {
+    for (release, export) in list::of_each_release("kept/export.jsonl") {
         let sandbox = Sandbox::new();
         let kept = list::root().join(&release).join("kept");
         for file in std::fs::read_dir(kept).expect("it is a folder") {
@@ -228,7 +231,8 @@ fn backups_checkpoints_and_proofs_of_each_release_verify() {
             let private = std::fs::Permissions::from_mode(0o600);
             std::fs::set_permissions(copy, private).expect("it is ours");
         }
-        for (line, number) in KEPT {
+        let votes = export.contains("observer.certified").then_some(&VOTES);
+        for (line, number) in KEPT.iter().chain(votes) {
             let told: Value = serde_json::from_str(&sandbox.printed(line, "json")).expect("JSON");
             let number = told.pointer(number).and_then(Value::as_u64).unwrap_or_default();
             assert!(told["intact"] == true && number > 0, "{release}: {line}: {told}");
