@@ -132,3 +132,30 @@ async fn withhold(group: Group, publisher: Publisher, file: PathBuf, cancel: Can
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::view::Answers;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    fn view(index: u64, member: AgentId) -> Arc<View> {
+        let answers = Arc::new(Answers { index, ..Answers::default() });
+        Arc::new(View { answers, members: Arc::new([member].into()), ..View::default() })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_view_from_before_this_agent_joined_is_published() {
+        let (me, (publisher, answers)) = (AgentId(4), holdfast_dns::channel());
+        let (views, seen) = watch::channel(view(1, AgentId(1)));
+        tokio::spawn(follow(me, publisher, seen, CancellationToken::new()));
+        let mut changes = answers.changes();
+        let mut published = async || {
+            timeout(Duration::from_secs(60), changes.wait_for(Option::is_some)).await.is_ok()
+        };
+        assert!(!published().await);
+        views.send_replace(view(2, me));
+        assert!(published().await);
+    }
+}

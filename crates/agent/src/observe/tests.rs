@@ -426,7 +426,11 @@ async fn an_endpoint_that_never_reports_is_silent_beside_one_that_does() {
         served.iter().map(|one| one.endpoint.to_string()).collect::<Vec<_>>()
     };
     let alone = |view: &View| served(view) == ["e1"];
-    let unjudged = timeout(3 * BEAT_TTL, cluster.until(alone)).await;
+    let is_judged = |view: &View| {
+        let mut endpoints = view.services.values().flat_map(|status| &status.endpoints);
+        alone(view) || endpoints.any(|one| one.verdict == Verdict::Up)
+    };
+    let unjudged = timeout(3 * BEAT_TTL, cluster.until(is_judged)).await;
     assert!(unjudged.is_err(), "while nobody has reported, both are served on trust");
     let beating = cluster.beat_through(cluster.leader);
     let took = cluster.until(alone).await;

@@ -107,7 +107,8 @@ fn a_patch_of_another_revision_leaves_its_request_open() {
         Command::PatchZone { patch, if_revision }
     };
     let late = change(&state, &zone(0..6), None);
-    assert!(apply(&mut state, 2, declare(zone(0..4))).result.is_ok());
+    // As many records as before, so only the revision tells that the patch does not fit.
+    assert!(apply(&mut state, 2, declare(zone(1..6))).result.is_ok());
     let head = state.audit_head();
     let refused = apply(&mut state, 3, late).result;
     assert!(matches!(refused, Err(Rejection::Superseded(_))), "{refused:?}");
