@@ -190,11 +190,14 @@ fn cases_of(names: &str) -> Result<Vec<Case>> {
 }
 
 /// `HOLDFAST_CASES` chooses the faults, and `HOLDFAST_TRIALS` says how often each is measured.
+/// `HOLDFAST_OTHERS` is the number of agents in each region but `eu`: fewer spare the processors.
 #[test]
 fn failovers_of_both_tiers_are_timed_long() -> Result<()> {
     let trials = setting("HOLDFAST_TRIALS")?.unwrap_or(3_usize).max(1);
     let cases = cases_of(setting::<String>("HOLDFAST_CASES")?.as_deref().unwrap_or(ALL))?;
-    let mut scene = regions::scene_with(&REGIONS.map(|region| (region, 3, 1)), "", |_| Ok(()))?;
+    let others = setting("HOLDFAST_OTHERS")?.unwrap_or(3).max(1);
+    let placement = REGIONS.map(|region| (region, if region == "eu" { 3 } else { others }, 1));
+    let mut scene = regions::scene_with(&placement, "", |_| Ok(()))?;
     let told = set(&scene).and_then(|()| {
         cases.into_iter().try_for_each(|case| match case {
             Case::Death => region_dies(&mut scene, trials),
