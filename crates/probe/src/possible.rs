@@ -199,6 +199,7 @@ mod tests {
             expect_body: None,
             max_latency: None,
             follow_redirects: 0,
+            reuse_connection: false,
         }
     }
 

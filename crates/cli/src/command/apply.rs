@@ -20,7 +20,7 @@ mod send;
 
 use std::path::PathBuf;
 
-use holdfast_core::spec::{RecoveryObjectives, Redundancy, Zone};
+use holdfast_core::spec::{Check, CheckKind, HttpCheck, RecoveryObjectives, Redundancy, Zone};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
@@ -193,6 +193,12 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
         matches!(document, Manifest::Service(service)
             if service.failover.prevent_cross_region || service.failover.reroute.is_some())
     };
+    let reuses =
+        |check: &Check| matches!(&check.kind, CheckKind::Http(http) if http.reuse_connection);
+    let is_reusing = |document: &Manifest| matches!(document, Manifest::Service(service) if service.checks.iter().any(reuses));
+    if documents.iter().any(is_reusing) {
+        return knowing(&client, HttpCheck::REUSE_FROM).await;
+    }
     if documents.iter().any(is_regional) {
         return knowing(&client, REGIONAL).await;
     }

@@ -472,6 +472,7 @@ fn service(id: &ServiceId, eu: SocketAddr, us: SocketAddr) -> Result<Service> {
         expect_body: None,
         max_latency: None,
         follow_redirects: 0,
+        reuse_connection: false,
     };
     Ok(Service {
         id: id.clone(),

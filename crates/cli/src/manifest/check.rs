@@ -83,6 +83,8 @@ struct Flat {
     #[serde(skip_serializing_if = "Option::is_none")]
     follow_redirects: Option<u8>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    reuse_connection: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     send: Option<Bytes>,
     #[serde(skip_serializing_if = "Option::is_none")]
     service: Option<String>,
@@ -205,7 +207,8 @@ impl TryFrom<Flat> for CheckForm {
             ("expect.rcode", expect.rcode.is_some(), &[Dns]),
             ("expect.data", !expect.data.is_empty(), &[Dns]),
         ];
-        let further: [(&str, bool, &[Type]); 2] = [
+        let further: [(&str, bool, &[Type]); 3] = [
+            ("reuse_connection", flat.reuse_connection.is_some(), web),
             ("ttl", flat.ttl.is_some(), &[Heartbeat]),
             ("tls", flat.tls.is_some(), &[Https, Grpc, Tls]),
         ];
@@ -375,6 +378,7 @@ impl Flat {
             expect_body: body.or(expect.body_pointer.map(pointer)),
             max_latency: self.max_latency.map(|span| span.0),
             follow_redirects: self.follow_redirects.unwrap_or(0),
+            reuse_connection: self.reuse_connection.unwrap_or(false),
         }
     }
 }

@@ -266,10 +266,10 @@ fn http() -> impl Strategy<Value = HttpCheck> {
     ];
     let version = select(vec![HttpVersion::Http11, HttpVersion::Http2]);
     let request = (select(vec!["GET", "HEAD"]), text(), of(text()), vec(header, 0..4), port());
-    let answer = (vec(codes, 0..3), of(body), of(ms(0..=DAY)), 0..=10u8);
+    let answer = (vec(codes, 0..3), of(body), of(ms(0..=DAY)), 0..=10u8, any::<bool>());
     (of(tls()), version, request, answer).prop_map(|(tls, version, request, answer)| {
         let (method, path, host, headers, port) = request;
-        let (expect_status, expect_body, max_latency, follow_redirects) = answer;
+        let (expect_status, expect_body, max_latency, follow_redirects, reuses) = answer;
         HttpCheck {
             tls,
             version,
@@ -282,6 +282,7 @@ fn http() -> impl Strategy<Value = HttpCheck> {
             expect_body,
             max_latency,
             follow_redirects,
+            reuse_connection: reuses && version == HttpVersion::Http11,
         }
     })
 }

@@ -283,9 +283,15 @@ pub struct HttpCheck {
     ///
     /// The allow and deny lists hold for redirects too.
     pub follow_redirects: u8,
+    /// `true` if a probe asks over the connection of the last one, where that passed; only in
+    /// HTTP/1.1.
+    pub reuse_connection: bool,
 }
 
 impl HttpCheck {
+    /// Logic version that brought `reuse_connection`.
+    pub const REUSE_FROM: u32 = 16;
+
     fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
         bounds::token(field("method"), &self.method)?;
         if !self.path.starts_with('/') {
@@ -311,6 +317,10 @@ impl HttpCheck {
         }
         if self.follow_redirects > 10 {
             return Err(spec_error(field("follow_redirects"), "at most 10"));
+        }
+        if self.reuse_connection && self.version == HttpVersion::Http2 {
+            let problem = "only HTTP/1.1 reuses connections; remove this key, or http_version";
+            return Err(spec_error(field("reuse_connection"), problem));
         }
         self.tls.iter().try_for_each(|tls| tls.validate(field))?;
         let expected = match &self.expect_body {

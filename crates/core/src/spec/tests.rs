@@ -42,6 +42,7 @@ fn http() -> HttpCheck {
         expect_body: None,
         max_latency: None,
         follow_redirects: 0,
+        reuse_connection: false,
     }
 }
 
@@ -176,6 +177,9 @@ fn http_checks() {
     refuses_http("headers", |h| h.headers = vec![("x".into(), "y".into()); 33]);
     refuses_http("port", |h| h.port = Some(0));
     refuses_http("follow_redirects", |h| h.follow_redirects = 11);
+    refuses_http("reuse_connection", |h| {
+        (h.reuse_connection, h.version) = (true, HttpVersion::Http2);
+    });
     for (from, to) in [(99, 200), (200, 600), (300, 200)] {
         refuses_http("expect_status", |h| h.expect_status = vec![StatusRange { from, to }]);
     }

@@ -68,6 +68,7 @@ pub(crate) fn http() -> HttpCheck {
         expect_body: None,
         max_latency: None,
         follow_redirects: 0,
+        reuse_connection: false,
     }
 }
 

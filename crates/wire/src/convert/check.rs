@@ -158,6 +158,7 @@ impl Convert for HttpCheck {
             expect_body: self.expect_body.as_ref().map(Convert::to_proto),
             max_latency_ms: self.max_latency.map(ms),
             follow_redirects: self.follow_redirects.into(),
+            reuse_connection: self.reuse_connection,
         }
     }
 
@@ -174,6 +175,7 @@ impl Convert for HttpCheck {
             expect_body: optional("expect_body", proto.expect_body)?,
             max_latency: proto.max_latency_ms.map(from_ms),
             follow_redirects: narrow("follow_redirects", proto.follow_redirects)?,
+            reuse_connection: proto.reuse_connection,
         })
     }
 }

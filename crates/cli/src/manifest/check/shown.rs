@@ -97,6 +97,7 @@ impl Flat {
             headers: Headers::default(),
             max_latency: None,
             follow_redirects: None,
+            reuse_connection: None,
             send: None,
             service: None,
             query: None,
@@ -120,6 +121,8 @@ impl Flat {
         self.port = http.port;
         self.max_latency = http.max_latency.map(Span);
         self.follow_redirects = Some(http.follow_redirects);
+        // Older programs refuse the key, so it is shown only where it is set.
+        self.reuse_connection = http.reuse_connection.then_some(true);
         let mut expect = Expect {
             status: http.expect_status.iter().copied().map(Codes).collect(),
             ..Expect::default()

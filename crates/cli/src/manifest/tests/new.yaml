@@ -276,7 +276,7 @@ spec:
   tier: 0
   dns: { name: shop.example.test }
   pools: [{ name: eu, endpoints: [{ name: eu-1, address: "198.51.100.10:443" }] }]
-  checks: [{ name: web, type: https }]
+  checks: [{ name: web, type: https, reuse_connection: true }]
   objectives: { rto: 60s, rpo: 5s, mtd: 15m }
   redundancy: { policy: N+1, needs: 1, anti_affinity: { zone: { eu-1: eu-west-1a } } }
   owner:

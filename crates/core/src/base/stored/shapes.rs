@@ -359,7 +359,8 @@ const SHAPES: &[Shape] = shapes! {
     HookSide [ from to ]
     HookTest { hook action service from to }
     HookType [ webhook grpc command prometheus ]
-    HttpCheck { tls version method path host headers port expect_status expect_body max_latency follow_redirects }
+    HttpCheck { tls version method path host headers port expect_status expect_body max_latency follow_redirects
+        reuse_connection @16 }
     HttpVersion [ Http11 Http2 ]
     Incident { title severity status by rule services alerts began_at opened_at closed_at roles notes follow_ups
         told public_title postmortem responded_at @10 cause @10 }

@@ -39,7 +39,7 @@ prop_compose! {
         (tls, version) in (of(tls_options().boxed()), select(vec![HttpVersion::Http11, HttpVersion::Http2])),
         (method, path, host) in (text(), text(), of(text())),
         headers in vec((text(), text()), 0..3),
-        (port, follow_redirects) in any::<(Option<u16>, u8)>(),
+        (port, follow_redirects, reuse_connection) in any::<(Option<u16>, u8, bool)>(),
         expect_status in vec(any::<(u16, u16)>(), 0..3),
         expect_body in of(body()),
         max_latency in of(ms()),
@@ -48,7 +48,7 @@ prop_compose! {
             expect_status.into_iter().map(|(from, to)| StatusRange { from, to }).collect();
         HttpCheck {
             tls, version, method, path, host, headers, port, expect_status, expect_body, max_latency,
-            follow_redirects,
+            follow_redirects, reuse_connection,
         }
     }
 }
