@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -14,6 +15,9 @@ use tokio_util::sync::CancellationToken;
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 /// The longest.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// Starts a task's work. It is boxed, so that the supervision and the runtime's code are compiled once for all tasks.
+type Make = Box<dyn Fn() -> Pin<Box<dyn Future<Output = ()> + Send>> + Send + Sync>;
 
 /// How a task stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,6 +66,10 @@ impl Tasks {
     where
         F: Future<Output = ()> + Send + 'static,
     {
+        self.begin(name, Box::new(move || Box::pin(make())));
+    }
+
+    fn begin(&self, name: &'static str, make: Make) {
         let status = TaskStatus { name, running: true, restarts: 0, last_error: None };
         let tasks = self.clone();
         let mut inner = self.lock();
@@ -90,10 +98,7 @@ impl Tasks {
         while set.join_next().await.is_some() {}
     }
 
-    async fn keep<F>(&self, name: &'static str, make: impl Fn() -> F)
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    async fn keep(&self, name: &'static str, make: Make) {
         let mut pause = FIRST_PAUSE;
         loop {
             let began = tokio::time::Instant::now();

@@ -12,13 +12,15 @@
 
 mod aim;
 
+use std::cell::Cell;
 use std::error::Error as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
+use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_core::time::millis;
 use holdfast_core::{RequestId, Timestamp};
 use holdfast_wire::pb::v1::ChangeNote;
@@ -392,21 +394,37 @@ impl Client {
         self.ask_each(what, attempt, true).await
     }
 
-    /// Asks each member once: the next one when one has failed, or beside it when it is slow. `was_open`: a member may have
-    /// done it before without an answer.
+    /// Hides the type of a call from [`Client::ask_in_turn`], so that it is compiled once, and not for each call.
     async fn ask_each<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
         was_open: bool,
     ) -> Result<Answer<T>, Failure> {
+        let kept = Cell::new(None);
+        let (attempt, keep) = (&attempt, |value| kept.set(Some(value)));
+        let untyped = |channel| {
+            async move { attempt(channel).await.map(|said| said.map(keep)) }.boxed_local()
+        };
+        let Answer { value: (), date } = self.ask_in_turn(what, &untyped, was_open).await?;
+        Ok(Answer { value: kept.take().expect("the first answer ends the asking"), date })
+    }
+
+    /// Asks each member once: the next one when one has failed, or beside it when it is slow. `was_open`: a member may have
+    /// done it before without an answer.
+    async fn ask_in_turn<'a>(
+        &self,
+        what: &str,
+        attempt: &dyn Fn(Channel) -> Attempt<'a>,
+        was_open: bool,
+    ) -> Result<Answer<()>, Failure> {
         let mut passed = Passed::default();
         let (count, first) = (self.members.len(), self.preferred.load(Ordering::Relaxed));
         let (mut asked, mut begun) = (FuturesUnordered::new(), 0);
         let may_begin = |begun: usize, under_way: usize| begun < count && under_way < AT_ONCE;
         loop {
             if may_begin(begun, asked.len()) {
-                asked.push(self.ask_one((first + begun) % count, count - begun, &attempt));
+                asked.push(self.ask_one((first + begun) % count, count - begun, attempt));
                 begun += 1;
             }
             let alone_for = if may_begin(begun, asked.len()) { HEAD_START } else { Duration::MAX };
@@ -436,12 +454,12 @@ impl Client {
     }
 
     /// Asks one member, which shares the time that is left with the others of these `left`.
-    async fn ask_one<T>(
+    async fn ask_one<'a>(
         &self,
         place: usize,
         left: usize,
-        attempt: &impl AsyncFn(Channel) -> Result<Response<T>, Status>,
-    ) -> Asked<T> {
+        attempt: &dyn Fn(Channel) -> Attempt<'a>,
+    ) -> Asked {
         let member = &self.members[place];
         let limit = self.attempt_limit(left);
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
@@ -570,13 +588,16 @@ impl Client {
     }
 }
 
+/// A call of one member that is under way. Its caller keeps the value of the answer.
+type Attempt<'a> = LocalBoxFuture<'a, Result<Response<()>, Status>>;
+
 /// What came of asking one member.
-struct Asked<T> {
+struct Asked {
     place: usize,
     /// How long it had.
     limit: Duration,
     /// Its answer; none where it was silent.
-    said: Option<Result<Response<T>, Status>>,
+    said: Option<Result<Response<()>, Status>>,
     /// Whether it speaks TLS and was asked in clear text.
     speaks_tls: bool,
 }

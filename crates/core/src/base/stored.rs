@@ -93,12 +93,12 @@ impl Context {
     }
 
     /// Records what a part of this version holds. Returns `true` if the part is written.
-    fn takes<T: Serialize + ?Sized>(&self, value: &T, since: u32) -> bool {
+    fn takes(&self, empty: Emptiness<'_>, since: u32) -> bool {
         // The bytes of a version have all its parts, also the empty ones.
         if self.pass == Pass::Probe || since <= self.newest.get() {
             return true;
         }
-        let Some(newest) = version_of_empty(value) else {
+        let Some(newest) = empty() else {
             self.holds(since);
             return true;
         };
@@ -107,6 +107,9 @@ impl Context {
         self.pass == Pass::Whole
     }
 }
+
+/// Tells [`version_of_empty`] of a part, if it is asked.
+type Emptiness<'a> = &'a dyn Fn() -> Option<u32>;
 
 /// Wraps a value so that any serde format writes it as a logic version does.
 #[derive(Debug)]

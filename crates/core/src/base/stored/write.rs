@@ -10,7 +10,7 @@ use serde::ser::{
 use serde::{Serialize, Serializer};
 
 use super::shapes::{LOOSE, Part, Shape, shape_of};
-use super::{Context, Pass, version_of_empty};
+use super::{Context, Emptiness, Pass, version_of_empty};
 use crate::name::{ANY_BYTE, UNUSUAL};
 
 /// Serializer of a format that writes only listed parts.
@@ -199,24 +199,27 @@ impl<'c, S: Serializer> Serializer for Writer<'c, S> {
 /// A value of several parts in progress.
 pub(super) struct Compound<'c, C> {
     inner: C,
+    parts: Parts<'c>,
+}
+
+impl<'c, C> Compound<'c, C> {
+    fn new(inner: C, context: &'c Context, shape: Option<Shape>) -> Self {
+        Self { inner, parts: Parts { context, shape, next: 0 } }
+    }
+}
+
+/// Chooses the parts of a value. It has no type parameter, so it is compiled once for all types.
+struct Parts<'c> {
     context: &'c Context,
     shape: Option<Shape>,
     /// Place of the next part in the stored order.
     next: usize,
 }
 
-impl<'c, C> Compound<'c, C> {
-    fn new(inner: C, context: &'c Context, shape: Option<Shape>) -> Self {
-        Self { inner, context, shape, next: 0 }
-    }
-
+impl Parts<'_> {
     /// Returns `true` if the part of this name is written. Errors: the source has it at another
     /// place than the stored order.
-    fn takes<T: Serialize + ?Sized, E: serde::ser::Error>(
-        &mut self,
-        name: &'static str,
-        value: &T,
-    ) -> Result<bool, E> {
+    fn takes(&mut self, name: &'static str, empty: Emptiness<'_>) -> Result<bool, &'static str> {
         let Some(shape) = self.shape else { return Ok(true) };
         let context = self.context;
         if shape.parts.get(self.next).is_some_and(|part| part.name == name && part.since == 1) {
@@ -227,13 +230,13 @@ impl<'c, C> Compound<'c, C> {
         if let Some(place) = ahead.iter().position(|part: &Part| part.name == name) {
             self.next += place + 1;
             let part = &ahead[place];
-            return Ok(part.is_known_to(context.version) && context.takes(value, part.since));
+            return Ok(part.is_known_to(context.version) && context.takes(empty, part.since));
         }
         if shape.find(name).is_some() {
-            return Err(E::custom("a part is declared in another order than it is stored"));
+            return Err("a part is declared in another order than it is stored");
         }
         context.unlisted.set(Some((shape.name, name)));
-        if context.pass != Pass::Probe && version_of_empty(value).is_none() {
+        if context.pass != Pass::Probe && empty().is_none() {
             context.lost.set(true);
         }
         Ok(false)
@@ -247,7 +250,7 @@ macro_rules! elements {
             type Error = C::Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), C::Error> {
-                self.inner.$method(&Inner { value, context: self.context })
+                self.inner.$method(&Inner { value, context: self.parts.context })
             }
 
             fn end(self) -> Result<C::Ok, C::Error> {
@@ -275,10 +278,12 @@ macro_rules! fields {
                 name: &'static str,
                 value: &T,
             ) -> Result<(), C::Error> {
-                if self.takes::<T, C::Error>(name, value)? {
-                    self.inner.serialize_field(name, &Inner { value, context: self.context })?;
+                let inner = Inner { value, context: self.parts.context };
+                match self.parts.takes(name, &|| version_of_empty(value)) {
+                    Ok(true) => self.inner.serialize_field(name, &inner),
+                    Ok(false) => Ok(()),
+                    Err(why) => Err(serde::ser::Error::custom(why)),
                 }
-                Ok(())
             }
 
             fn end(self) -> Result<C::Ok, C::Error> {
@@ -295,11 +300,11 @@ impl<C: SerializeMap> SerializeMap for Compound<'_, C> {
     type Error = C::Error;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), C::Error> {
-        self.inner.serialize_key(&Inner { value: key, context: self.context })
+        self.inner.serialize_key(&Inner { value: key, context: self.parts.context })
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), C::Error> {
-        self.inner.serialize_value(&Inner { value, context: self.context })
+        self.inner.serialize_value(&Inner { value, context: self.parts.context })
     }
 
     fn end(self) -> Result<C::Ok, C::Error> {
