@@ -22,6 +22,8 @@ use super::stage::{FREELY, LIMIT, REGIONS, check_at_rest};
 use super::{let_pass, setting};
 
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Until far observers have learnt their new latency. Before, fewer of their probes overlap.
+const LEARNING: Duration = INTERVAL.saturating_mul(16);
 /// Between two rounds of questions.
 const ASK_EVERY: Duration = Duration::from_millis(10);
 /// Each service with its group and its check. `rise` only shortens the time between two trials.
@@ -122,6 +124,9 @@ fn lay(scene: &Scene, milliseconds: u64) -> Result<DelayLine> {
 /// The first endpoint refuses connections, or swallows all packets. The three services are timed side by side.
 fn endpoint_fails(scene: &mut Scene, case: Case, trials: usize) -> Result<()> {
     let (line, all) = (lay(scene, 150)?, scene.cluster.running());
+    if case == Case::BlackHole {
+        let_pass(LEARNING);
+    }
     let mut times = Vec::new();
     for _ in 0..trials {
         rest(scene)?;
