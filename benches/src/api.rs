@@ -255,6 +255,22 @@ impl Api {
         bail!("the audit log holds no {kind} after record {after} within {LIMIT:?}")
     }
 
+    /// The stored records of this kind after a number, in their order.
+    pub(crate) async fn records(&self, kind: &str, after: u64) -> Result<Vec<pb::AuditRecord>> {
+        let mut request = pb::ListRecordsRequest { page_size: 1000, ..Default::default() };
+        let (kind, first_sequence) = (kind.into(), Some(after + 1));
+        request.filter = Some(pb::AuditFilter { kind, first_sequence, ..Default::default() });
+        let mut records = Vec::new();
+        loop {
+            let page = self.list(request.clone()).await?;
+            records.extend(page.records);
+            if page.next_page_token.is_empty() {
+                return Ok(records);
+            }
+            request.page_token = page.next_page_token;
+        }
+    }
+
     async fn page(
         &self,
         filter: pb::AuditFilter,
@@ -267,6 +283,10 @@ impl Api {
             page_size: size,
             ..pb::ListRecordsRequest::default()
         };
+        self.list(request).await
+    }
+
+    async fn list(&self, request: pb::ListRecordsRequest) -> Result<pb::ListRecordsResponse> {
         let list = |channel| {
             let request = request.clone();
             let client = AuditServiceClient::new(channel);

@@ -36,15 +36,28 @@ impl Asker {
 
     /// The IPv4 addresses of a name. Errors: no answer in time, or not a message.
     pub(crate) async fn ask(&mut self, name: &Name) -> Result<Vec<Ipv4Addr>> {
+        Ok(addresses(&self.exchange(name, RecordType::A).await?))
+    }
+
+    /// The serial of a zone. Errors: as [`Asker::ask`], or the answer has no SOA.
+    pub(crate) async fn serial(&mut self, apex: &Name) -> Result<u32> {
+        let message = self.exchange(apex, RecordType::SOA).await?;
+        let serial = message.answers.iter().find_map(|record| match &record.data {
+            RData::SOA(soa) => Some(soa.serial),
+            _ => None,
+        });
+        serial.with_context(|| format!("{} has no SOA of {apex}", self.server))
+    }
+
+    async fn exchange(&mut self, name: &Name, kind: RecordType) -> Result<Message> {
         self.next_id = self.next_id.wrapping_add(1);
-        self.socket.send(&question(self.next_id, name)?).await?;
+        self.socket.send(&question(self.next_id, name, kind)?).await?;
         let deadline = Instant::now() + ANSWER_TIMEOUT;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
-            let (id, addresses) =
-                timeout(left, self.receive()).await.context("no answer in time")??;
-            if id == self.next_id {
-                return Ok(addresses);
+            let message = timeout(left, self.receive()).await.context("no answer in time")??;
+            if message.metadata.id == self.next_id {
+                return Ok(message);
             }
         }
     }
@@ -118,12 +131,12 @@ impl Asker {
     ) -> Result<()> {
         for place in window {
             let id = u16::try_from(*place).expect("the caller bounds the names");
-            self.socket.send(&question(id, &names[*place])?).await?;
+            self.socket.send(&question(id, &names[*place], RecordType::A)?).await?;
         }
         for _ in window {
             let Ok(received) = timeout(ANSWER_TIMEOUT, self.receive()).await else { return Ok(()) };
-            let (id, addresses) = received?;
-            let place = usize::from(id);
+            let message = received?;
+            let (place, addresses) = (usize::from(message.metadata.id), addresses(&message));
             if place < names.len() && addresses == [expected(place)] && seen[place].is_none() {
                 seen[place] = Some(Instant::now());
             }
@@ -131,22 +144,25 @@ impl Asker {
         Ok(())
     }
 
-    async fn receive(&self) -> Result<(u16, Vec<Ipv4Addr>)> {
+    async fn receive(&self) -> Result<Message> {
         let mut buffer = [0_u8; 4096];
         let size = self.socket.recv(&mut buffer).await?;
-        let message = Message::from_vec(&buffer[..size])?;
-        let addresses = message.answers.iter().filter_map(|record| match record.data {
-            RData::A(address) => Some(address.0),
-            _ => None,
-        });
-        Ok((message.metadata.id, addresses.collect()))
+        Ok(Message::from_vec(&buffer[..size])?)
     }
 }
 
-fn question(id: u16, name: &Name) -> Result<Vec<u8>> {
+fn addresses(message: &Message) -> Vec<Ipv4Addr> {
+    let addresses = message.answers.iter().filter_map(|record| match record.data {
+        RData::A(address) => Some(address.0),
+        _ => None,
+    });
+    addresses.collect()
+}
+
+fn question(id: u16, name: &Name, kind: RecordType) -> Result<Vec<u8>> {
     let mut message = Message::query();
     message.metadata.id = id;
-    message.add_query(Query::query(name.clone(), RecordType::A));
+    message.add_query(Query::query(name.clone(), kind));
     Ok(message.to_vec()?)
 }
 

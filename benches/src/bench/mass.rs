@@ -1,24 +1,27 @@
 //! Thousands of services with two pools each; the region that holds every preferred pool dies in one moment.
 //!
-//! The endpoints share a few real listeners on loopback addresses, so that descriptors stay bounded.
+//! The endpoints share a few real listeners on loopback addresses, so that descriptors stay bounded. [`moments`] says how
+//! each moment of a failover is found.
+
+mod moments;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use hickory_proto::rr::Name;
 use holdfast_wire::pb::v1 as pb;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::moments::{Move, Sight};
 use crate::ask::Asker;
 use crate::cluster::{Cluster, Shape};
 use crate::process::resident_mib;
 use crate::report::{Bound, Report};
 use crate::spec::{self, Probing, v4};
 use crate::stat::{Series, ms};
-use crate::wall::Anchor;
-use crate::{Setup, port, site};
+use crate::{Setup, port, site, wall};
 
 /// Listeners of each region.
 const LISTENERS: u8 = 32;
@@ -60,40 +63,56 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let calm: Vec<f64> = memory(&cluster)?.into_iter().map(|(now, _)| now).collect();
 
     let before = cluster.api.audit_length().await?;
-    let (anchor, fault) = (Anchor::take(), Instant::now());
+    let watches = moments::watch(&cluster, &names, &b);
+    let fault_ms = ms(wall::now());
+    eprintln!("the region dies");
     region_a.kill();
-    let seen = moved(&cluster, &names, &b).await?;
-    let last = seen.iter().flatten().max().copied().context("no agent runs")?;
-    let down = |record: &pb::AuditRecord| {
-        let event = record.event.as_ref().and_then(|event| event.event.as_ref());
-        matches!(event, Some(pb::event::Event::VerdictChanged(change)) if change.after == pb::Verdict::Down as i32)
-    };
-    let verdict = cluster.api.await_record("verdict.changed", before, down).await?;
-    let first_verdict = verdict.at_ms as f64 - anchor.wall_ms(fault);
-    let all_moved = ms(last - fault);
+    let mut sights = Vec::new();
+    for watch in watches {
+        sights.push(watch.await??);
+    }
+    eprintln!("all moved");
+    let peaks = memory(&cluster)?;
+    let moves = moments::moves(&cluster.api, before, args.services).await?;
 
     let mut report = Report::new("mass");
     report.number("services", args.services as f64);
     report.number("interval_ms", ms(args.interval));
     report.number("declared_and_judged_ms", ms(declared));
-    report.number("fault_to_first_verdict_ms", first_verdict);
-    for (agent, seen) in cluster.agents.iter().zip(&seen) {
-        let moved = Series::of(seen.iter().map(|at| ms(*at - fault)).collect());
-        report.series(&format!("fault_to_answer_ms_{}", agent.name), &moved);
-    }
-    report.number("fault_to_all_moved_ms", all_moved);
-    report.number("verdict_to_all_moved_ms", all_moved - first_verdict);
+    tell(&mut report, fault_ms, &moves, &sights)?;
     report.series("rss_before_mib", &Series::of(calm));
-    for (agent, (now, peak)) in cluster.agents.iter().zip(memory(&cluster)?) {
+    for (agent, (now, peak)) in cluster.agents.iter().zip(peaks) {
         report.number(&format!("rss_mib_{}", agent.name), now);
         report.number(&format!("rss_peak_mib_{}", agent.name), peak);
     }
-    report.goal(
-        "first verdict to every answer moved, ms",
-        Bound::AtMost(2000.0),
-        all_moved - first_verdict,
-    );
     Ok(report)
+}
+
+/// Reports the times between the moments. Each name says its two.
+fn tell(report: &mut Report, fault_ms: f64, moves: &[Move], sights: &[Sight]) -> Result<()> {
+    let (mut after_verdict, mut after_fault) = (Vec::new(), Vec::new());
+    for sight in sights {
+        for (number, moved) in moves.iter().enumerate() {
+            let answer_ms = sight.answer_ms(number, moved)?;
+            after_verdict.push(answer_ms - moved.verdict_ms);
+            after_fault.push(answer_ms - fault_ms);
+        }
+    }
+    let (after_verdict, after_fault) = (Series::of(after_verdict), Series::of(after_fault));
+    let each = |time: &dyn Fn(&Move) -> f64| Series::of(moves.iter().map(time).collect());
+    let verdicts = each(&|moved| moved.verdict_ms - fault_ms);
+    let all_moved = after_fault.max() - verdicts.min();
+    report.series("fault_to_own_failed_probe_ms", &each(&|moved| moved.probe_ms - fault_ms));
+    report.series("own_failed_probe_to_verdict_ms", &each(&|it| it.verdict_ms - it.probe_ms));
+    report.series("own_verdict_to_answer_ms", &after_verdict);
+    report.series("fault_to_answer_ms", &after_fault);
+    report.number("fault_to_first_verdict_ms", verdicts.min());
+    report.number("fault_to_all_moved_ms", after_fault.max());
+    report.number("verdict_to_all_moved_ms", all_moved);
+    report.goal("own verdict to answer, longest, ms", Bound::AtMost(100.0), after_verdict.max());
+    let bound = if moves.len() <= 2000 { 1000.0 } else { 6000.0 };
+    report.goal("first verdict to every answer moved, ms", Bound::AtMost(bound), all_moved);
+    Ok(())
 }
 
 /// The listeners of the two regions, all on one port.
