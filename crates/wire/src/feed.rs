@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_core::audit::Hash;
 use holdfast_core::time::millis;
-use holdfast_core::{GroupId, Timestamp};
+use holdfast_core::{DnsName, GroupId, Timestamp};
 use prost::Message;
 
 use crate::agent::{AGENT_FORMAT, hash_of};
@@ -30,6 +30,8 @@ pub struct AskLane {
     pub any_index: bool,
     /// The place from which the sender fetches the snapshot. `None` asks for news.
     pub offset: Option<u64>,
+    /// True if the sender takes the changes since its snapshot in place of a whole one.
+    pub takes_changes: bool,
 }
 
 /// Where a lane stands, with a piece of its snapshot.
@@ -47,6 +49,19 @@ pub struct LaneNews {
     pub age: Option<Duration>,
     /// The bytes from the offset that was asked for, or the first ones.
     pub piece: Vec<u8>,
+    /// What turns the snapshot of the request into this one. Then there is no piece.
+    pub changes: Option<LaneChanges>,
+}
+
+/// The difference between two snapshots of a lane.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LaneChanges {
+    /// The later snapshot, without the zones and names that are the same in the earlier one.
+    pub changed: Vec<u8>,
+    /// The apexes of the zones that only the earlier one has.
+    pub removed_zones: Vec<DnsName>,
+    /// The names that only the earlier one has.
+    pub removed_names: Vec<DnsName>,
 }
 
 /// A request to reply when DNS answers from a log index of a group.
@@ -81,6 +96,7 @@ impl AskLane {
             wait_ms: millis(self.wait),
             any_index: self.any_index,
             offset: self.offset,
+            takes_changes: self.takes_changes,
         };
         proto.encode_to_vec()
     }
@@ -96,6 +112,7 @@ impl AskLane {
             wait: Duration::from_millis(proto.wait_ms),
             any_index: proto.any_index,
             offset: proto.offset,
+            takes_changes: proto.takes_changes,
         })
     }
 }
@@ -112,6 +129,7 @@ impl LaneNews {
             length: self.length,
             age_ms: self.age.map(millis),
             piece: self.piece,
+            changes: self.changes.map(LaneChanges::into_proto),
         };
         proto.encode_to_vec()
     }
@@ -126,6 +144,37 @@ impl LaneNews {
             length: proto.length,
             age: proto.age_ms.map(Duration::from_millis),
             piece: proto.piece,
+            changes: proto.changes.map(LaneChanges::from_proto).transpose()?,
+        })
+    }
+}
+
+impl LaneChanges {
+    /// The number of bytes that the changes take in a message.
+    pub fn size(&self) -> usize {
+        self.clone().into_proto().encoded_len()
+    }
+
+    fn into_proto(self) -> pb::LaneChanges {
+        let texts = |names: Vec<DnsName>| names.into_iter().map(String::from).collect();
+        pb::LaneChanges {
+            changed: self.changed,
+            removed_zones: texts(self.removed_zones),
+            removed_names: texts(self.removed_names),
+        }
+    }
+
+    fn from_proto(proto: pb::LaneChanges) -> Result<Self, DecodeError> {
+        let name = |text: &String| {
+            DnsName::new(text).map_err(|error| DecodeError::Malformed {
+                what: "removed name",
+                why: error.to_string(),
+            })
+        };
+        Ok(Self {
+            changed: proto.changed,
+            removed_zones: proto.removed_zones.iter().map(name).collect::<Result<_, _>>()?,
+            removed_names: proto.removed_names.iter().map(name).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -177,12 +226,16 @@ mod tests {
     fn messages_come_back_as_they_were() {
         let (group, place, wait) = (GroupId(2), (3, 4), Duration::from_millis(5));
         for (hash, offset) in [(None, None), (Some(Hash([6; 32])), Some(0))] {
-            let ask = AskLane { group, place, hash, wait, any_index: hash.is_some(), offset };
+            let (any_index, takes_changes) = (hash.is_some(), hash.is_none());
+            let ask = AskLane { group, place, hash, wait, any_index, offset, takes_changes };
             assert_eq!(AskLane::decode(&ask.encode()), Ok(ask));
         }
-        for age in [None, Some(Duration::ZERO)] {
+        let names = |text| vec![DnsName::new(text).expect("a name")];
+        let (removed_zones, removed_names) = (names("."), names("*.a\\.b\\000.test"));
+        let changes = LaneChanges { changed: vec![2], removed_zones, removed_names };
+        for (age, changes) in [(None, None), (Some(Duration::ZERO), Some(changes))] {
             let (at, hash) = (Timestamp(7), Hash([8; 32]));
-            let news = LaneNews { place, at, hash, length: 9, age, piece: vec![1] };
+            let news = LaneNews { place, at, hash, length: 9, age, piece: vec![1], changes };
             assert_eq!(LaneNews::decode(&news.clone().encode()), Ok(news));
         }
         let ask = AskApplied { group, place, wait };

@@ -1,9 +1,10 @@
 //! Gives and takes the answers of one region group.
 //!
 //! ```text
-//! ask {place, hash} ─▶ the source waits ─┬─ other answers ─▶ news, with the snapshot if it is small
+//! ask {place, hash} ─▶ the source waits ─┬─ other answers ─▶ news, with the changes, or a small snapshot
 //!                                        └─ the poll is over ─▶ news of the index alone
 //! news of a later place ─┬─ the hash is known ─▶ the same answers at that place
+//!                        ├─ changes ─▶ lay them over the own snapshot, check, publish
 //!                        └─ else: fetch piece by piece, check, publish
 //! ```
 //!
@@ -23,6 +24,7 @@ use holdfast_wire::feed::{AskLane, LaneNews, LogPlace};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::changes;
 use super::snapshots::{Snapshot, Snapshots, content_of};
 use super::{LANE_AGE, LANE_INDEX, LOOK_EVERY};
 
@@ -33,7 +35,7 @@ const STALE: Duration = Duration::from_secs(30);
 /// The most bytes in one message. Heartbeats of Raft share its connection.
 pub(super) const PIECE: usize = 256 << 10;
 /// The largest snapshot that is fetched.
-const MOST_BYTES: u64 = 256 << 20;
+pub(super) const MOST_BYTES: u64 = 256 << 20;
 /// The least pause between two polls of one source.
 const LEAST_PAUSE: Duration = Duration::from_millis(20);
 /// The pause of a source that has newer answers, and no room for their snapshot.
@@ -72,6 +74,15 @@ struct Heard {
     home: Option<Instant>,
     /// Why the last request failed.
     failure: Option<String>,
+}
+
+/// What became of news.
+#[derive(Debug, PartialEq, Eq)]
+enum Taken {
+    /// The lane has these answers, or newer ones.
+    Served,
+    /// The changes do not lead to the hash of the news. The lane is as it was.
+    Misfit,
 }
 
 /// Has a lane learn every new index, until this is dropped.
@@ -130,16 +141,29 @@ impl Lane {
             let differs = later.is_some_and(|it| Some(it.hash) != ask.hash);
             if differs || later.is_some() && ask.any_index || Instant::now() >= until {
                 let snapshot = snapshot.ok_or("it has no answers of the group yet")?;
-                if differs && snapshot.bytes.len() > PIECE {
-                    self.snapshots.lock().await.fetch(snapshot.hash);
-                }
-                let is_sent = differs && snapshot.bytes.len() <= PIECE;
-                return Ok(self.news(&snapshot, if is_sent { 0 } else { usize::MAX }));
+                return Ok(match differs {
+                    true => self.offer(&snapshot, ask.hash.filter(|_| ask.takes_changes)).await,
+                    false => self.news(&snapshot, usize::MAX),
+                });
             }
             let is_behind = snapshot.map(|it| it.place) < self.place();
             let wake = if is_behind { until.min(Instant::now() + NO_ROOM) } else { until };
             let _ = timeout_at(wake, changes.changed()).await;
         }
+    }
+
+    /// News of other answers: the changes since `base`, a small snapshot, or one that stays to be fetched.
+    async fn offer(&self, snapshot: &Snapshot, base: Option<Hash>) -> LaneNews {
+        let mut snapshots = self.snapshots.lock().await;
+        let changes = base.and_then(|base| snapshots.changes(&self.cluster, base, snapshot));
+        if changes.is_some() {
+            return LaneNews { changes, ..self.news(snapshot, usize::MAX) };
+        }
+        if snapshot.bytes.len() <= PIECE {
+            return self.news(snapshot, 0);
+        }
+        snapshots.fetch(snapshot.hash);
+        self.news(snapshot, usize::MAX)
     }
 
     fn news(&self, snapshot: &Snapshot, offset: usize) -> LaneNews {
@@ -151,6 +175,7 @@ impl Lane {
             length: snapshot.bytes.len() as u64,
             age: self.age(),
             piece: rest[..rest.len().min(PIECE)].to_vec(),
+            changes: None,
         }
     }
 
@@ -163,9 +188,28 @@ impl Lane {
         wait: Duration,
     ) -> Result<Option<Duration>, String> {
         let polled = async {
-            let news = self.next_news(source, wait).await?;
-            let (age, begun) = (news.age, Instant::now());
-            self.take(news, source).await?;
+            let own = self.snapshot().await;
+            let ask = AskLane {
+                group: self.id,
+                place: self.place().unwrap_or_default(),
+                hash: own.as_ref().map(|own| own.hash),
+                wait,
+                any_index: false,
+                offset: None,
+                takes_changes: true,
+            };
+            // The bytes are not needed while the poll waits.
+            let base = own.map(|own| own.content);
+            let news = self.next_news(source, ask).await?;
+            let (mut age, begun) = (news.age, Instant::now());
+            if self.take(news, base.as_deref(), source).await? == Taken::Misfit {
+                let whole = AskLane { wait: Duration::ZERO, takes_changes: false, ..ask };
+                let news = source.ask(whole).await?;
+                age = news.age;
+                if self.take(news, None, source).await? == Taken::Misfit {
+                    return Err("it sent changes in place of a snapshot".to_owned());
+                }
+            }
             self.confirm(age.map(|age| age.saturating_add(begun.elapsed())));
             sleep(LEAST_PAUSE.max(2 * begun.elapsed())).await;
             Ok::<_, String>(age)
@@ -173,10 +217,7 @@ impl Lane {
         polled.await.inspect_err(|why| self.heard().failure = Some(why.clone()))
     }
 
-    async fn next_news(&self, source: &dyn LaneSource, wait: Duration) -> Result<LaneNews, String> {
-        let own = self.snapshot().await;
-        let (place, hash) = (self.place().unwrap_or_default(), own.map(|own| own.hash));
-        let ask = AskLane { group: self.id, place, hash, wait, any_index: false, offset: None };
+    async fn next_news(&self, source: &dyn LaneSource, ask: AskLane) -> Result<LaneNews, String> {
         let mut eager = self.eager.subscribe();
         let is_awaited = async { eager.wait_for(|waiting| *waiting > 0).await.is_ok() };
         tokio::select! {
@@ -187,35 +228,50 @@ impl Lane {
         source.ask(AskLane { any_index: true, ..ask }).await
     }
 
-    /// Publishes what news tell of, unless the lane has something as new.
-    async fn take(&self, news: LaneNews, source: &dyn LaneSource) -> Result<(), String> {
+    /// Publishes what news tell of, unless the lane has something as new. `base` is what was asked with.
+    async fn take(
+        &self,
+        news: LaneNews,
+        base: Option<&Answers>,
+        source: &dyn LaneSource,
+    ) -> Result<Taken, String> {
         let mut unusable = self.taking.lock().await;
         let served = self.answers.current().map(|served| served.position());
         if served.is_some_and(|it| ((it.generation, it.index), it.live) >= (news.place, true)) {
-            return Ok(());
+            return Ok(Taken::Served);
         }
         let (hash, place, at) = (news.hash, news.place, news.at);
         let known = self.snapshots.lock().await.find(hash);
         if let Some(known) = known {
             self.publish(&Snapshot { place, at, ..known });
-            return Ok(());
+            return Ok(Taken::Served);
         }
         if let Some((_, why)) = unusable.as_ref().filter(|(unusable, _)| *unusable == hash) {
             return Err(why.clone());
         }
-        let bytes = self.fetch(news, source).await?;
-        let content = beside_other_tasks(|| self.read(&bytes)).map_err(|why| {
-            tracing::warn!(group = self.region, why, "the answers of a region cannot be used");
-            let why = format!("its snapshot cannot be used: {why}");
-            *unusable = Some((hash, why.clone()));
-            why
-        })?;
+        let (content, bytes) = if let Some(changes) = &news.changes {
+            let laid = beside_other_tasks(|| changes::lay(&self.cluster, base?, changes, hash));
+            let Some(laid) = laid else {
+                tracing::debug!(group = self.region, "changes do not fit; a snapshot is fetched");
+                return Ok(Taken::Misfit);
+            };
+            laid
+        } else {
+            let bytes = self.fetch(news, source).await?;
+            let content = beside_other_tasks(|| self.read(&bytes)).map_err(|why| {
+                tracing::warn!(group = self.region, why, "the answers of a region cannot be used");
+                let why = format!("its snapshot cannot be used: {why}");
+                *unusable = Some((hash, why.clone()));
+                why
+            })?;
+            (content, bytes)
+        };
         let (content, bytes) = (Arc::new(content), Arc::new(bytes));
         let snapshot = Snapshot { content, bytes, hash, place, at };
         let mut snapshots = self.snapshots.lock().await;
         snapshots.keep(&snapshot);
         self.publish(&snapshot);
-        Ok(())
+        Ok(Taken::Served)
     }
 
     fn publish(&self, snapshot: &Snapshot) {
@@ -228,10 +284,11 @@ impl Lane {
         if length > MOST_BYTES {
             return Err(format!("its snapshot has {length} bytes, of at most {MOST_BYTES}"));
         }
-        let (group, wait) = (self.id, Duration::ZERO);
+        let (group, wait, any_index, takes_changes) = (self.id, Duration::ZERO, false, false);
         while (bytes.len() as u64) < length {
             let offset = Some(bytes.len() as u64);
-            let ask = AskLane { group, place, hash: Some(hash), wait, any_index: false, offset };
+            let ask =
+                AskLane { group, place, hash: Some(hash), wait, any_index, offset, takes_changes };
             let piece = source.ask(ask).await?.piece;
             if piece.is_empty() {
                 break;

@@ -17,6 +17,7 @@
 //! view of the global group that is behind drops nothing.
 
 mod applied;
+mod changes;
 mod follow;
 mod lane;
 mod snapshots;

@@ -13,8 +13,10 @@ use holdfast_core::audit::Hash;
 use holdfast_core::view::Answers;
 use holdfast_core::{State, Timestamp};
 use holdfast_dns::{beside_other_tasks, lkg};
-use holdfast_wire::feed::LogPlace;
+use holdfast_wire::feed::{LaneChanges, LogPlace};
 use tokio::time::Instant;
+
+use super::changes::Earlier;
 
 /// The most snapshots of one lane.
 const MOST: usize = 4;
@@ -49,53 +51,73 @@ pub(super) fn content_of(answers: &Answers) -> Answers {
     Answers { generation: 0, index: 0, at: Timestamp(0), logic_version, ..answers.clone() }
 }
 
-/// The snapshots of a lane, the oldest first, each with the time at which it was last fetched.
+/// The snapshots of a lane.
 #[derive(Debug, Default)]
-pub(super) struct Snapshots(Vec<(Snapshot, Option<Instant>)>);
+pub(super) struct Snapshots {
+    /// The oldest first, each with the time at which it was last fetched.
+    kept: Vec<(Snapshot, Option<Instant>)>,
+    earlier: Earlier,
+}
 
 impl Snapshots {
     /// The snapshot of these answers, or an older one while there is no room. `None` if they are too large.
     pub(super) fn of(&mut self, cluster: &str, answers: &Answers) -> Option<Snapshot> {
+        self.earlier.forget();
         let (content, place) = (content_of(answers), (answers.generation, answers.index));
-        if let Some((kept, _)) = self.0.iter_mut().rev().find(|(it, _)| *it.content == content) {
+        if let Some((kept, _)) = self.kept.iter_mut().rev().find(|(it, _)| *it.content == content) {
             (kept.place, kept.at) = (place, answers.at);
             return Some(kept.clone());
         }
         if !self.make_room() {
-            return self.0.iter().map(|(kept, _)| kept).max_by_key(|kept| kept.place).cloned();
+            return self.kept.iter().map(|(kept, _)| kept).max_by_key(|kept| kept.place).cloned();
         }
         let packed = || lkg::pack(cluster, &content).map(|bytes| (Hash::of(&bytes), bytes));
         let (hash, bytes) = beside_other_tasks(packed).ok()?;
         let (content, bytes) = (Arc::new(content), Arc::new(bytes));
         let snapshot = Snapshot { content, bytes, hash, place, at: answers.at };
-        self.0.push((snapshot.clone(), None));
+        self.push(&snapshot);
         Some(snapshot)
     }
 
     /// Keeps a snapshot that has arrived, if there is room.
     pub(super) fn keep(&mut self, snapshot: &Snapshot) {
         if self.make_room() {
-            self.0.push((snapshot.clone(), None));
+            self.push(snapshot);
         }
+    }
+
+    fn push(&mut self, snapshot: &Snapshot) {
+        self.earlier.note(snapshot);
+        self.kept.push((snapshot.clone(), None));
+    }
+
+    /// The changes from the snapshot with the hash `base` to another one, if they are worth sending.
+    pub(super) fn changes(
+        &mut self,
+        cluster: &str,
+        base: Hash,
+        to: &Snapshot,
+    ) -> Option<LaneChanges> {
+        self.earlier.changes(cluster, base, to)
     }
 
     /// The snapshot with this hash.
     pub(super) fn find(&self, hash: Hash) -> Option<Snapshot> {
-        self.0.iter().map(|(kept, _)| kept).find(|kept| kept.hash == hash).cloned()
+        self.kept.iter().map(|(kept, _)| kept).find(|kept| kept.hash == hash).cloned()
     }
 
     /// The snapshot with this hash, which then stays for the next piece.
     pub(super) fn fetch(&mut self, hash: Hash) -> Option<Snapshot> {
-        let (kept, fetched) = self.0.iter_mut().find(|(kept, _)| kept.hash == hash)?;
+        let (kept, fetched) = self.kept.iter_mut().find(|(kept, _)| kept.hash == hash)?;
         *fetched = Some(Instant::now());
         Some(kept.clone())
     }
 
     /// Drops those that nobody fetches, but for the newest. Tells whether another one fits.
     fn make_room(&mut self) -> bool {
-        let newest = self.0.iter().map(|(kept, _)| kept.place).max();
+        let newest = self.kept.iter().map(|(kept, _)| kept.place).max();
         let is_used = |fetched: &Option<Instant>| fetched.is_some_and(|at| at.elapsed() < IN_USE);
-        self.0.retain(|(kept, fetched)| is_used(fetched) || Some(kept.place) == newest);
-        self.0.len() < MOST
+        self.kept.retain(|(kept, fetched)| is_used(fetched) || Some(kept.place) == newest);
+        self.kept.len() < MOST
     }
 }

@@ -1,5 +1,7 @@
 //! Two lanes of one group, of which one polls the other.
 
+mod changes;
+
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
@@ -8,7 +10,7 @@ use holdfast_core::regions::Ownership;
 use holdfast_core::spec::RecordData;
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet};
 use holdfast_core::{DnsName, Epoch, Timestamp};
-use holdfast_wire::feed::LaneApplied;
+use holdfast_wire::feed::{LaneApplied, LaneChanges};
 use tokio::time::{Instant, sleep};
 
 use super::lane::{LaneSource, PIECE, POLL};
@@ -21,7 +23,7 @@ const MOMENT: Duration = Duration::from_millis(100);
 struct End {
     lane: Arc<Lane>,
     publisher: Publisher,
-    /// The bytes of snapshots that it has sent.
+    /// The bytes of snapshots and changes that it has sent.
     sent: AtomicUsize,
     /// Whether a bit of each piece changes on its way.
     damages: bool,
@@ -31,7 +33,8 @@ struct End {
 impl LaneSource for End {
     async fn ask(&self, ask: AskLane) -> Result<LaneNews, String> {
         let mut news = self.lane.give(ask).await?;
-        self.sent.fetch_add(news.piece.len(), Ordering::Relaxed);
+        let changes = news.changes.as_ref().map_or(0, LaneChanges::size);
+        self.sent.fetch_add(news.piece.len() + changes, Ordering::Relaxed);
         if let Some(last) = news.piece.last_mut().filter(|_| self.damages) {
             *last ^= 1;
         }
