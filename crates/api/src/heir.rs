@@ -4,9 +4,10 @@
 //! So before a change, this agent has the region inherit whatever it lacks. A region that is cut
 //! off goes by the last global view, and waits for nothing outside.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
+use holdfast_core::handing_down::HeritageSum;
 use holdfast_core::heritage::Heritage;
 use holdfast_core::{Actor, ActorKind, Command};
 use holdfast_wire::command::Proposal;
@@ -24,6 +25,7 @@ pub struct Heir {
     agent: Actor,
     /// One proposal serves all requests that wait.
     proposing: Mutex<()>,
+    sum: std::sync::Mutex<HeritageSum>,
 }
 
 impl std::fmt::Debug for Heir {
@@ -36,7 +38,7 @@ impl Heir {
     /// The region of the agent with this name.
     pub fn new(global: Arc<dyn Consensus>, region: Arc<dyn Consensus>, agent: String) -> Self {
         let agent = Actor::new(ActorKind::Agent, agent);
-        Self { global, region, agent, proposing: Mutex::new(()) }
+        Self { global, region, agent, proposing: Mutex::new(()), sum: std::sync::Mutex::default() }
     }
 
     /// Learns what the global group has acknowledged, if that is in reach.
@@ -83,6 +85,6 @@ impl Heir {
     pub fn due(&self) -> Option<Heritage> {
         let global = Arc::clone(&self.global.view().borrow());
         let region = Arc::clone(&self.region.view().borrow());
-        Heritage::due(&global, &region)
+        self.sum.lock().unwrap_or_else(PoisonError::into_inner).due(&global, &region)
     }
 }

@@ -1,40 +1,103 @@
 //! Reads from the views of both groups whether a region group has something to inherit.
+//!
+//! The question comes with each change and each renewal of a lease, and the answer is seldom yes.
+//! So [`HeritageSum`] remembers the last sum, and a question costs only what changed since.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::elevation::Lockdown;
+use crate::hash::Hash;
 use crate::heritage::{Descent, Heritage};
-use crate::resource::Resource;
+use crate::id::ResourceName;
+use crate::resource::{Resource, ResourceKey, ResourceSpec, Resources};
 use crate::sealing::SealingState;
+use crate::spec::Settings;
 use crate::stored;
 use crate::view::View;
 
-impl Heritage {
+/// The sum of what the global group hands down, as of the last question.
+#[derive(Debug, Default)]
+pub struct HeritageSum(Option<(Estate, Hash)>);
+
+/// The parts of a view from which the sum follows.
+#[derive(Debug)]
+struct Estate {
+    resources: Resources,
+    lockdown: Option<Lockdown>,
+    settings: Settings,
+    sealing: Arc<SealingState>,
+    logic_version: u32,
+}
+
+impl Estate {
+    fn of(global: &View) -> Self {
+        Self {
+            resources: global.resources.clone(),
+            lockdown: global.elevations.lockdown.clone(),
+            settings: global.settings.clone(),
+            sealing: global.sealing.clone(),
+            logic_version: global.answers.logic_version,
+        }
+    }
+
+    fn inherited(&self) -> impl Iterator<Item = (&ResourceName, &ResourceSpec)> {
+        let all = self.resources.iter().filter(|(key, _)| descends(key));
+        all.map(|(key, state)| (&key.name, &state.spec))
+    }
+
+    fn sum(&self) -> Hash {
+        let all: Vec<_> = self.inherited().collect();
+        stored::hash(&(&all, &self.lockdown, &self.settings, &*self.sealing), self.logic_version)
+    }
+
+    fn hands_down_as(&self, other: &Self) -> bool {
+        let Self { resources, lockdown, settings, sealing, logic_version } = self;
+        *logic_version == other.logic_version
+            && *lockdown == other.lockdown
+            && *settings == other.settings
+            && *sealing == other.sealing
+            && !resources.differences(&other.resources).any(|(key, ..)| descends(key))
+    }
+}
+
+fn descends(key: &ResourceKey) -> bool {
+    Descent::of(key.kind) != Descent::Own
+}
+
+impl HeritageSum {
     /// Returns what the region group has to inherit; `None` if it has that, or something later.
-    pub fn due(global: &View, region: &View) -> Option<Self> {
+    pub fn due(&mut self, global: &View, region: &View) -> Option<Heritage> {
         let (generation, index) = (global.answers.generation, global.answers.index);
         let had = region.inheritance.as_deref();
         if had.is_some_and(|had| !had.is_before(generation, index)) {
             return None;
         }
-        let all = global.resources.iter().filter(|(key, _)| Descent::of(key.kind) != Descent::Own);
-        let all: Vec<_> = all.map(|(key, state)| (&key.name, &state.spec)).collect();
-        let (lockdown, settings) = (&global.elevations.lockdown, &global.settings);
-        let sealing: &SealingState = &global.sealing;
-        let sum = stored::hash(&(&all, lockdown, settings, sealing), global.answers.logic_version);
+        let estate = Estate::of(global);
+        let known = self.0.take().filter(|(known, _)| known.hands_down_as(&estate));
+        let sum = known.map_or_else(|| estate.sum(), |(_, sum)| sum);
+        let (estate, _) = self.0.insert((estate, sum));
         if had.is_some_and(|had| had.sum == sum) {
             return None;
         }
-        let resources = all.into_iter();
+        let resources = estate.inherited();
         let resources =
             resources.map(|(name, spec)| Resource { name: name.clone(), spec: spec.clone() });
-        Some(Self {
+        Some(Heritage {
             generation,
             index,
             sum,
             resources: resources.collect(),
-            lockdown: lockdown.clone(),
-            settings: settings.clone(),
-            sealing: sealing.clone(),
+            lockdown: estate.lockdown.clone(),
+            settings: estate.settings.clone(),
+            sealing: SealingState::clone(&estate.sealing),
         })
+    }
+}
+
+impl Heritage {
+    /// As [`HeritageSum::due`], for one question.
+    pub fn due(global: &View, region: &View) -> Option<Self> {
+        HeritageSum::default().due(global, region)
     }
 }

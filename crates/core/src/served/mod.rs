@@ -2,6 +2,6 @@
 
 pub mod answer;
 pub mod courier;
-mod handing_down;
+pub mod handing_down;
 pub mod steer;
 pub mod view;

@@ -53,6 +53,32 @@ fn a_region_follows_the_settings_and_the_key_that_seals() {
 }
 
 #[test]
+fn a_remembered_sum_follows_each_part_that_descends() {
+    let changes: [fn(&mut Two); 4] = [
+        |two| apply(&mut two.global, budget(3)),
+        |two| apply(&mut two.global, binding(1, 1)),
+        |two| Arc::make_mut(two.global.data.unindexed().sealing).key = Some(SealingKeyId([7; 8])),
+        |two| {
+            let (incident, commander, reason) = (IncidentId(1), "anna".into(), "theft".into());
+            let (set_at, expires_at) = (NOON, NOON + HOUR);
+            let lockdown = Lockdown { incident, commander, reason, set_at, expires_at };
+            Arc::make_mut(two.global.data.unindexed().elevations).lockdown = Some(lockdown);
+        },
+    ];
+    let (mut two, mut sum) = (Two::new(), crate::handing_down::HeritageSum::default());
+    for change in changes {
+        inherit(&mut two);
+        apply(&mut two.global, Command::AdvanceTime);
+        assert_eq!(sum.due(&two.global.view(), &two.region.view()), None);
+        change(&mut two);
+        apply(&mut two.global, Command::AdvanceTime);
+        let (global, region) = (two.global.view(), two.region.view());
+        let due = sum.due(&global, &region).expect("there is news");
+        assert_eq!(Some(due), Heritage::due(&global, &region));
+    }
+}
+
+#[test]
 fn a_lockdown_begins_and_ends_with_the_global_one() {
     let mut two = Two::new();
     let (incident, commander, reason) = (IncidentId(1), "anna".into(), "theft".into());
