@@ -1,5 +1,7 @@
 //! A benchmark's result: what was measured, the ratios, and the goals with a plain yes or no.
 
+use std::io::Write as _;
+
 use serde_json::{Map, Value, json};
 
 use crate::stat::{Series, round};
@@ -12,6 +14,8 @@ pub(crate) struct Report {
     facts: Map<String, Value>,
     headlines: Map<String, Value>,
     goals: Vec<Goal>,
+    /// Whether each figure also goes to standard error as soon as it is known.
+    is_live: bool,
 }
 
 #[derive(Debug)]
@@ -48,18 +52,32 @@ impl Report {
             facts: Map::new(),
             headlines: Map::new(),
             goals: Vec::new(),
+            is_live: false,
         }
+    }
+
+    /// An empty one of a long run, which may not reach its end: it tells each figure at once.
+    pub(crate) fn live(bench: &'static str) -> Self {
+        Self { is_live: true, ..Self::new(bench) }
+    }
+
+    fn add_line(&mut self, line: String) {
+        if self.is_live {
+            // The report has the figure all the same.
+            let _ = writeln!(std::io::stderr(), "{line}");
+        }
+        self.lines.push(line);
     }
 
     /// A series in milliseconds or whatever `name` says.
     pub(crate) fn series(&mut self, name: &str, series: &Series) {
-        self.lines.push(format!("{name:<34} {series}"));
+        self.add_line(format!("{name:<34} {series}"));
         self.facts.insert(name.into(), series.json());
     }
 
     /// One number.
     pub(crate) fn number(&mut self, name: &str, value: f64) {
-        self.lines.push(format!("{name:<34} {:.3}", value));
+        self.add_line(format!("{name:<34} {:.3}", value));
         self.facts.insert(name.into(), json!(round(value)));
     }
 

@@ -2,7 +2,7 @@
 //! large zone and one record of it; and whether the leader keeps its place meanwhile.
 //!
 //! The services share two listeners, and are probed rarely: what is measured is declaring and deciding, not probing. One
-//! more service, probed every second, is the one that fails over.
+//! more service, probed every second, is the one that fails over. It counts among them, since a group has at most 100,000.
 
 pub(super) mod manifest;
 mod writers;
@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use self::manifest::{apply, service, zone};
 use super::stage::{A, B, Stage, anywhere_within, watch};
 use crate::cluster::Cluster;
+use crate::process::resident_mib;
 use crate::report::{Bound, Report};
 use crate::spec::Probing;
 use crate::stat::{Series, ms};
@@ -28,6 +29,9 @@ const PROBING: Probing = Probing {
     confirm: Duration::from_millis(100),
     fall: 3,
 };
+
+/// The goal for declaring: a minute for 20,000 services, and five for 100,000.
+const MS_A_SERVICE: f64 = 3.0;
 
 /// How often one record of the large zone is changed.
 const CHANGES: u8 = 5;
@@ -65,20 +69,25 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let _site = site::start("endpoints", &endpoints, stage.cluster.dir()).await?;
     let term = term(&stage.cluster).await?;
 
-    let mut report = Report::new("size");
+    let mut report = Report::live("size");
     report.number("services", args.services as f64);
-    let few = args.few.min(args.services);
+    let few = args.few.min(args.services.saturating_sub(1));
     declare(setup, &stage.cluster, 0..few, endpoints).await?;
     let among_few = failovers(args, &mut stage).await?;
+    report.series(&format!("failover_ms_among_{few}"), &among_few);
     declare_all(args, setup, &stage.cluster, endpoints, &mut report).await?;
     let among_all = failovers(args, &mut stage).await?;
     let ratio = among_all.median() / among_few.median();
-    report.series(&format!("failover_ms_among_{few}"), &among_few);
     report.series("failover_ms_among_all", &among_all);
     report.goal("failover among all over among few", Bound::AtMost(1.5), ratio);
 
     let written = writers::write(&stage.cluster.api, endpoints, args.writing).await?;
     report.headline("six_writers_per_second", written);
+    report.number("elections_so_far", (self::term(&stage.cluster).await? - term) as f64);
+
+    let peaks = stage.cluster.pids().into_iter().map(|pid| Ok(resident_mib(pid)?.1));
+    let peaks = peaks.collect::<Result<Vec<f64>>>()?;
+    report.number("agent_peak_mib", peaks.into_iter().fold(0.0, f64::max));
 
     declare_zone(args, setup, &stage.cluster, &mut report).await?;
     let elections = self::term(&stage.cluster).await? - term;
@@ -97,7 +106,7 @@ async fn declare_all(
     let size = args.services.div_ceil(args.parts.into());
     let (mut total, mut costs) = (Duration::ZERO, Vec::new());
     for part in 0..usize::from(args.parts) {
-        let services = (part * size)..((part + 1) * size).min(args.services);
+        let services = (part * size)..((part + 1) * size).min(args.services.saturating_sub(1));
         let (took, cpu_ms) = declare(setup, cluster, services, endpoints).await?;
         report.number(&format!("part_{}_ms", part + 1), ms(took));
         report.number(&format!("part_{}_cpu_ms", part + 1), cpu_ms);
@@ -105,7 +114,8 @@ async fn declare_all(
         costs.push(cpu_ms);
     }
     report.headline("services_ms", ms(total));
-    report.goal("all services declared, ms", Bound::AtMost(60_000.0), ms(total));
+    let allowed = MS_A_SERVICE * args.services.max(20_000) as f64;
+    report.goal("all services declared, ms", Bound::AtMost(allowed), ms(total));
     if let [first, .., last] = costs[..] {
         let what = "processor time of the last part over the first";
         report.goal(what, Bound::AtMost(2.0), last / first);

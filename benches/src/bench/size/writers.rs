@@ -35,7 +35,7 @@ pub(super) async fn write(api: &Api, endpoints: [SocketAddr; 2], lasts: Duration
     Ok(f64::from(written) / begun.elapsed().as_secs_f64())
 }
 
-/// A service of this writer that differs from the one before.
+/// A service of this writer that differs from the one before. It is a declared one, since a full group takes no other.
 fn changed(writer: usize, written: u32, [a, b]: [SocketAddr; 2]) -> holdfast_wire::pb::v1::Service {
     let probing = Probing {
         interval: Duration::from_secs(60),
@@ -43,5 +43,5 @@ fn changed(writer: usize, written: u32, [a, b]: [SocketAddr; 2]) -> holdfast_wir
         confirm: Duration::from_secs(1),
         fall: 3,
     };
-    spec::service(&format!("writer-{writer}"), spec::two_pools(a, b), spec::tcp(probing))
+    spec::service(&format!("s{writer}"), spec::two_pools(a, b), spec::tcp(probing))
 }
