@@ -453,7 +453,7 @@ fn scheduler_config(config: &AgentConfig) -> SchedulerConfig {
     SchedulerConfig {
         max_concurrency: config.probe.max_concurrency,
         per_host: config.probe.per_host,
-        ..SchedulerConfig::default()
+        max_targets: config.probe.max_targets,
     }
 }
 

@@ -282,16 +282,20 @@ impl AgentFacts {
         let failing = view.copies.values().filter(|copy| fails(copy)).count();
         metrics::gauge!("holdfast_zone_copies_failing").set(failing as f64);
         metrics::gauge!("holdfast_zones_frozen").set(view.ownership.releases.len() as f64);
-        let count = |which: fn(&ServiceStatus) -> bool| {
-            view.services.values().filter(|status| which(status)).count() as f64
-        };
-        metrics::gauge!("holdfast_services").set(count(|_| true));
-        metrics::gauge!("holdfast_services_all_down")
-            .set(count(|status| status.selection.basis == Basis::AllDown));
-        metrics::gauge!("holdfast_services_rerouted")
-            .set(count(|status| !status.rerouting.routes.is_empty()));
-        let brakes = view.services.values().filter_map(|status| status.blocked.as_ref());
-        let brakes: Vec<BlockReason> = brakes.map(|blocked| blocked.reason).collect();
+        let (mut all_down, mut rerouted, mut undecidable, mut brakes) =
+            (0_u32, 0_u32, 0, Vec::<BlockReason>::new());
+        // One walk, which takes long among many services.
+        holdfast_dns::beside_other_tasks(|| {
+            for status in view.services.values() {
+                all_down += u32::from(status.selection.basis == Basis::AllDown);
+                rerouted += u32::from(!status.rerouting.routes.is_empty());
+                undecidable += usize::from(is_undecidable(status));
+                brakes.extend(status.blocked.as_ref().map(|blocked| blocked.reason));
+            }
+        });
+        metrics::gauge!("holdfast_services").set(view.services.len() as f64);
+        metrics::gauge!("holdfast_services_all_down").set(all_down);
+        metrics::gauge!("holdfast_services_rerouted").set(rerouted);
         for reason in BlockReason::ALL {
             let held = brakes.iter().filter(|brake| **brake == reason).count();
             metrics::gauge!("holdfast_services_blocked", "reason" => reason.label())
@@ -300,11 +304,8 @@ impl AgentFacts {
         metrics::gauge!("holdfast_dns_answers_stale")
             .set(u8::from(self.sources.answers.is_overdue()));
         let status = self.sources.group.status().borrow().clone();
-        metrics::gauge!("holdfast_services_undecidable").set(count(if status.quorum_ok {
-            is_undecidable
-        } else {
-            |_| true
-        }));
+        let undecidable = if status.quorum_ok { undecidable } else { view.services.len() };
+        metrics::gauge!("holdfast_services_undecidable").set(undecidable as f64);
         metrics::gauge!("holdfast_quorum_margin")
             .set(f64::from(quorum_margin(&status, &view.agents)));
     }

@@ -32,7 +32,7 @@ impl Sums {
         while beside_other_tasks(|| sum.count(AT_A_TIME)) {
             tokio::task::yield_now().await;
         }
-        if let Some((index, result)) = sum.result() {
+        if let Some((index, result)) = beside_other_tasks(|| sum.result()) {
             self.keep(StateSum { format: Sum::FORMAT, index, sum: result });
         }
     }

@@ -1,9 +1,10 @@
 //! The latest opinion on every target: a map, never a queue. However often an opinion changes between two looks,
 //! the reporter finds one entry, so a storm costs no more than the number of targets.
 //!
-//! One reporter takes from it: `take_changes` for what is new, `full` after a new connection to a leader.
+//! One reporter takes from it: `take_changes` for what is new, `page` by page after a new connection to a leader.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use holdfast_core::observation::{Observation, ObserverState, Target};
@@ -23,6 +24,8 @@ struct Latest {
     opinions: BTreeMap<Target, Observation>,
     changed: BTreeSet<Target>,
     suspects: BTreeSet<Target>,
+    /// How many of the opinions say that there is no way to the target.
+    without_way: usize,
 }
 
 impl Digest {
@@ -41,6 +44,15 @@ impl Digest {
     /// All opinions, ascending by target.
     pub fn full(&self) -> Vec<Observation> {
         self.lock().opinions.values().cloned().collect()
+    }
+
+    /// At most so many opinions that follow a target, ascending, and whether they are the last ones.
+    pub fn page(&self, after: Option<&Target>, most: usize) -> (Vec<Observation>, bool) {
+        let latest = self.lock();
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = latest.opinions.range::<Target, _>((from, Bound::Unbounded));
+        let page = rest.by_ref().take(most).map(|(_, opinion)| opinion.clone()).collect();
+        (page, rest.next().is_none())
     }
 
     /// The opinions on these targets, as far as there are any.
@@ -67,10 +79,7 @@ impl Digest {
     /// Whether most targets cannot be judged because this observer has no way to them.
     pub fn is_mostly_cut_off(&self) -> bool {
         let latest = self.lock();
-        let has_no_way = |one: &&Observation| {
-            matches!(reason(one), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
-        };
-        latest.opinions.values().filter(has_no_way).count() * 2 > latest.opinions.len()
+        latest.without_way * 2 > latest.opinions.len()
     }
 
     /// How many opinions there are.
@@ -100,7 +109,9 @@ impl Digest {
         if is_news {
             latest.changed.insert(observation.target.clone());
         }
-        latest.opinions.insert(observation.target.clone(), observation);
+        latest.without_way += usize::from(has_no_way(&observation));
+        let old = latest.opinions.insert(observation.target.clone(), observation);
+        latest.without_way -= usize::from(old.as_ref().is_some_and(has_no_way));
         drop(latest);
         if is_news {
             self.news.notify_one();
@@ -117,7 +128,8 @@ impl Digest {
     /// Forgets a target.
     pub(crate) fn remove(&self, target: &Target) {
         let mut latest = self.lock();
-        latest.opinions.remove(target);
+        let old = latest.opinions.remove(target);
+        latest.without_way -= usize::from(old.as_ref().is_some_and(has_no_way));
         latest.changed.remove(target);
         latest.suspects.remove(target);
     }
@@ -127,7 +139,62 @@ impl Digest {
     }
 }
 
+fn has_no_way(observation: &Observation) -> bool {
+    matches!(reason(observation), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
+}
+
 /// Why an observer cannot judge; the details may differ each time.
 fn reason(observation: &Observation) -> Option<AbstentionKind> {
     observation.abstention.as_ref().map(|why| why.kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::Timestamp;
+    use holdfast_core::sample::Abstention;
+
+    use super::*;
+
+    fn opinion(number: usize, why: Option<AbstentionKind>) -> Observation {
+        Observation {
+            target: Target {
+                service: "shop".parse().expect("valid"),
+                endpoint: format!("e{number}").parse().expect("valid"),
+                check: "tcp".parse().expect("valid"),
+            },
+            fingerprint: 1,
+            state: if why.is_some() { ObserverState::Unknown } else { ObserverState::Up },
+            failure: None,
+            latency: std::time::Duration::ZERO,
+            since: Timestamp(0),
+            abstention: why.map(|kind| Abstention::new(kind, "no way")),
+        }
+    }
+
+    #[test]
+    fn pages_hold_each_opinion_once_and_the_last_one_says_so() {
+        let digest = Digest::new();
+        assert_eq!(digest.page(None, 2), (Vec::new(), true));
+        let all: Vec<_> = (0..4).map(|number| opinion(number, None)).collect();
+        all.iter().for_each(|one| digest.put(one.clone()));
+        assert_eq!(digest.page(None, 2), (all[..2].to_vec(), false));
+        digest.remove(&all[1].target);
+        assert_eq!(digest.page(Some(&all[1].target), 2), (all[2..].to_vec(), true));
+    }
+
+    #[test]
+    fn being_cut_off_follows_opinions_that_come_change_and_go() {
+        let (digest, cut) = (Digest::new(), Some(AbstentionKind::CutOff));
+        for one in [opinion(0, None), opinion(1, cut), opinion(1, cut)] {
+            digest.put(one);
+        }
+        assert!(!digest.is_mostly_cut_off());
+        digest.put(opinion(2, Some(AbstentionKind::NoRoute)));
+        assert!(digest.is_mostly_cut_off());
+        digest.put(opinion(1, None));
+        assert!(!digest.is_mostly_cut_off());
+        digest.remove(&opinion(2, None).target);
+        digest.remove(&opinion(1, None).target);
+        assert!(!digest.is_mostly_cut_off());
+    }
 }

@@ -41,13 +41,13 @@ pub struct SchedulerConfig {
     pub max_concurrency: usize,
     /// The most probes under way to one address; 32 by default.
     pub per_host: usize,
-    /// The most targets; 100,000 by default. Those beyond are not probed, and a warning says so.
+    /// The most targets; 1,000,000 by default. Those beyond are not probed, and a warning says so.
     pub max_targets: usize,
 }
 
 impl Default for SchedulerConfig {
     fn default() -> Self {
-        Self { max_concurrency: 512, per_host: 32, max_targets: 100_000 }
+        Self { max_concurrency: 512, per_host: 32, max_targets: 1_000_000 }
     }
 }
 

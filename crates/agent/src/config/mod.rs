@@ -220,6 +220,8 @@ pub struct Probe {
     pub max_concurrency: usize,
     /// Probes of one host under way at once.
     pub per_host: usize,
+    /// Endpoints, each under one check, that are probed at all.
+    pub max_targets: usize,
     /// Which addresses may be probed.
     pub policy: AddressPolicy,
     /// How often an observer that has nothing new says that it is there.

@@ -134,6 +134,7 @@ struct RawTls {
 struct RawProbe {
     max_concurrency: Option<usize>,
     per_host: Option<usize>,
+    max_targets: Option<usize>,
     allow_loopback: bool,
     allow: Vec<String>,
     deny: Vec<String>,
@@ -535,6 +536,11 @@ impl RawProbe {
                 return Err(problem(key, format!("{value} is outside 1 to 100000")));
             }
         }
+        let max_targets = self.max_targets.unwrap_or(1_000_000);
+        if !(1..=10_000_000).contains(&max_targets) {
+            let why = format!("{max_targets} is outside 1 to 10000000");
+            return Err(problem("probe.max_targets", why));
+        }
         let policy = AddressPolicy {
             allow: networks("probe.allow", &self.allow)?,
             deny: networks("probe.deny", &self.deny)?,
@@ -562,7 +568,15 @@ impl RawProbe {
         if anchors.len() > MAX_ANCHORS {
             return Err(problem("probe.anchors", format!("at most {MAX_ANCHORS}")));
         }
-        Ok(Probe { max_concurrency, per_host, policy, report_every, silent_after, anchors })
+        Ok(Probe {
+            max_concurrency,
+            per_host,
+            max_targets,
+            policy,
+            report_every,
+            silent_after,
+            anchors,
+        })
     }
 }
 

@@ -5,6 +5,9 @@
 //! members pass the report on; the leader takes what comes twice once. Reports of one boot are numbered by a
 //! counter that only grows. What is too much for one message goes in several, one after the other; a digest that was
 //! cut off begins again from its first page.
+//!
+//! A digest of many pages takes seconds, and a failure must not wait for these. So what has changed goes between two
+//! pages. Each page is read when its turn comes, so it takes back no newer opinion.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,7 +48,9 @@ const REASONS_SINCE: u32 = 2;
 
 /// Observations in one report. The group decides for all of its services in one step, which must be short beside the time
 /// in which a leader has to be heard.
-const PAGE: usize = 1024;
+const LONGEST_PAGE: usize = 1024;
+/// The same; tests have many pages of few targets.
+const PAGE: usize = if cfg!(test) { 4 } else { LONGEST_PAGE };
 
 /// Sends this node's observations to the leader.
 #[derive(Debug)]
@@ -157,14 +162,15 @@ impl Reporter {
         let signs = self.signer().is_some();
         let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
         let full = progress.need_full || news || progress.last_full.elapsed() >= FULL_EVERY;
-        let changes = self.digest.take_changes();
-        let redeclared = self.redeclared(progress);
-        let mut observations =
-            if full { self.digest.full() } else { self.with_redeclared(changes, &redeclared) };
-        if !reasons {
-            observations.iter_mut().for_each(|observation| observation.abstention = None);
-        }
-        match self.send_all(leader, paged(full, observations)).await {
+        let sent = match full {
+            true => self.send_digest(leader, progress).await,
+            false => match self.send_news(leader, progress).await {
+                Ok(None) => self.send(leader, self.bulletin(None)).await,
+                Ok(Some(reply)) => Ok(reply),
+                Err(why) => Err(why),
+            },
+        };
+        match sent {
             Ok(reply) => {
                 progress.need_full = reply.need_full;
                 if full {
@@ -218,25 +224,60 @@ impl Reporter {
         all.into_values().collect()
     }
 
-    /// Sends reports in order; returns the last answer. Errors: where it stopped.
-    async fn send_all(
+    /// Sends the whole digest; returns the answer to its last page. Errors: where it stopped.
+    async fn send_digest(
         &self,
         leader: Option<AgentId>,
-        pages: Vec<(Extent, Vec<Observation>)>,
+        progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
-        let (agent, boot) = (self.agent, self.boot);
-        let bulletin = |report| Bulletin { agent, boot, report, suspects: Vec::new() };
+        // The pages have all that has changed so far.
+        drop((self.digest.take_changes(), self.redeclared(progress)));
+        let mut after = None;
+        loop {
+            let (page, last) = self.digest.page(after.as_ref(), PAGE);
+            let through = page.last().map(|observation| observation.target.clone());
+            let extent = Extent::Page { after: std::mem::replace(&mut after, through), last };
+            let reply = self.send_report(leader, extent, page).await?;
+            if last {
+                return Ok(reply);
+            }
+            self.send_news(leader, progress).await?;
+        }
+    }
+
+    /// Sends what has changed; returns the last answer, if anything has. Errors: where it stopped.
+    async fn send_news(
+        &self,
+        leader: Option<AgentId>,
+        progress: &mut Progress,
+    ) -> Result<Option<BulletinReply>, String> {
+        let changes = self.digest.take_changes();
+        let news = self.with_redeclared(changes, &self.redeclared(progress));
         let mut last = None;
-        for (extent, observations) in pages {
-            let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
-            let mut report = Report { agent, boot, sequence, extent, observations, ballot: None };
-            report.ballot = self.signer().and_then(|signer| signer.ballot(&report));
-            last = Some(self.send(leader, bulletin(Some(report))).await?);
+        for page in news.chunks(PAGE) {
+            last = Some(self.send_report(leader, Extent::Changes, page.to_vec()).await?);
         }
-        match last {
-            Some(reply) => Ok(reply),
-            None => self.send(leader, bulletin(None)).await,
+        Ok(last)
+    }
+
+    async fn send_report(
+        &self,
+        leader: Option<AgentId>,
+        extent: Extent,
+        mut observations: Vec<Observation>,
+    ) -> Result<BulletinReply, String> {
+        if self.group.view().borrow().answers.logic_version < REASONS_SINCE {
+            observations.iter_mut().for_each(|observation| observation.abstention = None);
         }
+        let (agent, boot) = (self.agent, self.boot);
+        let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
+        let mut report = Report { agent, boot, sequence, extent, observations, ballot: None };
+        report.ballot = self.signer().and_then(|signer| signer.ballot(&report));
+        self.send(leader, self.bulletin(Some(report))).await
+    }
+
+    fn bulletin(&self, report: Option<Report>) -> Bulletin {
+        Bulletin { agent: self.agent, boot: self.boot, report, suspects: Vec::new() }
     }
 
     /// To the leader, if this agent knows one; another member may, where it does not.
@@ -304,24 +345,6 @@ fn targets_of(status: &ServiceStatus) -> impl Iterator<Item = Target> {
     })
 }
 
-/// Cuts observations, ascending by target, into reports of a bounded size.
-fn paged(full: bool, mut observations: Vec<Observation>) -> Vec<(Extent, Vec<Observation>)> {
-    let mut pages = Vec::new();
-    let mut after = None;
-    while full || !observations.is_empty() {
-        let rest = observations.split_off(observations.len().min(PAGE));
-        let last = rest.is_empty();
-        let through = observations.last().map(|observation| observation.target.clone());
-        let page = Extent::Page { after: std::mem::replace(&mut after, through), last };
-        pages.push((if full { page } else { Extent::Changes }, observations));
-        if last {
-            break;
-        }
-        observations = rest;
-    }
-    pages
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -348,34 +371,11 @@ mod tests {
     }
 
     #[test]
-    fn a_hundred_thousand_targets_go_in_messages_that_fit() {
-        const COUNT: usize = 100_000;
-        let all = observations(COUNT);
-        let pages = paged(true, all.clone());
-        let mut through = None;
-        for (place, (extent, observations)) in pages.iter().enumerate() {
-            let last = place + 1 == pages.len();
-            assert_eq!(*extent, Extent::Page { after: through, last });
-            through = observations.last().map(|observation| observation.target.clone());
-            let (agent, boot) = (AgentId(1), BootId(1));
-            let (extent, observations) = (extent.clone(), observations.clone());
-            let report =
-                Some(Report { agent, boot, sequence: 1, extent, observations, ballot: None });
-            let bulletin = Bulletin { agent, boot, report, suspects: Vec::new() };
-            assert!(bulletin.encode().len() < 16 * 1024 * 1024);
-        }
-        let sent: Vec<Observation> = pages.into_iter().flat_map(|(_, page)| page).collect();
-        assert_eq!(sent, all);
-    }
-
-    #[test]
-    fn what_changed_is_cut_as_well_and_nothing_is_a_digest_too() {
-        let pages = paged(false, observations(PAGE + 1));
-        let shape: Vec<(Extent, usize)> =
-            pages.into_iter().map(|(extent, page)| (extent, page.len())).collect();
-        assert_eq!(shape, [(Extent::Changes, PAGE), (Extent::Changes, 1)]);
-        assert_eq!(paged(false, Vec::new()), []);
-        assert_eq!(paged(true, Vec::new()), [(Extent::WHOLE, Vec::new())]);
-        assert_eq!(paged(true, observations(PAGE)).len(), 1);
+    fn a_page_of_the_longest_observations_fits_into_a_message() {
+        let (agent, boot, observations) = (AgentId(1), BootId(1), observations(LONGEST_PAGE));
+        let (extent, ballot) = (Extent::WHOLE, None);
+        let report = Some(Report { agent, boot, sequence: 1, extent, observations, ballot });
+        let bulletin = Bulletin { agent, boot, report, suspects: Vec::new() };
+        assert!(bulletin.encode().len() < holdfast_wire::peer::MAX_MESSAGE_BYTES);
     }
 }

@@ -14,7 +14,7 @@ use futures_util::stream::BoxStream;
 use holdfast_audit::MemoryStore;
 use holdfast_consensus::{Fatal, MemoryDisk, Storage, SyncPolicy};
 use holdfast_core::membership::{Member, MembershipChange};
-use holdfast_core::observation::Target;
+use holdfast_core::observation::{Extent, ObserverState, Report, Target};
 use holdfast_core::quorum::Verdict;
 use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::seam::Clock;
@@ -47,6 +47,8 @@ struct Net {
     asked: Mutex<BTreeSet<AgentId>>,
     /// Whether probes are refused.
     refuses: AtomicBool,
+    /// An agent whose pages are slow, and make probes fail; and its reports since.
+    paging: Mutex<Option<(AgentId, Vec<Report>)>>,
 }
 
 impl Net {
@@ -61,6 +63,20 @@ impl Net {
         if both {
             links.insert((to, from));
         }
+    }
+
+    /// Notes a report of the agent in `paging`; returns whether it is a page.
+    fn is_slow_page(&self, message: &Message) -> bool {
+        let mut paging = self.paging.lock().expect("nobody panics");
+        let Some((agent, reports)) = paging.as_mut() else { return false };
+        let is_report = matches!(message.kind, MessageKind::Report | MessageKind::Relay);
+        if !is_report || message.from != *agent {
+            return false;
+        }
+        let report = Bulletin::decode(&message.body).expect("it is a bulletin").report;
+        let is_page = report.as_ref().is_some_and(|report| report.extent != Extent::Changes);
+        reports.extend(report);
+        is_page
     }
 
     /// Who takes this message; its sender hears nothing until its timeout where nobody does.
@@ -106,6 +122,10 @@ impl Wire for Way {
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
         let handler = self.0.handler(&message, timeout).await?;
+        if self.0.is_slow_page(&message) {
+            self.0.refuses.store(true, Ordering::SeqCst);
+            tokio::time::sleep(Duration::from_millis(400)).await;
+        }
         if message.kind == MessageKind::Confirm {
             self.0.asked.lock().expect("nobody panics").insert(message.to);
         }
@@ -367,6 +387,41 @@ async fn an_observer_is_heard_through_another_member() {
         let silenced = timeout(Duration::from_secs(8), cluster.until(silent)).await;
         assert!(silenced.is_ok(), "nobody hears it, both ways cut: {both}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_goes_between_the_pages_of_a_digest_and_no_page_takes_it_back() {
+    let cluster = Cluster::start().await;
+    let (first, _) = cluster.followers();
+    let mut service = service();
+    let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+    service.checks[0].kind = CheckKind::Tcp(tcp);
+    let endpoint = |n| pool("eu", 1, (&format!("e{n}"), &format!("192.0.2.{n}"))).endpoints;
+    service.pools[0].endpoints = (1..=22).flat_map(endpoint).collect();
+    cluster.change(Command::ApplyService { service, if_revision: None }).await;
+    cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
+    cluster.net.cut(first);
+    cluster.until(|view| view.agents[&first].heard.is_none()).await;
+    *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
+    cluster.net.cut.lock().expect("nobody panics").clear();
+    cluster.until(|view| view.agents[&first].heard.is_some()).await;
+
+    let (_, reports) = cluster.net.paging.lock().expect("nobody panics").take().expect("it is set");
+    let (mut down, mut paged) = (BTreeSet::<&Target>::new(), BTreeSet::<&Target>::new());
+    let mut early = 0;
+    let is_last = |report: &Report| matches!(report.extent, Extent::Page { last: true, .. });
+    let last = reports.iter().position(is_last).expect("it is heard after its last page");
+    for report in &reports[..=last] {
+        for one in &report.observations {
+            let (is_down, is_page) =
+                (one.state == ObserverState::Down, report.extent != Extent::Changes);
+            assert!(is_down || !down.contains(&one.target), "{one:?} takes a failure back");
+            down.extend(is_down.then_some(&one.target));
+            paged.extend(is_page.then_some(&one.target));
+            early += usize::from(is_down && !is_page);
+        }
+    }
+    assert_eq!((early, paged.len()), (22, 22));
 }
 
 /// The first failure that one observer sees makes all others look at once.

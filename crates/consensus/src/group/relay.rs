@@ -202,7 +202,7 @@ impl Relay {
     async fn snapshot_of(&self, peer: &PeerAddress, next: u64) -> Option<Copy> {
         let peer = (peer, self.link.generation.number());
         let (meta, body) = ask_snapshot(&self.link, peer, next).await?;
-        let snapshot = holdfast_wire::snapshot::decode(&body).ok()?;
+        let snapshot = rt::at_length(|| holdfast_wire::snapshot::decode(&body)).ok()?;
         if snapshot.logic_version > State::LOGIC_VERSION {
             return None;
         }

@@ -259,7 +259,8 @@ impl Group {
             }
         }
         let body = body.freeze();
-        if body.len() as u64 != call.length || Hash::of(&body).0.as_slice() != call.sha256 {
+        let Hash(sum) = crate::rt::at_length(|| Hash::of(&body));
+        if body.len() as u64 != call.length || sum.as_slice() != call.sha256 {
             return Err(damaged("did not arrive whole"));
         }
         let meta = codec::decode_meta(&call.meta).map_err(malformed)?;

@@ -414,7 +414,8 @@ impl RaftNetworkV2<Types> for Peer {
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let body = snapshot.snapshot;
         let meta = codec::encode_meta(&snapshot.meta);
-        let head = rpc::snapshot_call(&vote, meta, body.len() as u64, Hash::of(&body).0);
+        let Hash(sum) = crate::rt::at_length(|| Hash::of(&body));
+        let head = rpc::snapshot_call(&vote, meta, body.len() as u64, sum);
         let head = self.link.call(self.directory, head);
         let head = self.link.message(self.address.id, MessageKind::Snapshot, head);
         let install = INSTALL_PATIENCE.saturating_mul(1 << self.snapshots_failed.min(6));

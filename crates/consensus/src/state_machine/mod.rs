@@ -314,7 +314,7 @@ impl StateMachine {
     /// A copy of the state, and the index of the last entry in it.
     pub(crate) fn copy(&self) -> (State, u64) {
         let machine = self.lock();
-        (machine.state.clone(), machine.applied.map_or(0, |id| id.index))
+        (rt::at_length(|| machine.state.clone()), machine.applied.map_or(0, |id| id.index))
     }
 
     /// The answer that a replay of the request gets.
@@ -622,11 +622,12 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, body: Bytes) -> Result<()> {
-        let snapshot = holdfast_wire::snapshot::decode(&body).map_err(|error| {
-            let reason = format!("a snapshot is not understood: {error}");
-            self.halt(reason.clone());
-            Error::new(ErrorKind::InvalidData, reason)
-        })?;
+        let snapshot =
+            rt::at_length(|| holdfast_wire::snapshot::decode(&body)).map_err(|error| {
+                let reason = format!("a snapshot is not understood: {error}");
+                self.halt(reason.clone());
+                Error::new(ErrorKind::InvalidData, reason)
+            })?;
         if snapshot.logic_version > State::LOGIC_VERSION {
             return Err(self.outgrown(snapshot.logic_version));
         }
@@ -636,7 +637,8 @@ impl RaftStateMachine<Types> for StateMachine {
         }
         let head = {
             let mut machine = self.lock();
-            machine.state = rt::at_length(|| State::restore(snapshot));
+            // To let go of the former state takes long too.
+            rt::at_length(|| machine.state = State::restore(snapshot));
             machine.opinions = OpinionLog::new(machine.state.snapshot());
             machine.applied = meta.last_log_id;
             machine.membership = meta.last_membership.clone();
@@ -652,7 +654,9 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>> {
-        let Some((meta, snapshot)) = self.0.snapshots.load()? else { return Ok(None) };
+        let Some((meta, snapshot)) = rt::at_length(|| self.0.snapshots.load())? else {
+            return Ok(None);
+        };
         self.lock().stored = Some(meta.clone());
         Ok(Some(RaftSnapshot { meta, snapshot }))
     }

@@ -5,6 +5,8 @@
 //! - One write is under way at a time, and takes the newest view. A pause [`PAUSES`] times as long
 //!   follows, so that many changes do not keep the disk busy. While answers change all the time,
 //!   each pause is twice as long as the one before, up to [`LONGEST_PAUSE`].
+//! - Each write encodes all names. So for a file of very many, the interval and the longest pause
+//!   grow with their number ([`spacing`]). Whoever waits for such a file ends the pause.
 //! - A failed write is tried again after a back-off of at most 10 s, with the newest view.
 //! - A view that came from the file is not written back.
 //! - A zone that has moved stays in the file until that of its new owner has it.
@@ -20,7 +22,7 @@ use std::time::Duration;
 
 use holdfast_core::GroupId;
 use holdfast_core::view::Answers;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -34,6 +36,10 @@ const PAUSES: u32 = 4;
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// The longest least pause, while answers change all the time.
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
+/// The time between two writes for each name of the file, while views follow each other.
+const SPACING_A_NAME: Duration = Duration::from_micros(20);
+/// The longest such time.
+const LONGEST_SPACING: Duration = Duration::from_secs(5);
 /// The pause after the first failure. Each further failure doubles it.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
@@ -56,6 +62,8 @@ pub struct LastKnownGood {
 #[derive(Debug, Clone)]
 pub struct OnDisk {
     status: watch::Receiver<LkgStatus>,
+    /// Tells the writer that somebody waits for the file.
+    awaited: Arc<Notify>,
     /// With the global lane's file, those of the other lanes.
     lanes: Option<watch::Receiver<BTreeMap<GroupId, OnDisk>>>,
 }
@@ -118,6 +126,7 @@ impl OnDisk {
 
     /// Waits until the file holds this view or a newer one, or until the writer has ended.
     pub(crate) async fn reached(&mut self, position: Position) {
+        self.awaited.notify_one();
         // An error means that the writer has ended, and that it wrote what it could.
         let _ = self.status.wait_for(|status| status.written >= Some(position)).await;
     }
@@ -130,6 +139,7 @@ pub(crate) struct LkgWriter {
     /// The answers that were written last, with which the next view is compared.
     written: Option<(Position, Arc<Answers>)>,
     status: watch::Sender<LkgStatus>,
+    awaited: Arc<Notify>,
     failures: u32,
     /// The least pause after the next write.
     least_pause: Duration,
@@ -138,12 +148,20 @@ pub(crate) struct LkgWriter {
 impl LkgWriter {
     pub(crate) fn new(source: AnswersSource, file: LastKnownGood) -> Self {
         let (status, least_pause) = (watch::Sender::default(), LEAST_PAUSE);
-        Self { source, file, written: None, status, failures: 0, least_pause }
+        Self {
+            source,
+            file,
+            written: None,
+            status,
+            awaited: Arc::default(),
+            failures: 0,
+            least_pause,
+        }
     }
 
     /// Returns the handle that reports how far the file is behind.
     pub(crate) fn on_disk(&self) -> OnDisk {
-        OnDisk { status: self.status.subscribe(), lanes: None }
+        OnDisk { status: self.status.subscribe(), awaited: Arc::clone(&self.awaited), lanes: None }
     }
 
     /// Writes new views until `shutdown`, and then the last one.
@@ -154,10 +172,11 @@ impl LkgWriter {
             let pause = self.write_newest().await.unwrap_or_else(|pause| pause);
             let never_stops = tokio::select! {
                 at_once = self.due(Instant::now(), pause, &mut changes) => at_once,
+                () = self.awaited.notified(), if self.spacing() > self.file.min_interval => false,
                 () = shutdown.cancelled() => break,
             };
             self.least_pause = match never_stops {
-                true => (self.least_pause * 2).min(LONGEST_PAUSE),
+                true => (self.least_pause * 2).min(LONGEST_PAUSE.max(self.spacing())),
                 false => LEAST_PAUSE,
             };
         }
@@ -183,11 +202,21 @@ impl LkgWriter {
             // The source holds the sender, so the channel cannot close while we run.
             tokio::select! {
                 _ = changes.changed() => {}
-                () = tokio::time::sleep_until(tried + self.file.min_interval),
+                () = tokio::time::sleep_until(tried + self.interval()),
                     if self.newest().is_some() => break,
             }
         }
         at_once
+    }
+
+    /// The time that writes of the present file keep between them for its size.
+    fn spacing(&self) -> Duration {
+        spacing(self.written.as_ref().map_or(0, |(_, answers)| answers.names.len()))
+    }
+
+    /// The time between two writes of views that differ only in their log index.
+    fn interval(&self) -> Duration {
+        self.file.min_interval.max(self.spacing())
     }
 
     /// The newest view, if the file does not hold it.
@@ -225,7 +254,7 @@ impl LkgWriter {
                 let written = Some(newest.position());
                 self.status.send_replace(LkgStatus { written, ..LkgStatus::default() });
                 self.failures = 0;
-                Ok((begun.elapsed() * PAUSES).max(self.least_pause).min(self.file.min_interval))
+                Ok((begun.elapsed() * PAUSES).max(self.least_pause).min(self.interval()))
             }
             Err(error) => {
                 metrics::counter!(metric::LKG_FAILURES).increment(1);
@@ -248,6 +277,11 @@ impl LkgWriter {
         let written = tokio::task::spawn_blocking(write).await;
         written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
     }
+}
+
+/// The time between two writes of so many names that keeps their share of a processor small.
+fn spacing(names: usize) -> Duration {
+    SPACING_A_NAME.saturating_mul(u32::try_from(names).unwrap_or(u32::MAX)).min(LONGEST_SPACING)
 }
 
 /// The text of an error and its cause.
@@ -282,11 +316,15 @@ mod tests {
     }
 
     fn bench() -> Bench {
+        bench_with(INTERVAL)
+    }
+
+    fn bench_with(min_interval: Duration) -> Bench {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("data").join("lkg");
         let (publisher, source) = channel();
         let (cluster, group) = (CLUSTER.to_owned(), GroupId::default());
-        let file = LastKnownGood { path: path.clone(), cluster, group, min_interval: INTERVAL };
+        let file = LastKnownGood { path: path.clone(), cluster, group, min_interval };
         let shutdown = CancellationToken::new();
         let writer = LkgWriter::new(source, file);
         let on_disk = writer.on_disk();
@@ -332,6 +370,27 @@ mod tests {
             waited > INTERVAL - Duration::from_secs(1)
                 && waited <= INTERVAL + Duration::from_secs(1)
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn many_names_are_written_more_seldom_unless_somebody_waits() {
+        let bench = bench_with(Duration::from_millis(1));
+        let (service, epoch, sets) = (None, Epoch(1), Vec::new());
+        let here = Arc::new(NameAnswers { service, epoch, refused: false, sets, lease: None });
+        let name = |n| (DnsName::new(&format!("n{n}.test")).expect("valid"), Arc::clone(&here));
+        let first = Answers { names: (0..2_000).map(name).collect(), ..Answers::default() };
+        let mut waited = Vec::new();
+        for (index, is_awaited) in [(1, false), (2, false), (3, true)] {
+            let (answers, begun) = (Answers { index, ..first.clone() }, Instant::now());
+            let (position, mut file) = (Position::of(&answers), bench.on_disk.clone());
+            bench.publisher.publish(Arc::new(answers));
+            if is_awaited {
+                file.reached(position).await;
+            }
+            file.status.wait_for(|status| status.written == Some(position)).await.expect("runs");
+            waited.push(begun.elapsed().as_millis() >= 40);
+        }
+        assert_eq!(waited, [false, true, false]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -130,6 +130,7 @@ fn meant_probe(second: Duration) -> Probe {
     Probe {
         max_concurrency: 100,
         per_host: 4,
+        max_targets: 1_000_000,
         policy: AddressPolicy {
             allow: all(&["10.0.0.0/8", "2001:db8::/32"]),
             deny: all(&["10.9.0.0/16"]),

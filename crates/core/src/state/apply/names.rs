@@ -109,6 +109,9 @@ impl State {
             matches!(record.data, RecordData::Ns(_) | RecordData::Dname(_))
                 && name.is_within(&record.name)
         };
+        if !self.is_copied(zone) && !self.any_at_or_above(name, zone, |record| hides(&record)) {
+            return Ok(());
+        }
         let dynamic = self.data.zones.get(zone).into_iter();
         let dynamic = dynamic.flat_map(|state| state.dynamic.values()).flatten();
         match served.records.iter().chain(dynamic).find(hides) {
@@ -123,6 +126,21 @@ impl State {
             }),
             None => Ok(()),
         }
+    }
+
+    /// Returns `true` if a zone that is not copied has such a record at a name or above it.
+    fn any_at_or_above(
+        &self,
+        name: &DnsName,
+        apex: &DnsName,
+        such: impl Fn(&Record) -> bool,
+    ) -> bool {
+        let Some(state) = self.data.zones.get(apex) else { return false };
+        let above = core::iter::successors(Some(name.clone()), DnsName::parent);
+        above.take_while(|name| name.is_within(apex)).any(|name| {
+            let dynamic = state.dynamic.get(&name).into_iter().flatten();
+            self.index.records.declared(&state.zone, &name).chain(dynamic).any(&such)
+        })
     }
 
     pub(super) fn check_name(
