@@ -16,8 +16,9 @@ use holdfast_core::steer::Place;
 use holdfast_core::view::Answers;
 use holdfast_dns::{
     ChaosConfig, CookieSecret, DnsConfig, DnsError, DnsServer, EncryptedConfig, Geo, GeoError,
-    Inherited, LastKnownGood, SigningContext, Transfers,
+    Inherited, LastKnownGood, SigningContext, Transfers, XdpFallback,
 };
+use holdfast_wire::pb::v1 as pb;
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
@@ -399,8 +400,13 @@ impl NodeFacts for AgentFacts {
         AgentFacts::anchor_problem(self)
     }
 
-    fn xdp_problems(&self) -> Vec<String> {
-        self.xdp().problems()
+    fn xdp_fallbacks(&self) -> Vec<pb::XdpFallback> {
+        let told = |XdpFallback { interface, reason, next_step }| pb::XdpFallback {
+            interface,
+            reason,
+            next_step: next_step.to_owned(),
+        };
+        self.xdp().fallbacks().into_iter().map(told).collect()
     }
 
     fn audit_alteration(&self) -> Option<String> {

@@ -15,6 +15,7 @@ use holdfast_core::steer::Place;
 use holdfast_core::view::Answers;
 use holdfast_core::{AgentId, ResourceName, Timestamp};
 use holdfast_wire::lookup::Lookup;
+use holdfast_wire::pb::v1::XdpFallback;
 
 /// A supervised task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,8 +104,8 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn disk_problem(&self) -> Option<String>;
     /// Which anchors do not answer; `None` where all do.
     fn anchor_problem(&self) -> Option<String>;
-    /// Why sockets answer at interfaces of `dns.xdp`, with the next step.
-    fn xdp_problems(&self) -> Vec<String> {
+    /// The interfaces of `dns.xdp` at which sockets answer instead.
+    fn xdp_fallbacks(&self) -> Vec<XdpFallback> {
         Vec::new()
     }
     /// The latest alteration that was found in the audit store within a day.

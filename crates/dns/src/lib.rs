@@ -77,4 +77,4 @@ pub use transfer::{
 };
 pub use update::{Agreement, Decided, UpdatePlace, UpdatePlaces, read_update};
 pub use view::lkg;
-pub use xdp::XdpStatus;
+pub use xdp::{XdpFallback, XdpStatus};

@@ -309,7 +309,7 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
     let (facts, tls) = (&context.deps.facts, context.tls.as_ref().and_then(ServerTls::material));
     let authorities = tls.iter().flat_map(|tls| tls.authorities());
     let identity = facts.identity();
-    let readiness = facts.readiness();
+    let (readiness, xdp_fallbacks) = (facts.readiness(), facts.xdp_fallbacks());
     let role = match overview.role {
         MemberRole::Learner => pb::Role::Learner,
         MemberRole::Follower => pb::Role::Follower,
@@ -337,13 +337,19 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
         disk_problem: facts.disk_problem().unwrap_or_default(),
         audit_alteration: facts.audit_alteration().unwrap_or_default(),
         lane_problems: facts.answering().map(|lanes| lanes.problems()).unwrap_or_default(),
-        xdp_problems: facts.xdp_problems(),
+        xdp_problems: xdp_fallbacks.iter().map(xdp_problem).collect(),
+        xdp_fallbacks,
         checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),
         started_at_ms: identity.started_at.0,
         anchors: Some(identity.anchors),
         anchor_problem: facts.anchor_problem().unwrap_or_default(),
         logic_version: State::LOGIC_VERSION,
     }
+}
+
+/// The one sentence that older clients read.
+fn xdp_problem(fallback: &pb::XdpFallback) -> String {
+    format!("{}: {}; {}", fallback.interface, fallback.reason, fallback.next_step)
 }
 
 fn part(part: ReadinessPart) -> pb::ReadinessPart {

@@ -16,7 +16,7 @@
 //! most [`DRAIN_MAX`].
 
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -24,14 +24,14 @@ use bytes::{Buf as _, BytesMut};
 use futures_util::stream::{BoxStream, SelectAll};
 use futures_util::{StreamExt as _, poll, stream};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::admission::ConnectionPermit;
 use crate::limits::MAX_TCP;
 use crate::peer::Peer;
 use crate::respond::Responder;
-use crate::seldom::Seldom;
+use crate::seldom::{Seldom, ring};
 use crate::shared::SharedResponder;
 use crate::streams::Messages;
 
@@ -230,18 +230,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
 
 fn parts_of(messages: Messages) -> BoxStream<'static, Part> {
     messages.map(Some).chain(stream::iter([None])).boxed()
-}
-
-/// Waits for this deadline by an alarm that is set for it or for an earlier one.
-async fn ring(alarm: &mut Seldom<Pin<&mut Sleep>>, deadline: Instant) {
-    if deadline < alarm.get().deadline() {
-        alarm.change().as_mut().reset(deadline);
-    }
-    (&mut *alarm).await;
-    while alarm.get().deadline() < deadline {
-        alarm.change().as_mut().reset(deadline);
-        (&mut *alarm).await;
-    }
 }
 
 /// Appends a message with its length before it.

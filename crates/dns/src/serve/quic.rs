@@ -7,11 +7,15 @@
 //! While half of the permits are in use, a client must prove its address (Retry) before it gets
 //! one. So forged addresses cannot close the connections of others. There is no 0-RTT and no
 //! migration. Transfers use a stream of their own (RFC 9103).
+//!
+//! A query that has arrived whole is answered by the task of its connection. Only one that has to
+//! wait gets a task of its own.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 
-use futures_util::StreamExt as _;
+use futures_util::{StreamExt as _, poll};
 use metrics::counter;
 use quinn::crypto::rustls::QuicServerConfig;
 use quinn::{
@@ -29,6 +33,7 @@ use crate::config::TcpConfig;
 use crate::limits::{HEADER, MAX_TCP};
 use crate::metric;
 use crate::peer::Peer;
+use crate::seldom::{Seldom, ring};
 use crate::shared::SharedResponder;
 use crate::shared_connection::{SharedConnection, StreamReply};
 
@@ -126,21 +131,28 @@ async fn converse(
         connected = timeout(shared.config().first_query_timeout, incoming) => connected??,
     };
     let mut queries = JoinSet::new();
+    let (dismissed, stopping) = (pin!(shared.leave().cancelled()), pin!(shutdown.cancelled()));
+    let (mut dismissed, mut stopping) = (Seldom::new(dismissed), Seldom::new(stopping));
+    let alarm = pin!(sleep_until(shared.deadline()));
+    let mut alarm = Seldom::new(alarm);
     loop {
         let until = shared.deadline();
         tokio::select! {
             accepted = connection.accept_bi() => {
                 let (send, receive) = accepted?;
-                queries.spawn(query(connection.clone(), send, receive, shared.clone()));
+                let mut answering = Box::pin(query(connection.clone(), send, receive, shared.clone()));
+                if poll!(answering.as_mut()).is_pending() {
+                    queries.spawn(answering);
+                }
             }
             // Each task reports its own errors.
             Some(_) = queries.join_next() => {}
-            () = shared.leave().cancelled() => {
+            () = &mut dismissed => {
                 connection.close(EXCESSIVE_LOAD, b"");
                 return Ok(());
             }
-            () = shutdown.cancelled() => break,
-            () = sleep_until(until), if queries.is_empty() =>
+            () = &mut stopping => break,
+            () = ring(&mut alarm, until), if queries.is_empty() =>
                 if shared.deadline() <= until { break },
         }
     }

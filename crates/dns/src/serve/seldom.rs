@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
+use tokio::time::{Instant, Sleep};
+
 /// A future that is polled only when it has asked for that.
 pub(crate) struct Seldom<F> {
     future: F,
@@ -69,6 +71,18 @@ impl<F: Future + Unpin> Future for Seldom<F> {
             }
             _ => self.poll_anew(cx.waker()),
         }
+    }
+}
+
+/// Waits for this deadline by an alarm that is set for it or for an earlier one.
+pub(crate) async fn ring(alarm: &mut Seldom<Pin<&mut Sleep>>, deadline: Instant) {
+    if deadline < alarm.get().deadline() {
+        alarm.change().as_mut().reset(deadline);
+    }
+    (&mut *alarm).await;
+    while alarm.get().deadline() < deadline {
+        alarm.change().as_mut().reset(deadline);
+        (&mut *alarm).await;
     }
 }
 

@@ -35,7 +35,7 @@ use crate::streams::Messages;
 /// How long a socket rests after its first error in a row; each further one doubles it.
 const SHORTEST_REST: Duration = Duration::from_millis(10);
 /// The longest rest of a socket, and the longest wait for anything: a stop is seen after it even if nobody wakes.
-const LONGEST_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// How long what waits in the sockets is answered after a stop.
 pub(crate) const DRAIN: Duration = Duration::from_secs(3);
 
@@ -149,10 +149,15 @@ impl UdpThread {
                 None => waited.push(readable(socket.as_fd())),
             }
         }
-        let most = Timespec { tv_sec: most.as_secs() as i64, tv_nsec: most.subsec_nanos().into() };
-        // An interrupted wait ends in another look at the sockets.
-        let _ = poll(&mut waited, Some(&most));
+        wait_for(&mut waited, most);
     }
+}
+
+/// Waits until one of these is ready, or a signal comes.
+pub(crate) fn wait_for(descriptors: &mut [PollFd<'_>], most: Duration) {
+    let most = Timespec { tv_sec: most.as_secs() as i64, tv_nsec: most.subsec_nanos().into() };
+    // After an error the caller looks again, as after any wait.
+    let _ = poll(descriptors, Some(&most));
 }
 
 /// Does a step of a thread; `None` where it panicked, which is a bug that is counted and ends nothing.

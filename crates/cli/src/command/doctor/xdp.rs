@@ -1,5 +1,7 @@
 //! Whether each agent answers through XDP where its configuration asks for that.
 
+use holdfast_wire::pb::v1 as pb;
+
 use super::Finding;
 use super::checks::answered;
 use crate::output::shown;
@@ -9,12 +11,39 @@ use crate::survey::Survey;
 pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (member, answer) in answered(survey) {
-        for problem in answer.node.iter().flat_map(|node| &node.xdp_problems) {
-            let (why, next) = problem.rsplit_once("; ").unwrap_or((problem, "see the agent's log"));
+        for (why, next) in answer.node.iter().flat_map(fallbacks) {
             let name = &member.listed.name;
-            let text = format!("{name} answers through sockets, not XDP, at {}", shown(why));
+            let text = format!("{name} answers through sockets, not XDP, at {}", shown(&why));
             findings.push(Finding::warning("dns", text, shown(next).to_string()));
         }
     }
     findings
+}
+
+/// Each interface with its reason, and the next step. An older agent sends all in one sentence.
+fn fallbacks(node: &pb::Node) -> Vec<(String, &str)> {
+    if node.xdp_fallbacks.is_empty() {
+        return node.xdp_problems.iter().map(|all| (all.clone(), "see the agent's log")).collect();
+    }
+    let told = node.xdp_fallbacks.iter();
+    told.map(|one| (format!("{}: {}", one.interface, one.reason), one.next_step.as_str())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interface_is_named_once_by_a_new_agent_and_by_an_older_one() {
+        let xdp_problems = vec!["eth0: gone; wait; reload".to_owned()];
+        let mut node = pb::Node { xdp_problems, ..pb::Node::default() };
+        let whole = ("eth0: gone; wait; reload".to_owned(), "see the agent's log");
+        assert_eq!(fallbacks(&node), [whole]);
+        node.xdp_fallbacks.push(pb::XdpFallback {
+            interface: "eth0".into(),
+            reason: "gone".into(),
+            next_step: "wait; reload".into(),
+        });
+        assert_eq!(fallbacks(&node), [("eth0: gone".to_owned(), "wait; reload")]);
+    }
 }

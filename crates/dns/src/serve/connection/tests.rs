@@ -1,6 +1,7 @@
 //! Turns: a peer that always has more to say, and replies that always have a next message.
 
 use std::net::Ipv4Addr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, ready};

@@ -24,27 +24,38 @@ use tokio_util::sync::CancellationToken;
 use super::kernel::{self, Mode};
 use super::port::{Obstacle, Port};
 use super::shares::Gate;
-use super::worker::{Served, Worker, wait_for};
+use super::worker::{Served, Worker};
 use crate::later::Later;
 use crate::metric;
 use crate::peer::Transport;
 use crate::precedence::Precedence;
 use crate::respond::Responder;
-use crate::udp_thread::Wake;
+use crate::udp_thread::{Wake, wait_for};
 
 /// The pause between two attempts at an interface that is busy.
 const RETRY_EVERY: Duration = Duration::from_millis(250);
 /// The pause between two looks at an interface that is served.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// An interface at which sockets answer in place of XDP.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct XdpFallback {
+    /// The name of the interface.
+    pub interface: String,
+    /// Why XDP is not used.
+    pub reason: String,
+    /// What the operator can do.
+    pub next_step: &'static str,
+}
+
 /// How the interfaces of [`DnsConfig::xdp`](crate::DnsConfig::xdp) stand. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct XdpStatus(Arc<Mutex<BTreeMap<String, String>>>);
+pub struct XdpStatus(Arc<Mutex<BTreeMap<String, XdpFallback>>>);
 
 impl XdpStatus {
-    /// For each interface at which sockets answer instead: its name, the reason and the next step.
-    pub fn problems(&self) -> Vec<String> {
-        self.lock().iter().map(|(interface, why)| format!("{interface}: {why}")).collect()
+    /// The interfaces at which sockets answer instead, by name.
+    pub fn fallbacks(&self) -> Vec<XdpFallback> {
+        self.lock().values().cloned().collect()
     }
 
     fn serves(&self, interface: &str, mode: Mode, queues: usize) {
@@ -54,15 +65,17 @@ impl XdpStatus {
     }
 
     fn fails(&self, interface: &str, obstacle: &Obstacle) {
-        let why = obstacle.to_string();
-        let told = self.lock().insert(interface.to_owned(), why.clone());
-        if told.as_ref() != Some(&why) {
+        let (reason, next_step) = obstacle.explained();
+        let why = format!("{reason}; {next_step}");
+        let fallback = XdpFallback { interface: interface.to_owned(), reason, next_step };
+        let told = self.lock().insert(interface.to_owned(), fallback.clone());
+        if told != Some(fallback) {
             gauge!(metric::XDP_SERVING, "interface" => interface.to_owned()).set(0);
             tracing::warn!(interface, why, "sockets answer in place of xdp");
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, XdpFallback>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

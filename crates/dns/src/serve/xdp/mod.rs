@@ -30,5 +30,5 @@ mod program;
 mod shares;
 mod worker;
 
-pub use keeper::XdpStatus;
 pub(crate) use keeper::{Keeper, XdpShared};
+pub use keeper::{XdpFallback, XdpStatus};

@@ -4,7 +4,6 @@
 //! needs none since Linux 5.19, and can be repeated. So an agent that replaces another one prepares
 //! as root, and attaches when the other has ended.
 
-use std::fmt;
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -34,29 +33,34 @@ pub(super) enum Obstacle {
     Refused(&'static str, io::Error),
 }
 
-impl fmt::Display for Obstacle {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
+impl Obstacle {
+    /// The reason, and the next step.
+    pub(super) fn explained(&self) -> (String, &'static str) {
+        let (reason, next_step) = match self {
             Self::Missing => {
-                "there is no such interface; correct dns.xdp (`ip link` lists the interfaces)"
+                ("there is no such interface", "correct dns.xdp (`ip link` lists the interfaces)")
             }
-            Self::NotEthernet => "it is no Ethernet interface; remove it from dns.xdp",
-            Self::NoListener => {
-                "listen.dns has only loopback and link-local addresses; add one that clients ask"
+            Self::NotEthernet => ("it is no Ethernet interface", "remove it from dns.xdp"),
+            Self::NoListener => (
+                "listen.dns has only loopback and link-local addresses",
+                "add one that clients ask",
+            ),
+            Self::StrippedTags => (
+                "it has VLANs and removes their tags, so replies would lack them",
+                "turn that off (`ethtool -K INTERFACE rxvlan off`), and reload the agent",
+            ),
+            Self::Changed => {
+                ("it was replaced, or has another Ethernet address", "reload the agent")
             }
-            Self::StrippedTags => {
-                "it has VLANs and removes their tags, so replies would lack them; turn that off \
-                 (`ethtool -K INTERFACE rxvlan off`), and reload the agent"
-            }
-            Self::Changed => "it was replaced, or has another Ethernet address; reload the agent",
-            Self::Busy => {
-                "another XDP program or socket holds it (`ip link` shows a program); the agent \
-                 takes over when that ends"
-            }
+            Self::Busy => (
+                "another XDP program or socket holds it (`ip link` shows a program)",
+                "the agent takes over when that ends",
+            ),
             Self::Refused(step, error) => {
-                return write!(f, "cannot {step}: {error}; {}", remedy(error));
+                return (format!("cannot {step}: {error}"), remedy(error));
             }
-        })
+        };
+        (reason.to_owned(), next_step)
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use metrics::{Counter, counter};
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::event::{PollFd, PollFlags};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -21,10 +21,8 @@ use crate::limits::{BATCH, MAX_UDP};
 use crate::metric;
 use crate::peer::{Peer, Transport};
 use crate::respond::Responder;
-use crate::udp_thread::{DRAIN, outlive};
+use crate::udp_thread::{DRAIN, LONGEST_WAIT, outlive, wait_for};
 
-/// The longest wait. The thread sees a stop after it, even if nobody wakes it.
-const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// The wait for replies that the interface has not sent yet, and for the last frames at a stop.
 const SHORT_WAIT: Duration = Duration::from_millis(5);
 
@@ -168,11 +166,4 @@ fn wait<'a>(queues: &'a [Served], wake: Option<PollFd<'a>>, most: Duration) {
     let readable =
         |served: &'a Served| PollFd::from_borrowed_fd(served.queue.as_fd(), PollFlags::IN);
     wait_for(&mut queues.iter().map(readable).chain(wake).collect::<Vec<_>>(), most);
-}
-
-/// Waits until one of these is ready, or a signal comes.
-pub(super) fn wait_for(descriptors: &mut [PollFd<'_>], most: Duration) {
-    let most = Timespec { tv_sec: most.as_secs() as i64, tv_nsec: most.subsec_nanos().into() };
-    // After an error the caller looks again, as after any wait.
-    let _ = poll(descriptors, Some(&most));
 }
