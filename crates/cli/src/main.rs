@@ -17,6 +17,7 @@ mod failure;
 mod following;
 mod groups;
 mod manifest;
+mod memory;
 mod number;
 mod options;
 mod output;
@@ -48,9 +49,8 @@ use crate::exit::Exit;
 use crate::options::Options;
 use crate::session::Session;
 
-/// Many small allocations that one thread makes and another frees: glibc spends a quarter of an agent's time on them.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: memory::Allocator = memory::Allocator;
 
 /// The least number of threads for tasks: on a small machine two long ones must not hold up an agent's heartbeats.
 const LEAST_THREADS: usize = 4;
@@ -95,6 +95,7 @@ fn main() -> ExitCode {
     // Another part of the process may have chosen already; both choose ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.thread_keep_alive(memory::SPARE_THREADS_STAY);
     let runtime = match runtime.worker_threads(threads()).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -151,6 +151,9 @@ impl Reporter {
             drop(roles.borrow_and_update());
             let current = metrics.borrow_and_update().clone();
             self.gate(&current);
+            if let Some(log) = &self.log {
+                log.shed_old();
+            }
             let mut status = self.status_of(&current);
             quorum_at = if status.quorum_ok { Some(Instant::now()) } else { quorum_at };
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);

@@ -24,8 +24,9 @@ const PURGED: &str = "purged";
 /// The last run of the journal whose writes the database has.
 const RUN: &str = "run";
 
-/// The page cache of one group's database, in bytes.
-const CACHE_BYTES: usize = 16 << 20;
+/// The page cache of one group's database, in bytes. It is small, because recent entries are
+/// read from memory, and the system caches the file too.
+const CACHE_BYTES: usize = 1 << 20;
 
 /// The error for a damaged log file. Other agents can replace a damaged entry, but not the file.
 #[derive(Debug, thiserror::Error)]

@@ -49,6 +49,10 @@ use crate::types::{LogId, RaftEntry, Types, Vote};
 pub(crate) const READ_BYTES: usize = 1 << 20;
 /// Bytes of durable entries that are kept in memory for replication and apply.
 const TAIL_BYTES: usize = 4 << 20;
+/// Bytes of entries that are kept in memory however old they are.
+const OLD_TAIL_BYTES: usize = 256 << 10;
+/// After this time, every member that keeps up has an entry.
+const OLD_AFTER: Duration = Duration::from_secs(2);
 /// How often a read is repeated when a purge overtakes it.
 const READ_ATTEMPTS: usize = 4;
 
@@ -88,6 +92,7 @@ struct Kept {
     bytes: usize,
     ticket: u64,
     durable: bool,
+    since: Instant,
 }
 
 impl LogStore {
@@ -120,6 +125,11 @@ impl LogStore {
     pub(crate) fn hangs(&self) -> Option<Duration> {
         let since = self.lock().waits_since?;
         Some(since.elapsed()).filter(|waited| *waited > HANGS_AFTER)
+    }
+
+    /// Frees the memory of old entries. They are read from the store from then on.
+    pub(crate) fn shed_old(&self) {
+        self.lock().shed(OLD_TAIL_BYTES, OLD_AFTER);
     }
 
     /// Whether nothing was ever stored.
@@ -223,7 +233,7 @@ impl Tail {
         let ticket = self.ticket;
         self.last = Some(entry.log_id);
         self.bytes += bytes;
-        let kept = Kept { bytes, ticket, durable: false, entry };
+        let kept = Kept { bytes, ticket, durable: false, since: Instant::now(), entry };
         if let Some(replaced) = self.entries.insert(kept.entry.log_id.index, kept) {
             self.bytes -= replaced.bytes;
         }
@@ -237,9 +247,15 @@ impl Tail {
             kept.durable = true;
             self.durable = kept.entry.log_id.index;
         }
-        while self.bytes > TAIL_BYTES {
+        self.shed(TAIL_BYTES, Duration::ZERO);
+    }
+
+    /// Drops the first entries, down to `bytes`, as far as they are durable and at least so old.
+    fn shed(&mut self, bytes: usize, age: Duration) {
+        let may_go = |kept: &Kept| kept.durable && kept.since.elapsed() >= age;
+        while self.bytes > bytes {
             match self.entries.first_entry() {
-                Some(first) if first.get().durable => self.bytes -= first.remove().bytes,
+                Some(first) if may_go(first.get()) => self.bytes -= first.remove().bytes,
                 _ => break,
             }
         }

@@ -116,6 +116,26 @@ async fn a_disk_hangs_while_it_takes_nothing_for_long() {
     assert_eq!(store.hangs(), None);
 }
 
+#[tokio::test(start_paused = true)]
+async fn old_entries_leave_memory_only_when_they_are_durable() {
+    let disk = MemoryDisk::new(SyncPolicy::Manual);
+    let mut store = LogStore::open(Arc::new(disk.open())).expect("opens");
+    let entries = |indexes: std::ops::Range<u64>| indexes.map(|at| entry(1, at, OLD_TAIL_BYTES));
+    let in_memory = |store: &LogStore| {
+        store.shed_old();
+        assert_eq!(store.entries(0, 9, usize::MAX).expect("readable").len(), 4);
+        store.lock().entries.keys().copied().collect::<Vec<_>>()
+    };
+    store.append(entries(0..2), IOFlushed::noop()).await.expect("accepted");
+    disk.sync();
+    store.append(entries(2..4), IOFlushed::noop()).await.expect("accepted");
+    assert_eq!(in_memory(&store), [0, 1, 2, 3], "other members still ask for them");
+    tokio::time::advance(OLD_AFTER).await;
+    assert_eq!(in_memory(&store), [2, 3], "the disk lacks these");
+    disk.sync();
+    assert!(in_memory(&store).is_empty());
+}
+
 #[tokio::test]
 async fn a_vote_is_durable_after_everything_before_it() {
     let disk = MemoryDisk::new(SyncPolicy::Manual);

@@ -1,0 +1,134 @@
+//! The program's allocator: mimalloc, and the C library for blocks of medium size.
+//!
+//! | block | from | because |
+//! |---|---|---|
+//! | up to 80 KiB | mimalloc | one thread often frees what another allocated, and glibc spends a quarter of an agent's time on that |
+//! | up to 2 MiB | the C library | mimalloc keeps most of them in pages of 4 MiB, and one living block keeps all freed ones beside it |
+//! | larger | mimalloc | each has a page of its own, which goes back when it is freed |
+//!
+//! Transparent huge pages are off, unless `MIMALLOC_ALLOW_THP` is set. With them, the first byte that
+//! is touched costs 2 MiB, and the kernel fills in again what was given back.
+//!
+//! Safety: the size alone chooses the source, and callers of [`GlobalAlloc`] name the size that a
+//! block has. So each block returns to the allocator that made it.
+#![expect(unsafe_code, reason = "an allocator; no safe interface has these calls")]
+
+use std::alloc::{GlobalAlloc, Layout, System};
+use std::ptr;
+
+use mimalloc::MiMalloc;
+
+/// Larger blocks are medium ones.
+pub(super) const LARGEST_SMALL: usize = 80 << 10;
+/// Larger blocks are large ones.
+pub(super) const LARGEST_MEDIUM: usize = 2 << 20;
+
+// SAFETY: this is the declaration of `mimalloc.h`, and any thread may call it at any time.
+unsafe extern "C" {
+    safe fn mi_collect(force: bool);
+}
+
+/// Runs before `main`, because Rust's runtime allocates before it.
+#[used]
+#[unsafe(link_section = ".init_array")]
+static PREPARE: extern "C" fn() = prepare;
+
+/// Where the system refuses a setting, the program only takes more memory.
+extern "C" fn prepare() {
+    // SAFETY: the name ends in a zero, and no other thread exists that could change the environment.
+    if unsafe { libc::getenv(c"MIMALLOC_ALLOW_THP".as_ptr()) }.is_null() {
+        let _ = rustix::thread::disable_transparent_huge_pages(true);
+    }
+    // One heap, because `malloc_trim` shortens only the first. It keeps free blocks until a sweep.
+    #[cfg(target_env = "gnu")]
+    for (setting, value) in [
+        (libc::M_ARENA_MAX, 1),
+        (libc::M_MMAP_THRESHOLD, 2 * LARGEST_MEDIUM as i32),
+        (libc::M_TRIM_THRESHOLD, 32 * LARGEST_MEDIUM as i32),
+    ] {
+        // SAFETY: it takes two numbers, and no other thread allocates yet.
+        unsafe { libc::mallopt(setting, value) };
+    }
+}
+
+/// Frees the empty pages of this thread, and gives mimalloc's free pages back to the system.
+pub(super) fn free_own_pages() {
+    mi_collect(true);
+}
+
+/// Gives the free pages of both allocators back to the system.
+pub(super) fn give_back() {
+    free_own_pages();
+    // SAFETY: it takes a number, and any thread may call it at any time.
+    #[cfg(target_env = "gnu")]
+    unsafe {
+        libc::malloc_trim(0)
+    };
+}
+
+/// Chooses the source of each block by its size.
+#[derive(Debug)]
+pub(crate) struct Allocator;
+
+// Always inlined, because the profile `release` does not optimise this crate.
+#[inline(always)]
+fn is_medium(size: usize) -> bool {
+    LARGEST_SMALL < size && size <= LARGEST_MEDIUM
+}
+
+// SAFETY: both sources keep the contract, and each block returns to its own, as the module says.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline(always)]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's promises are passed on.
+        unsafe {
+            if is_medium(layout.size()) { System.alloc(layout) } else { MiMalloc.alloc(layout) }
+        }
+    }
+
+    #[inline(always)]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's promises are passed on.
+        unsafe {
+            if is_medium(layout.size()) {
+                System.alloc_zeroed(layout)
+            } else {
+                MiMalloc.alloc_zeroed(layout)
+            }
+        }
+    }
+
+    #[inline(always)]
+    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
+        // SAFETY: the block has this size, so it came from this source.
+        unsafe {
+            if is_medium(layout.size()) {
+                System.dealloc(block, layout);
+            } else {
+                MiMalloc.dealloc(block, layout);
+            }
+        }
+    }
+
+    #[inline(always)]
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: a block stays with its source only if the new size chooses the same one. Otherwise
+        // the two blocks are distinct, and both have the bytes that are copied. The caller promises
+        // that the new size makes a valid layout.
+        unsafe {
+            match (is_medium(layout.size()), is_medium(size)) {
+                (false, false) => MiMalloc.realloc(block, layout, size),
+                // To grow a block, the C library would copy it while it holds its lock.
+                (true, true) if size <= layout.size() => System.realloc(block, layout, size),
+                _ => {
+                    let new = self.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+                    if !new.is_null() {
+                        ptr::copy_nonoverlapping(block, new, size.min(layout.size()));
+                        self.dealloc(block, layout);
+                    }
+                    new
+                }
+            }
+        }
+    }
+}
