@@ -196,17 +196,22 @@ pub(crate) struct Others {
     began: Instant,
     busy_us: f64,
     ours_us: f64,
+    /// This process, and the kernel's threads that work for it.
+    ours: Vec<u32>,
 }
 
 impl Others {
-    /// From this moment on.
-    pub(crate) fn watch() -> Self {
-        Self { began: Instant::now(), busy_us: busy_us(), ours_us: cpu_us(std::process::id()) }
+    /// From this moment on. These threads of the kernel are no others.
+    pub(crate) fn watch(threads: &[u32]) -> Self {
+        let ours = [&[std::process::id()], threads].concat();
+        let ours_us = ours.iter().copied().map(cpu_us).sum();
+        Self { began: Instant::now(), busy_us: busy_us(), ours_us, ours }
     }
 
     /// The processors that others have used since, on average; children that have ended count as others.
     pub(crate) fn processors(&self) -> f64 {
-        let others = busy_us() - self.busy_us - (cpu_us(std::process::id()) - self.ours_us);
+        let ours_us: f64 = self.ours.iter().copied().map(cpu_us).sum();
+        let others = busy_us() - self.busy_us - (ours_us - self.ours_us);
         (others / 1e6 / self.began.elapsed().as_secs_f64()).max(0.0)
     }
 }
@@ -249,7 +254,7 @@ mod tests {
         let family = proportional_bytes(process.id()).expect("it runs");
         assert!(family > proportional_bytes(child).expect("it runs"));
         assert!(cpu_us(process.id()) > cpu_us(child));
-        assert!(busy_us() > 0.0 && Others::watch().processors().is_finite());
+        assert!(busy_us() > 0.0 && Others::watch(&[]).processors().is_finite());
     }
 
     #[test]

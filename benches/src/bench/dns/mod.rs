@@ -252,10 +252,18 @@ impl Run<'_> {
 
 /// Measures until others leave the processors alone, [`ATTEMPTS`] times at the most; returns what came of the last
 /// time, and the processors that others used then.
-async fn undisturbed<T>(mut measure: impl AsyncFnMut() -> Result<T>) -> Result<(T, f64)> {
+async fn undisturbed<T>(measure: impl AsyncFnMut() -> Result<T>) -> Result<(T, f64)> {
+    undisturbed_with(&[], measure).await
+}
+
+/// The same, where these threads of the kernel work for the benchmark.
+async fn undisturbed_with<T>(
+    threads: &[u32],
+    mut measure: impl AsyncFnMut() -> Result<T>,
+) -> Result<(T, f64)> {
     let mut attempts = 1;
     loop {
-        let watch = Others::watch();
+        let watch = Others::watch(threads);
         let measured = measure().await?;
         let others = watch.processors();
         if others <= OTHERS || attempts == ATTEMPTS {

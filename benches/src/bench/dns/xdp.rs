@@ -9,10 +9,12 @@
 //!
 //! Over a veth the sender's processor does the receiver's softirq. So the generator pays for the
 //! way of a query into the server's socket or ring. The server pays for the way of its reply into
-//! the generator's socket. Both times are reported.
+//! the generator's socket. The first rounds and the flood run so. In further rounds each side pays
+//! for what it receives itself (`receivers`). The times of both sides are reported.
 
 mod flood;
 mod network;
+mod receivers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -25,8 +27,9 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
 use self::network::{Clients, Link};
+use self::receivers::Receivers;
 use super::kind::{self, Kind};
-use super::{CLIENT_CPU, OTHERS, SERVER_CPU, undisturbed};
+use super::{CLIENT_CPU, OTHERS, SERVER_CPU, undisturbed_with};
 use crate::cluster::{Cluster, Shape};
 use crate::load::{DnsQuery, closed};
 use crate::peer::zones::ZoneData;
@@ -70,6 +73,15 @@ pub(crate) struct Args {
 struct Server {
     link: Link,
     pid: u32,
+    /// `None` while senders pay for receiving.
+    receivers: Option<Receivers>,
+}
+
+impl Server {
+    /// The time so far of the threads that receive for the server, and for the client.
+    fn receiving_us(self) -> [f64; 2] {
+        self.receivers.map_or([0.0; 2], |threads| [threads.server, threads.client].map(cpu_us))
+    }
 }
 
 /// One measurement. The times are those of one answer.
@@ -78,6 +90,15 @@ struct Trial {
     rate: f64,
     server_us: f64,
     generator_us: f64,
+    /// The questions that got no reply in the whole measurement.
+    lost: f64,
+}
+
+/// The trials of each server, round by round.
+#[derive(Debug, Default)]
+struct Trials {
+    of: BTreeMap<&'static str, Vec<Trial>>,
+    disturbed: u32,
 }
 
 /// The generator's side.
@@ -107,23 +128,27 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         cluster.api.apply_zone(spec::zone_of(zone)).await?;
     }
     XDP.check_native().context("the agent's log says why (--keep)")?;
-    let pid = cluster.pids()[0];
-    let mut servers = vec![Server { link: SOCKETS, pid }, Server { link: XDP, pid }];
+    let server = |link, pid| Server { link, pid, receivers: None };
+    let mut servers = [SOCKETS, XDP].map(|link| server(link, cluster.pids()[0])).to_vec();
     let knot = start_knot(&cluster, &zones).await;
     match &knot {
-        Ok(process) => servers.push(Server { link: KNOT, pid: process.id() }),
+        Ok(process) => servers.push(server(KNOT, process.id())),
         Err(error) => eprintln!("knot is left out, as it does not run with XDP here: {error:#}"),
     }
     let load = Load { clients, questions: Arc::new(Kind::A.questions(args.names as usize)?) };
     let mut report = Report::new("xdp");
     report.number("knot measured", f64::from(u8::from(knot.is_ok())));
-    let trials = load.rounds(args, &servers, &mut report).await?;
-    tell(&trials, &mut report);
+    let trials = load.rounds(args, &servers).await?;
+    tell("sender pays", &trials, &mut report);
     let span = Duration::from_secs(args.flood_seconds);
     for server in servers.iter().filter(|_| !span.is_zero()) {
-        let cost = series(&trials[server.link.name], |trial| trial.server_us).median();
+        let cost = series(&trials.of[server.link.name], |trial| trial.server_us).median();
         flood::measure(&load, *server, (cost, span), &mut report).await?;
     }
+    for server in &mut servers {
+        server.receivers = Some(Receivers::start(server.link, &load.clients)?);
+    }
+    tell("receiver pays", &load.rounds(args, &servers).await?, &mut report);
     Ok(report)
 }
 
@@ -139,20 +164,16 @@ async fn start_knot(cluster: &Cluster, zones: &[ZoneData]) -> Result<Process> {
 }
 
 impl Load {
-    /// The trials of each server, round by round.
-    async fn rounds(
-        &self,
-        args: &Args,
-        servers: &[Server],
-        report: &mut Report,
-    ) -> Result<BTreeMap<&'static str, Vec<Trial>>> {
+    async fn rounds(&self, args: &Args, servers: &[Server]) -> Result<Trials> {
         for server in servers {
             let deadline = Instant::now() + LIMIT;
             while let Err(error) = self.measure(*server, WARM_UP).await {
                 ensure!(Instant::now() < deadline, "{error:#}");
             }
         }
-        let (mut trials, mut disturbed) = (BTreeMap::<_, Vec<Trial>>::new(), 0_u32);
+        let receivers = servers.iter().filter_map(|server| server.receivers);
+        let threads: Vec<u32> = receivers.flat_map(|both| [both.server, both.client]).collect();
+        let mut trials = Trials::default();
         for round in 1..=args.rounds {
             let measure = async || {
                 let (mut order, mut measured) = (servers.to_vec(), Vec::new());
@@ -163,32 +184,33 @@ impl Load {
                 }
                 Ok(measured)
             };
-            let (measured, others) = undisturbed(measure).await?;
-            disturbed += u32::from(others > OTHERS);
+            let (measured, others) = undisturbed_with(&threads, measure).await?;
+            trials.disturbed += u32::from(others > OTHERS);
             for (name, trial) in measured {
                 eprintln!("round {round}: {name} {trial:.2?}, others {others:.2}");
-                trials.entry(name).or_default().push(trial);
+                trials.of.entry(name).or_default().push(trial);
             }
         }
-        report.number("disturbed rounds", f64::from(disturbed));
         Ok(trials)
     }
 
     /// Errors: a wrong answer, or none at all.
     async fn measure(&self, server: Server, span: Duration) -> Result<Trial> {
-        let (Server { link, pid }, questions) = (server, Arc::clone(&self.questions));
+        let (Server { link, pid, .. }, questions) = (server, Arc::clone(&self.questions));
         let ask = move || {
             let outcome = closed::run_joined(link.server(), &questions, span)?;
             Ok((outcome, Duration::try_from(clock_gettime(ClockId::ThreadCPUTime))?))
         };
-        let before = cpu_us(pid);
+        let (before, [server_before, client_before]) = (cpu_us(pid), server.receiving_us());
         let (outcome, generator) = self.clients.run(ask).await.context(link.name)?;
-        let (spent, answers) = (cpu_us(pid) - before, outcome.answered as f64);
+        let [server_after, client_after] = server.receiving_us();
+        let spent = cpu_us(pid) - before + server_after - server_before;
+        let answers = outcome.answered as f64;
         if outcome.wrong > 0 || outcome.answered == 0 {
             bail!("{} gave {} wrong answers and {answers} right ones", link.name, outcome.wrong);
         }
-        let generator_us = generator.as_secs_f64() * 1e6 / answers;
-        Ok(Trial { rate: outcome.rate(), server_us: spent / answers, generator_us })
+        let generator_us = (generator.as_secs_f64() * 1e6 + client_after - client_before) / answers;
+        Ok(Trial { rate: outcome.rate(), server_us: spent / answers, generator_us, lost: outcome.lost as f64 })
     }
 }
 
@@ -197,22 +219,27 @@ fn series(trials: &[Trial], figure: impl Fn(&Trial) -> f64) -> Series {
 }
 
 /// Reports each server, and the medians of the ratios within a round.
-fn tell(trials: &BTreeMap<&'static str, Vec<Trial>>, report: &mut Report) {
-    for (name, trials) in trials {
-        report.series(&format!("{name}: answers/s"), &series(trials, |one| one.rate));
-        report.series(&format!("{name}: server us/answer"), &series(trials, |one| one.server_us));
-        let generator = series(trials, |one| one.generator_us);
-        report.series(&format!("{name}: generator us/answer"), &generator);
+fn tell(way: &str, trials: &Trials, report: &mut Report) {
+    report.number(&format!("{way}: disturbed rounds"), f64::from(trials.disturbed));
+    for (name, trials) in &trials.of {
+        let mut tell = |what: &str, figure: fn(&Trial) -> f64| {
+            report.series(&format!("{way}, {name}: {what}"), &series(trials, figure));
+        };
+        tell("answers/s", |one| one.rate);
+        tell("server us/answer", |one| one.server_us);
+        tell("generator us/answer", |one| one.generator_us);
+        tell("lost", |one| one.lost);
     }
     for (other, goal) in [(SOCKETS.name, 2.5), (KNOT.name, 1.0)] {
-        let Some(others) = trials.get(other) else { continue };
+        let Some(others) = trials.of.get(other) else { continue };
         let ratio = |figure: fn(&Trial) -> f64| {
-            let pairs = trials[XDP.name].iter().zip(others);
+            let pairs = trials.of[XDP.name].iter().zip(others);
             Series::of(pairs.map(|(own, other)| figure(own) / figure(other)).collect()).median()
         };
-        report.headline(&format!("per server time, to {other}"), ratio(|one| 1.0 / one.server_us));
+        let named = |what: &str| format!("{way}: {what}, to {other}");
+        report.headline(&named("per server time"), ratio(|one| 1.0 / one.server_us));
         let both = ratio(|one| 1.0 / (one.server_us + one.generator_us));
-        report.headline(&format!("per time of both, to {other}"), both);
-        report.goal(&format!("answers/s, to {other}"), Bound::AtLeast(goal), ratio(|one| one.rate));
+        report.headline(&named("per time of both"), both);
+        report.goal(&named("answers/s"), Bound::AtLeast(goal), ratio(|one| one.rate));
     }
 }

@@ -1,15 +1,16 @@
 //! Floods a server that has a tenth of a processor, and counts the answers of a good client.
 //!
-//! A thread that never rests shares the server's processor, and the server gets `nice` 10. The
-//! scheduler then weighs them 1,024 to 110. The server's capacity is what it answers in a tenth of
-//! a second, at the cost of an answer in the rounds before.
+//! A rival with real-time priority takes the rest of the server's processor. (`nice` would weigh
+//! each thread, and lets a process have more.) The server's capacity is what it answers in a tenth
+//! of a second, at the cost of an answer in the rounds before.
 
 use std::net::UdpSocket;
-use std::sync::Arc;
+use std::process::Command;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use rustix::process::{Pid, getpriority_process, setpriority_process};
+use anyhow::{Context as _, Result, ensure};
+use rustix::thread::gettid;
 use tokio::time::Instant;
 
 use super::{Load, SERVER_CPU, Server, XDP};
@@ -19,9 +20,11 @@ use crate::process::cpu_us;
 use crate::report::{Bound, Report};
 use crate::stat::Series;
 
-const NICE: i32 = 10;
 /// The server's part of its processor.
 const PART: f64 = 0.1;
+/// The rival pauses once in each period. Its waking takes a while, so it asks for less than [`PART`].
+const PERIOD: Duration = Duration::from_millis(10);
+const PAUSE: Duration = Duration::from_micros(950);
 /// The flood, in capacities. It is a little above the goal, which the last burst would else miss.
 const TIMES: f64 = 10.1;
 /// The questions a second of the good client.
@@ -32,11 +35,10 @@ const BURST: usize = 64;
 /// Floods a server, to which an answer costs so many microseconds, for so long.
 pub(super) async fn measure(
     load: &Load,
-    Server { link, pid }: Server,
+    Server { link, pid, .. }: Server,
     (cost_us, span): (f64, Duration),
     report: &mut Report,
 ) -> Result<()> {
-    hold_back(pid)?;
     let (capacity, questions) = (PART * 1e6 / cost_us, Arc::clone(&load.questions));
     let ask = move || {
         // Nobody reads it: the kernel drops the replies to the flood.
@@ -57,12 +59,7 @@ pub(super) async fn measure(
     // The rival runs while this is held.
     let flooding = Arc::new(());
     let lasts = Arc::downgrade(&flooding);
-    let rival = on_cpu(SERVER_CPU, move || {
-        while lasts.strong_count() > 0 {
-            std::hint::spin_loop();
-        }
-        Ok(())
-    });
+    let rival = on_cpu(SERVER_CPU, move || take_the_rest(&lasts));
     let flood = async move {
         let _flooding = flooding;
         let (began, before) = (Instant::now(), cpu_us(pid));
@@ -79,20 +76,26 @@ pub(super) async fn measure(
     report.number(&format!("{name}: flood, % answered"), kept);
     report.series(&format!("{name}: flood, wait us"), &Series::of(waits_us));
     if name == XDP.name {
+        report.goal("part of a core in the flood", Bound::AtMost(PART), part);
         report.goal("flood in capacities", Bound::AtLeast(10.0), rate / capacity);
         report.goal("% of a good client's answers in it", Bound::AtLeast(99.9), kept);
     }
     Ok(())
 }
 
-/// Lowers the priority of each thread of a process.
-fn hold_back(pid: u32) -> Result<()> {
-    for task in std::fs::read_dir(format!("/proc/{pid}/task"))? {
-        let thread = Pid::from_raw(task?.file_name().to_string_lossy().parse()?);
-        // A thread that has ended since has no priority.
-        if getpriority_process(thread).is_ok_and(|nice| nice < NICE) {
-            setpriority_process(thread, NICE)?;
+/// Keeps this thread's processor from all others but for the pauses, while the flood lasts.
+#[expect(clippy::disallowed_methods, reason = "the thread is no worker, and its pause is the point")]
+fn take_the_rest(flood: &Weak<()>) -> Result<()> {
+    let thread = gettid().as_raw_nonzero().to_string();
+    let done = Command::new("chrt").args(["--fifo", "--pid", "1", &thread]).output()?;
+    let complaint = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "no real-time priority, so give --flood-seconds 0: {complaint}");
+    while flood.strong_count() > 0 {
+        let until = Instant::now() + PERIOD.saturating_sub(PAUSE);
+        while Instant::now() < until {
+            std::hint::spin_loop();
         }
+        std::thread::sleep(PAUSE);
     }
     Ok(())
 }

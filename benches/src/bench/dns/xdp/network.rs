@@ -50,7 +50,7 @@ fn namespace_of(pid: u32) -> Result<PathBuf> {
 
 /// Starts this program anew in a network namespace of its own, unless it has `left` one already.
 pub(super) fn isolate(left: Option<u32>) -> Result<()> {
-    require(&["ip", "unshare", "nsenter"])?;
+    require(&["ip", "ethtool", "chrt", "unshare", "nsenter"])?;
     ensure!(rustix::process::geteuid().is_root(), "namespaces and XDP need root; use sudo");
     if let Some(other) = left {
         let is_apart = namespace_of(other)? != namespace_of(std::process::id())?;
@@ -64,10 +64,15 @@ pub(super) fn isolate(left: Option<u32>) -> Result<()> {
 
 /// Runs `ip` in the namespace of a process, and returns what it prints.
 fn ip(pid: u32, words: &str) -> Result<String> {
+    inside(pid, &["ip"].into_iter().chain(words.split(' ')).collect::<Vec<_>>())
+}
+
+/// Runs a command in the namespace of a process, and returns what it prints.
+pub(super) fn inside(pid: u32, words: &[&str]) -> Result<String> {
     let mut command = Command::new("nsenter");
-    command.args(["--target", &pid.to_string(), "--net", "ip"]).args(words.split(' '));
-    let done = command.output()?;
-    ensure!(done.status.success(), "ip {words}: {}", String::from_utf8_lossy(&done.stderr));
+    let done = command.args(["--target", &pid.to_string(), "--net"]).args(words).output()?;
+    let complaint = String::from_utf8_lossy(&done.stderr);
+    ensure!(done.status.success(), "{}: {complaint}", words.join(" "));
     Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
@@ -101,6 +106,11 @@ impl Clients {
             }
         }
         Ok(Self { holder, _dir: dir })
+    }
+
+    /// The process that holds the namespace.
+    pub(super) fn pid(&self) -> u32 {
+        self.holder.id()
     }
 
     /// Runs a generator there, on a new thread and the clients' processor.
