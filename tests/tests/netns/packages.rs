@@ -16,6 +16,7 @@ use holdfast_tests::{binary, load, manifest, poll, workspace};
 const INSTALL: Guide = Guide(include_str!("../../../docs/guides/install.md"));
 const HOOKS: Guide = Guide(include_str!("../../../docs/guides/write-a-hook.md"));
 const ONE_WRITER: Guide = Guide(include_str!("../../../docs/guides/one-writer-at-a-time.md"));
+const XDP: Guide = Guide(include_str!("../../../docs/dns/xdp.md"));
 /// What the example's agent needs to answer, on a busy machine as well.
 const STARTING: Duration = Duration::from_secs(20);
 const ANSWER: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
@@ -144,4 +145,53 @@ fn packages_install_upgrade_without_a_lost_answer_and_leave_as_debian_expects() 
     let [archive] = INSTALL.under("Archive")?;
     machine.run("bash", ["-euc", &archive])?;
     example_answers(&machine)
+}
+
+/// The frames that the example's agent has taken through XDP.
+fn xdp_frames(machine: &Booted) -> Result<u64> {
+    let metrics = machine.run("curl", ["--silent", "http://127.0.0.1:7480/metrics"])?;
+    let line = metrics.lines().find(|line| line.starts_with("holdfast_dns_xdp_frames_total{"));
+    Ok(line.and_then(|line| line.rsplit(' ').next()).context("XDP has not begun")?.parse()?)
+}
+
+#[test]
+fn the_unit_forbids_xdp_and_its_drop_in_allows_it_long() -> Result<()> {
+    let dir = tempfile::Builder::new().prefix("holdfast-e2e-").tempdir()?;
+    let mut lab = Lab::new()?;
+    let host = lab.host("deb", Ipv4Addr::new(10, 77, 0, 11))?;
+    let client = lab.host("client", Ipv4Addr::new(10, 77, 0, 12))?;
+    let machine = Booted::start(&host, dir.path())?;
+    let shell = |script: &str| machine.run("bash", ["-euc", script]);
+    let [package, _] = pack(dir.path())?;
+    std::fs::copy(&package, machine.path("/root").join(package.file_name().context("a file")?))?;
+    let [install] = INSTALL.under("Debian package")?;
+    shell(&install)?;
+    let path = machine.path("/etc/holdfast/holdfast.toml");
+    let config =
+        std::fs::read_to_string(&path)?.replacen("dns = [", "dns = [\"10.77.0.11:53\", ", 1);
+    std::fs::write(&path, config + "\n[dns]\nxdp = [\"eth0\"]\n")?;
+    shell("systemctl restart holdfast")?;
+    example_answers(&machine)?;
+    let answers_the_client = || {
+        let said = run(client.command("dig").args(["@10.77.0.11", "+short", "+tries=1", NAME]))?;
+        let said = said.ok()?;
+        ensure!(said.trim_end() == ANSWER.to_string(), "{said}");
+        anyhow::Ok(())
+    };
+    poll::until("an answer of the sockets", STARTING, answers_the_client)?;
+    let doctor = format!("holdfast {} doctor --quick -o json || true", API.join(" "));
+    let said = shell(&doctor)?;
+    ensure!(said.contains("not XDP, at eth0") && said.contains("drop-in xdp.conf"), "{said}");
+
+    let [allow] = XDP.under("Give the rights")?;
+    shell(&allow.replace("deploy/systemd/", "/usr/share/holdfast/"))?;
+    poll::until("an answer through XDP", STARTING, || {
+        let before = xdp_frames(&machine)?;
+        answers_the_client()?;
+        ensure!(xdp_frames(&machine)? > before, "the query went another way");
+        Ok(())
+    })?;
+    let said = shell(&doctor)?;
+    ensure!(said.contains("findings") && !said.contains("not XDP"), "{said}");
+    Ok(())
 }

@@ -210,7 +210,12 @@ impl Load {
             bail!("{} gave {} wrong answers and {answers} right ones", link.name, outcome.wrong);
         }
         let generator_us = (generator.as_secs_f64() * 1e6 + client_after - client_before) / answers;
-        Ok(Trial { rate: outcome.rate(), server_us: spent / answers, generator_us, lost: outcome.lost as f64 })
+        Ok(Trial {
+            rate: outcome.rate(),
+            server_us: spent / answers,
+            generator_us,
+            lost: outcome.lost as f64,
+        })
     }
 }
 

@@ -84,7 +84,10 @@ pub(super) async fn measure(
 }
 
 /// Keeps this thread's processor from all others but for the pauses, while the flood lasts.
-#[expect(clippy::disallowed_methods, reason = "the thread is no worker, and its pause is the point")]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the thread is no worker, and its pause is the point"
+)]
 fn take_the_rest(flood: &Weak<()>) -> Result<()> {
     let thread = gettid().as_raw_nonzero().to_string();
     let done = Command::new("chrt").args(["--fifo", "--pid", "1", &thread]).output()?;
