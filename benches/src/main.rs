@@ -9,6 +9,7 @@
 //! holdfast-bench evacuate                   an order ─▶ a thousand services have left their region
 //! holdfast-bench dns --peer nsd,gdnsd       answers per second, their cost and their time, one core each
 //! holdfast-bench xdp                        the same through XDP, over veth, and under a flood
+//! holdfast-bench probes --peer haproxy      processor time of an HTTP check, with a new connection and with reuse
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
 //! holdfast-bench registrations --peer etcd  durable writes, three nodes each
 //! holdfast-bench alerts                     decision ─▶ notification, and what thousands of alerts cost
@@ -99,6 +100,8 @@ enum Bench {
     Dns(bench::dns::Args),
     /// DNS through XDP against the sockets and Knot, and under a flood; needs root.
     Xdp(bench::dns::xdp::Args),
+    /// Processor time of an HTTP check, with a new connection and with reuse.
+    Probes(bench::probes::Args),
     /// Durable registrations per second.
     Registrations(bench::registrations::Args),
     /// What declaring costs as a group grows, and whether the leader keeps its place.
@@ -110,6 +113,9 @@ enum Bench {
     /// Serves HTTP until killed: what is killed in the benchmarks.
     #[command(hide = true)]
     Site(site::Args),
+    /// Serves HTTP and counts until killed: what `probes` checks.
+    #[command(hide = true)]
+    ProbeTargets(bench::probes::targets::Args),
 }
 
 #[tokio::main]
@@ -146,6 +152,8 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),
         Bench::Alerts(args) => bench::alerts::run(args, setup).await.map(Some),
         Bench::Backup(args) => bench::backup::run(args, setup).await.map(Some),
+        Bench::Probes(args) => bench::probes::run(args, setup).await.map(Some),
+        Bench::ProbeTargets(args) => bench::probes::targets::serve(args).await.map(|()| None),
         Bench::Site(args) => site::serve(args).await.map(|()| None),
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod failover;
 pub(crate) mod leader;
 pub(crate) mod mass;
 pub(crate) mod plans;
+pub(crate) mod probes;
 pub(crate) mod registrations;
 pub(crate) mod size;
 mod stage;

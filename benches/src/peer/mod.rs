@@ -5,6 +5,7 @@
 
 pub(crate) mod etcd;
 pub(crate) mod gdnsd;
+pub(crate) mod haproxy;
 pub(crate) mod knot;
 pub(crate) mod nsd;
 pub(crate) mod pdns;

@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::board::SlotId;
-use crate::metrics;
+use crate::metrics::Meters;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
 use crate::sentinels::Sentinels;
@@ -45,12 +45,12 @@ pub(crate) struct Done {
 }
 
 /// What all attempts of a scheduler use.
-#[derive(Clone)]
 pub(crate) struct Means {
     pub(crate) prober: Arc<dyn Prober>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) sentinels: Arc<dyn Sentinels>,
-    pub(crate) global: Arc<Semaphore>,
+    pub(crate) global: Semaphore,
+    pub(crate) meters: Meters,
     /// Takes the targets that all observers should look at.
     pub(crate) overdue: ConfirmHandle,
 }
@@ -58,14 +58,14 @@ pub(crate) struct Means {
 /// A round that is due.
 pub(crate) struct Attempt {
     pub(crate) id: SlotId,
-    pub(crate) spec: ProbeSpec,
+    pub(crate) spec: Arc<ProbeSpec>,
     pub(crate) plan: RoundPlan,
     pub(crate) due: Instant,
     pub(crate) patience: Duration,
     pub(crate) host: Arc<Semaphore>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
-    pub(crate) means: Means,
+    pub(crate) means: Arc<Means>,
 }
 
 /// A place at the gate of the host, and one at that of the agent.
@@ -79,13 +79,13 @@ impl Attempt {
         };
         let places = timeout_at(latest, gates).await.ok().flatten();
         let start = self.start();
-        metrics::started(start.at - self.due);
+        self.means.meters.started(start.at - self.due);
         if let Some(places) = places.filter(|_| start.at <= latest) {
             return self.round(start, places).await;
         }
         let why = "this machine is overloaded: the probe could not begin in time";
         let sample = abstained(AbstentionKind::Late, why);
-        metrics::finished(self.spec.check.kind.label(), &sample);
+        self.means.meters.finished(self.spec.check.kind.label(), &sample);
         let samples = vec![(sample, start)];
         Done { id: self.id, samples, last_start: start.at, was_overdue: false }
     }
@@ -134,7 +134,7 @@ impl Attempt {
     }
 
     fn start(&self) -> Start {
-        let Means { clock, sentinels, .. } = &self.means;
+        let Means { clock, sentinels, .. } = &*self.means;
         Start { at: Instant::now(), wall: clock.now(), answered: sentinels.answered() }
     }
 
@@ -145,7 +145,7 @@ impl Attempt {
         places: Places<'_>,
     ) -> (usize, Sample, Start) {
         let (kind, spec) =
-            (self.spec.check.kind.label(), ProbeSpec { timeout, ..self.spec.clone() });
+            (self.spec.check.kind.label(), ProbeSpec { timeout, ..ProbeSpec::clone(&self.spec) });
         let probe = AssertUnwindSafe(self.means.prober.probe(spec));
         let sample = probe.catch_unwind().await.unwrap_or_else(|_| {
             tracing::error!(
@@ -155,7 +155,7 @@ impl Attempt {
             abstained(AbstentionKind::Resources, "the probe panicked; see the agent's log")
         });
         drop(places);
-        metrics::finished(kind, &sample);
+        self.means.meters.finished(kind, &sample);
         (place, sample, start)
     }
 }

@@ -234,7 +234,7 @@ impl Board {
     }
 
     /// Removes the next target that is due from the queue, and marks it as running.
-    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(SlotId, &Slot)> {
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(SlotId, &mut Slot)> {
         let &(due, id) = self.queue.first()?;
         if due > now {
             return None;

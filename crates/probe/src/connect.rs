@@ -9,7 +9,7 @@
 //! The policy is asked about each address that is about to be connected to, so that a name cannot be rebound
 //! between the question and the connection.
 
-use std::io;
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -22,12 +22,15 @@ use crate::names::Missing;
 use crate::prober::Course;
 use crate::race::first_of;
 use crate::tls::alerts::refuses_client;
-use crate::trace::{Step, Stop, abstained, failed};
+use crate::trace::{Awaited, Step, Stop, abstained, failed};
 
 /// How many addresses of a name are tried.
 const MAX_ADDRESSES: usize = 4;
 /// The next address is tried beside a silent one after an eighth of the probe's time, between these bounds (RFC 8305, 5).
 const STAGGER: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
+
+/// A request of so many bytes fits into one segment (RFC 9293, 3.7.1), which the kernel never holds back.
+const ONE_SEGMENT: usize = 500;
 
 impl Course<'_> {
     /// The addresses of a host that may be probed, at least one.
@@ -39,7 +42,7 @@ impl Course<'_> {
                 let known = self.found.take().filter(|(known, _)| *known == name);
                 let found = match known {
                     Some((_, found)) => found,
-                    None => self.net.names.addresses(name, self.timeout).await,
+                    None => Box::pin(self.net.names.addresses(name, self.timeout)).await,
                 };
                 found.map_err(|missing| match missing {
                     Missing::Nothing => failed(
@@ -76,6 +79,34 @@ impl Course<'_> {
         let (address, stream) = self.tcp(&addresses).await?;
         self.prefer(host, address);
         Ok(stream)
+    }
+
+    /// Connects to a host for a request that follows at once. Returns how many of its bytes are sent already.
+    ///
+    /// With one address, the request carries the last acknowledgement of the handshake. That saves both sides a packet.
+    pub(crate) async fn connect_for(
+        &mut self,
+        (host, port): (&Address, u16),
+        request: &[u8],
+    ) -> Step<(TcpStream, usize)> {
+        let addresses = self.resolve(host, port).await?;
+        let (address, stream, sent) = match addresses[..] {
+            [address] => {
+                self.trace.enter(Phase::Connect);
+                self.trace.address = Some(address);
+                self.trace.wait_for(Awaited::Connection(address));
+                let begun = connect_and_send(address, request).await;
+                let (stream, sent) =
+                    begun.inspect_err(|stop| self.trace.note(|| stop.to_string()))?;
+                (address, stream, sent)
+            }
+            _ => {
+                let (address, stream) = Box::pin(self.tcp(&addresses)).await?;
+                (address, stream, 0)
+            }
+        };
+        self.prefer(host, address);
+        Ok((stream, sent))
     }
 
     /// Connects to the first of these addresses that takes the connection.
@@ -133,21 +164,46 @@ fn gravest(stops: Vec<Stop>) -> Stop {
 }
 
 async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
-    let begun = begin(address).map_err(|error| refused_here(&error, address))?;
-    let connected = async {
-        let stream = TcpStream::from_std(begun)?;
-        stream.writable().await?;
-        stream.take_error()?.map_or(Ok(stream), Err)
-    };
-    connected.await.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
+    let begun = begin(address, |_| Ok(())).map_err(|error| refused_here(&error, address))?;
+    established(begun).await.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
 }
 
-/// Begins a connection. Errors: the kernel does not even try.
-fn begin(address: SocketAddr) -> io::Result<std::net::TcpStream> {
+/// Connects, and sends as much of a request as the kernel takes at once.
+async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(TcpStream, usize)> {
+    let prepare = |socket: &Socket| {
+        // A kernel without the option only sends one packet more.
+        let _ = socket.set_tcp_quickack(false);
+        if request.len() > ONE_SEGMENT { socket.set_tcp_nodelay(true) } else { Ok(()) }
+    };
+    let mut begun = begin(address, prepare).map_err(|error| refused_here(&error, address))?;
+    // Within one machine the handshake is over by now.
+    let connected = match begun.write(request) {
+        Ok(sent) => TcpStream::from_std(begun).map(|stream| (stream, sent)),
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+            established(begun).await.map(|stream| (stream, 0))
+        }
+        Err(error) => Err(error),
+    };
+    connected.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
+}
+
+/// Waits for the end of a handshake.
+async fn established(begun: std::net::TcpStream) -> io::Result<TcpStream> {
+    let stream = TcpStream::from_std(begun)?;
+    stream.writable().await?;
+    stream.take_error()?.map_or(Ok(stream), Err)
+}
+
+/// Begins a connection with a socket that `prepare` has set up. Errors: the kernel does not even try.
+fn begin(
+    address: SocketAddr,
+    prepare: impl FnOnce(&Socket) -> io::Result<()>,
+) -> io::Result<std::net::TcpStream> {
     /// The connection is under way.
     const IN_PROGRESS: i32 = 115;
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_nonblocking(true)?;
+    let kind = Type::STREAM.nonblocking();
+    let socket = Socket::new(Domain::for_address(address), kind, Some(Protocol::TCP))?;
+    prepare(&socket)?;
     match socket.connect(&address.into()) {
         Err(error) if error.raw_os_error() != Some(IN_PROGRESS) => Err(error),
         Ok(()) | Err(_) => Ok(socket.into()),

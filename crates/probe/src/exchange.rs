@@ -1,4 +1,4 @@
-//! One HTTP exchange over an open connection, in either version: what http and gRPC checks have in common.
+//! What hyper does for http and gRPC checks: exchanges in HTTP/2, and the answers in HTTP/1 that are not tidy.
 //!
 //! The tasks that drive a connection live in a set that the exchange owns: they end with it, so that a probe that
 //! is cut off at its deadline leaves nothing behind.
@@ -12,18 +12,17 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 use holdfast_core::sample::{FailureKind, Phase};
-use holdfast_core::spec::HttpVersion;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::{http1, http2};
 use hyper::header::TRANSFER_ENCODING;
-use hyper::{HeaderMap, Request, Response, StatusCode};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::JoinSet;
 
 use crate::connect::broken;
-use crate::trace::{Step, Stop, Trace, failed};
+use crate::trace::{Awaited, Step, Stop, Trace, failed};
 
 /// How much of a body is read and judged.
 pub(crate) const BODY_LIMIT: usize = 64 * 1024;
@@ -33,6 +32,7 @@ const HEAD_LIMIT: usize = 64 * 1024;
 const MAX_HEADERS: usize = 512;
 
 /// How much of an answer is waited for.
+#[derive(Clone, Copy)]
 pub(crate) enum Upto<'a> {
     /// Its head: the status decides, however the body ends.
     Head,
@@ -40,6 +40,17 @@ pub(crate) enum Upto<'a> {
     Body(&'a (dyn Fn(&HeaderMap, &[u8]) -> bool + Sync)),
     /// All of it, with trailers.
     End,
+}
+
+impl Upto<'_> {
+    /// Whether this much of an answer is enough, although its body goes on.
+    pub(crate) fn is_reached(self, answer: &Answer) -> bool {
+        match self {
+            Self::Head => true,
+            Self::Body(enough) => enough(&answer.headers, &answer.body),
+            Self::End => false,
+        }
+    }
 }
 
 /// An answer, with as much of its body as is judged.
@@ -57,50 +68,63 @@ pub(crate) struct Answer {
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Stream for T {}
 
-/// Sends a request and reads the answer.
+/// A connection in HTTP/1 whose request has been sent.
+pub(crate) struct Heard {
+    /// What has been read of the answer.
+    pub(crate) bytes: Vec<u8>,
+    /// The error that followed these bytes.
+    pub(crate) error: Option<io::Error>,
+    pub(crate) rest: Box<dyn Stream>,
+}
+
+/// Sends a request in HTTP/2 and reads the answer.
 pub(crate) async fn exchange(
     trace: &mut Trace,
     stream: Box<dyn Stream>,
-    version: HttpVersion,
     request: Request<Full<Bytes>>,
     upto: Upto<'_>,
 ) -> Step<Answer> {
     trace.enter(Phase::Send);
     let tasks = Tasks::default();
-    let response = match version {
-        HttpVersion::Http11 => {
-            let (mut sender, connection) = http1::Builder::new()
-                .max_buf_size(HEAD_LIMIT)
-                .max_headers(MAX_HEADERS)
-                // As curl and browsers read them.
-                .allow_spaces_after_header_name_in_responses(true)
-                .allow_obsolete_multiline_headers_in_responses(true)
-                .ignore_invalid_headers_in_responses(true)
-                .handshake(TokioIo::new(AfterRequest::of(stream)))
-                .await
-                .map_err(|error| spoken(Phase::Send, &error))?;
-            tasks.spawn(async { drop(connection.await) });
-            trace.enter(Phase::FirstByte);
-            sender.send_request(request).await
-        }
-        HttpVersion::Http2 => {
-            let (mut sender, connection) = http2::Builder::new(tasks.executor())
-                .handshake(TokioIo::new(stream))
-                .await
-                .map_err(|error| spoken(Phase::Send, &error))?;
-            tasks.spawn(async { drop(connection.await) });
-            trace.enter(Phase::FirstByte);
-            sender.send_request(request).await
-        }
-    };
-    let response = response.map_err(|error| spoken(Phase::FirstByte, &error))?;
-    trace.enter(Phase::Body);
-    read(trace, response, upto).await
+    let (mut sender, connection) = http2::Builder::new(tasks.executor())
+        .handshake(TokioIo::new(stream))
+        .await
+        .map_err(|error| spoken(Phase::Send, &error))?;
+    tasks.spawn(async { drop(connection.await) });
+    trace.enter(Phase::FirstByte);
+    let response = sender.send_request(request).await;
+    read(trace, response.map_err(|error| spoken(Phase::FirstByte, &error))?, upto).await
+}
+
+/// Reads an answer in HTTP/1 from its beginning, for a request of this method.
+pub(crate) async fn read_again(
+    trace: &mut Trace,
+    heard: Heard,
+    method: &Method,
+    upto: Upto<'_>,
+) -> Step<Answer> {
+    let tasks = Tasks::default();
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(HEAD_LIMIT)
+        .max_headers(MAX_HEADERS)
+        // As curl and browsers read them.
+        .allow_spaces_after_header_name_in_responses(true)
+        .allow_obsolete_multiline_headers_in_responses(true)
+        .ignore_invalid_headers_in_responses(true)
+        .handshake(TokioIo::new(AfterRequest::of(heard)))
+        .await
+        .map_err(|error| spoken(Phase::Send, &error))?;
+    tasks.spawn(async { drop(connection.await) });
+    let mut request = Request::new(Full::new(Bytes::new()));
+    *request.method_mut() = method.clone();
+    let response = sender.send_request(request).await;
+    read(trace, response.map_err(|error| spoken(Phase::FirstByte, &error))?, upto).await
 }
 
 async fn read(trace: &mut Trace, response: Response<Incoming>, upto: Upto<'_>) -> Step<Answer> {
     let (head, mut incoming) = response.into_parts();
-    trace.wait_for(format!("the body of an answer with status {}", head.status.as_u16()));
+    trace.enter(Phase::Body);
+    trace.wait_for(Awaited::Body(head.status.as_u16()));
     let mut answer = Answer {
         status: head.status,
         headers: head.headers,
@@ -108,16 +132,11 @@ async fn read(trace: &mut Trace, response: Response<Incoming>, upto: Upto<'_>) -
         cut: false,
         trailers: HeaderMap::new(),
     };
-    let enough = |answer: &Answer| match upto {
-        Upto::Head => true,
-        Upto::Body(enough) => enough(&answer.headers, &answer.body),
-        Upto::End => false,
-    };
     // Such a body has no other end, and few servers say goodbye in TLS.
     let ends_by_close = !incoming.is_end_stream()
         && incoming.size_hint().exact().is_none()
         && !answer.headers.contains_key(TRANSFER_ENCODING);
-    while !enough(&answer) {
+    while !upto.is_reached(&answer) {
         let Some(frame) = incoming.frame().await else { break };
         let frame = match frame {
             Ok(frame) => frame,
@@ -177,12 +196,11 @@ fn spoken(phase: Phase, error: &hyper::Error) -> Stop {
 /// How servers begin that speak HTTP/1.0.
 const OLD: &[u8] = b"HTTP/1.0";
 
-/// A connection on which nothing is read before something was written: a server may answer before it is asked, which
-/// hyper takes for a breach of the protocol, and clients do not.
+/// A connection that drops hyper's request, because one has been sent. Then it tells what was heard, and goes on.
 ///
 /// An answer in HTTP/1.0 is read as one in HTTP/1.1: hyper refuses its chunks, which curl reads.
 struct AfterRequest {
-    stream: Box<dyn Stream>,
+    heard: Heard,
     written: bool,
     reader: Option<Waker>,
     /// The rest of [`OLD`] with which the answer would go on; empty once its version was read.
@@ -190,8 +208,8 @@ struct AfterRequest {
 }
 
 impl AfterRequest {
-    fn of(stream: Box<dyn Stream>) -> Self {
-        Self { stream, written: false, reader: None, old: OLD }
+    fn of(heard: Heard) -> Self {
+        Self { heard, written: false, reader: None, old: OLD }
     }
 
     /// Turns the version of an answer that begins with [`OLD`] into 1.1.
@@ -223,7 +241,15 @@ impl AsyncRead for AfterRequest {
             return Poll::Pending;
         }
         let before = buf.filled().len();
-        std::task::ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
+        let Heard { bytes, error, rest } = &mut self.heard;
+        if !bytes.is_empty() {
+            let count = bytes.len().min(buf.remaining());
+            buf.put_slice(bytes.drain(..count).as_slice());
+        } else if let Some(error) = error.take() {
+            return Poll::Ready(Err(error));
+        } else {
+            std::task::ready!(Pin::new(rest).poll_read(cx, buf))?;
+        }
         self.renew(&mut buf.filled_mut()[before..]);
         Poll::Ready(Ok(()))
     }
@@ -232,27 +258,22 @@ impl AsyncRead for AfterRequest {
 impl AsyncWrite for AfterRequest {
     fn poll_write(
         mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
+        _: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let written = std::task::ready!(Pin::new(&mut self.stream).poll_write(cx, buf));
         self.written = true;
         if let Some(reader) = self.reader.take() {
             reader.wake();
         }
-        match written {
-            // It does not listen any more; what it said before tells more.
-            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Poll::Ready(Ok(buf.len())),
-            written => Poll::Ready(written),
-        }
+        Poll::Ready(Ok(buf.len()))
     }
 
-    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 
-    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
     }
 }
 

@@ -1,9 +1,13 @@
 //! The names of this crate's metrics, and what they mean.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use holdfast_core::sample::{Finding, Sample};
-use metrics::{counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
+use metrics::{
+    Counter, Histogram, counter, describe_counter, describe_gauge, describe_histogram, gauge,
+    histogram,
+};
 
 const LATENESS: &str = "holdfast_probe_schedule_lateness_seconds";
 const RESULTS: &str = "holdfast_probe_results_total";
@@ -31,18 +35,48 @@ pub fn describe() {
     );
 }
 
-pub(crate) fn started(lateness: Duration) {
-    histogram!(LATENESS).record(lateness.as_secs_f64());
+/// The series that every probe writes. Each is looked up once, at its first use.
+#[derive(Debug, Default)]
+pub(crate) struct Meters {
+    lateness: OnceLock<Histogram>,
+    kinds: [OnceLock<OfKind>; KINDS],
 }
 
-pub(crate) fn finished(kind: &'static str, sample: &Sample) {
-    let result = match sample.finding {
-        Finding::Pass => "pass",
-        Finding::Fail(_) => "fail",
-        Finding::Abstain(_) => "abstain",
-    };
-    counter!(RESULTS, "kind" => kind, "result" => result).increment(1);
-    histogram!(DURATION, "kind" => kind).record(sample.latency.as_secs_f64());
+/// The number of labels that `CheckKind::label` has.
+const KINDS: usize = 7;
+
+#[derive(Debug)]
+struct OfKind {
+    kind: &'static str,
+    duration: Histogram,
+    results: [OnceLock<Counter>; 3],
+}
+
+impl Meters {
+    pub(crate) fn started(&self, lateness: Duration) {
+        self.lateness.get_or_init(|| histogram!(LATENESS)).record(lateness.as_secs_f64());
+    }
+
+    pub(crate) fn finished(&self, kind: &'static str, sample: &Sample) {
+        let (place, result) = match sample.finding {
+            Finding::Pass => (0, "pass"),
+            Finding::Fail(_) => (1, "fail"),
+            Finding::Abstain(_) => (2, "abstain"),
+        };
+        let new = || {
+            let duration = histogram!(DURATION, "kind" => kind);
+            OfKind { kind, duration, results: Default::default() }
+        };
+        let count = |series: &OfKind| {
+            let counter = || counter!(RESULTS, "kind" => kind, "result" => result);
+            series.results[place].get_or_init(counter).increment(1);
+            series.duration.record(sample.latency.as_secs_f64());
+        };
+        match self.kinds.iter().map(|one| one.get_or_init(new)).find(|one| one.kind == kind) {
+            Some(series) => count(series),
+            None => count(&new()),
+        }
+    }
 }
 
 pub(crate) fn targets(probed: usize, refused: usize) {

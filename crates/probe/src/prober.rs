@@ -25,6 +25,7 @@ use crate::kind;
 use crate::names::{Missing, Names};
 use crate::pace::{Pace, Watch};
 use crate::policy::AddressPolicy;
+use crate::reuse::Spares;
 use crate::tls::TlsClients;
 use crate::trace::{ProbeReport, Step, Stop, Trace, abstained};
 
@@ -63,6 +64,7 @@ pub struct NetProber {
     pub(crate) tls: TlsClients,
     pub(crate) patterns: Patterns,
     pub(crate) names: Arc<Names>,
+    pub(crate) spares: Arc<Spares>,
     pace: Arc<Pace>,
     clock: WallClock,
 }
@@ -92,6 +94,7 @@ impl NetProber {
             tls: TlsClients::new(clock.clone()),
             patterns: Patterns::default(),
             names: Arc::default(),
+            spares: Arc::default(),
             pace: Arc::default(),
             clock: WallClock(clock),
         }
@@ -113,7 +116,9 @@ impl NetProber {
         let mut trace = Trace::new(verbose);
         let found = match &spec.endpoint.address {
             Address::Ip(_) => None,
-            Address::Name(name) => Some((name, self.names.addresses(name, spec.timeout).await)),
+            Address::Name(name) => {
+                Some((name, Box::pin(self.names.addresses(name, spec.timeout)).await))
+            }
         };
         let (started, wall) = (Instant::now(), self.clock.0.now());
         let watch = self.pace.watch();
@@ -124,7 +129,7 @@ impl NetProber {
             timeout: spec.timeout,
             found,
         };
-        let outcome = within(spec.timeout, &watch, ask(course, spec)).await;
+        let outcome = within(spec.timeout, &watch, pin!(ask(course, spec))).await;
         let outcome = outcome.unwrap_or_else(|| Err(trace.timeout(spec.timeout)));
         let spent = Spent {
             latency: started.elapsed(),
@@ -148,8 +153,11 @@ impl NetProber {
 
 /// Runs a probe within its time limit, to which the time that this machine lost is added. `None`
 /// after the limit.
-async fn within(limit: Duration, watch: &Watch, work: impl Future<Output = Step>) -> Option<Step> {
-    let mut work = pin!(work);
+async fn within(
+    limit: Duration,
+    watch: &Watch,
+    mut work: impl Future<Output = Step> + Unpin,
+) -> Option<Step> {
     let (started, mut added) = (Instant::now(), Duration::ZERO);
     loop {
         if let Ok(outcome) = timeout_at(started + limit + added, &mut work).await {
@@ -169,15 +177,15 @@ impl Prober for NetProber {
     }
 }
 
-/// Runs the probe of the check's kind.
+/// Runs the probe of the check's kind. Rarer kinds are boxed, so that no probe copies the largest future.
 async fn ask(mut course: Course<'_>, spec: &ProbeSpec) -> Step {
     let endpoint = &spec.endpoint;
     match &spec.check.kind {
-        CheckKind::Http(check) => kind::http::probe(&mut course, endpoint, check).await,
-        CheckKind::Tcp(check) => kind::tcp::probe(&mut course, endpoint, check).await,
-        CheckKind::Grpc(check) => kind::grpc::probe(&mut course, endpoint, check).await,
-        CheckKind::Dns(check) => kind::dns::probe(&mut course, endpoint, check).await,
-        CheckKind::Tls(check) => kind::tls::probe(&mut course, endpoint, check).await,
+        CheckKind::Http(check) => kind::http::probe(&mut course, spec, check).await,
+        CheckKind::Tcp(check) => Box::pin(kind::tcp::probe(&mut course, endpoint, check)).await,
+        CheckKind::Grpc(check) => Box::pin(kind::grpc::probe(&mut course, endpoint, check)).await,
+        CheckKind::Dns(check) => Box::pin(kind::dns::probe(&mut course, endpoint, check)).await,
+        CheckKind::Tls(check) => Box::pin(kind::tls::probe(&mut course, endpoint, check)).await,
         CheckKind::Heartbeat(_) => {
             let why = "heartbeats are reported by the endpoint, not probed";
             Err(abstained(AbstentionKind::Invalid, why))

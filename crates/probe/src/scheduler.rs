@@ -9,6 +9,8 @@
 //! A target has at most one round under way, so the number of tasks is bounded by the number of targets, and the
 //! number of open connections by `max_concurrency`. Time is tokio's; nothing here reads a clock of its own, so a
 //! paused runtime drives it deterministically.
+//!
+//! Waking up costs more than a probe does. So while many rounds are due together, they begin in batches [`GATHER`] apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -57,6 +59,10 @@ pub const LONGEST_DOUBT: Duration = Duration::from_secs(20);
 const MANY_HOSTS: usize = 1024;
 /// How often an observer whose failures are in doubt looks for its sentinels.
 const SENTINEL_PERIOD: Duration = Duration::from_millis(100);
+/// So many rounds that begin together put the next ones off.
+const CROWD: usize = 8;
+/// By how much they do.
+const GATHER: Duration = Duration::from_millis(4);
 
 /// Asks a scheduler for immediate bursts.
 #[derive(Debug, Clone)]
@@ -114,7 +120,8 @@ pub struct Scheduler {
     /// When to look for the sentinels again, while something is in doubt.
     next_look: Option<Instant>,
     running: JoinSet<Done>,
-    global: Arc<Semaphore>,
+    /// No round begins before this.
+    gathers_until: Instant,
     hosts: BTreeMap<Address, Arc<Semaphore>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
@@ -152,7 +159,7 @@ impl Scheduler {
             passed_in_silence: None,
             next_look: None,
             running: JoinSet::new(),
-            global: Arc::new(Semaphore::new(config.max_concurrency.max(1))),
+            gathers_until: Instant::now(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
             config,
@@ -180,10 +187,18 @@ impl Scheduler {
     pub async fn run(mut self, mut view: watch::Receiver<Arc<View>>, cancel: CancellationToken) {
         let mut watched = true;
         let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
+        let means = Arc::new(Means {
+            prober: self.prober.clone(),
+            clock: self.clock.clone(),
+            sentinels: self.sentinels.clone(),
+            global: Semaphore::new(self.config.max_concurrency.max(1)),
+            meters: metrics::Meters::default(),
+            overdue: overdue.clone(),
+        });
         let first = view.borrow_and_update().clone();
         self.reconcile(&first);
         loop {
-            let due = self.board.next_due();
+            let due = self.board.next_due().map(|due| due.max(self.gathers_until));
             let look = self.next_look;
             tokio::select! {
                 biased;
@@ -196,7 +211,7 @@ impl Scheduler {
                 }
                 () = confirms.0.news.notified() => self.burst(),
                 () = overdue.0.news.notified() => self.hint_overdue(),
-                () = at(due) => self.start_due(),
+                () = at(due) => self.start_due(&means),
                 () = at(look) => self.look_for_sentinels(),
             }
         }
@@ -221,7 +236,7 @@ impl Scheduler {
                 Change::Removed(target) => self.digest.remove(&target),
             }
         }
-        // A gate that only the map holds has no probe under way. They are looked through when they have doubled.
+        // A gate that only the map holds has no target. They are looked through when they have doubled.
         if self.hosts.len() >= self.many_hosts {
             self.hosts.retain(|_, gate| Arc::strong_count(gate) > 1);
             self.many_hosts = MANY_HOSTS.max(2 * self.hosts.len());
@@ -231,24 +246,22 @@ impl Scheduler {
         self.look_for_sentinels();
     }
 
-    fn start_due(&mut self) {
-        let now = Instant::now();
+    fn start_due(&mut self, means: &Arc<Means>) {
+        let (now, mut begun) = (Instant::now(), 0);
         while let Some((id, slot)) = self.board.take_due(now) {
-            let limit = self.config.per_host.max(1);
-            let gate =
-                self.hosts.entry(slot.host()).or_insert_with(|| Arc::new(Semaphore::new(limit)));
-            let means = Means {
-                prober: self.prober.clone(),
-                clock: self.clock.clone(),
-                sentinels: self.sentinels.clone(),
-                global: self.global.clone(),
-                overdue: self.overdue.clone(),
-            };
-            let (spec, plan, host) = (slot.spec(), slot.plan(), gate.clone());
-            let (due, patience) = (slot.due, slot.patience());
-            let declared = Arc::downgrade(&slot.declared);
+            let spec = slot.spec.clone();
+            let new_gate = || Arc::new(Semaphore::new(self.config.per_host.max(1)));
+            let of_host =
+                || self.hosts.entry(spec.endpoint.address.clone()).or_insert_with(new_gate).clone();
+            let host = slot.gate.get_or_insert_with(of_host).clone();
+            let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
+            let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());
             let attempt = Attempt { id, spec, plan, due, patience, host, declared, means };
             self.running.spawn(attempt.run());
+            begun += 1;
+        }
+        if begun >= CROWD {
+            self.gathers_until = now + GATHER;
         }
     }
 
@@ -266,7 +279,10 @@ impl Scheduler {
         let Some(slot) = self.board.slot_mut(done.id) else { return };
         let now = Instant::now();
         let proven = slot.is_proven();
+        let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.observation());
         let recorded = slot.record(&done, now);
+        // Whether a down is in doubt can change while its observation stays.
+        let is_known = !slot.down && before == Some(slot.observation());
         let proven = proven != slot.is_proven();
         let target = slot.target.clone();
         if let Some((_, start)) = done.samples.iter().find(|(one, _)| one.finding == Finding::Pass)
@@ -284,7 +300,9 @@ impl Scheduler {
         if proven && self.masking {
             self.next_look = Some(now);
         }
-        self.publish(done.id);
+        if !is_known {
+            self.publish(done.id);
+        }
         if recorded.suspect && !done.was_overdue && !self.masking {
             self.digest.suspect(target);
         }

@@ -8,7 +8,8 @@ use holdfast_core::observation::{Observation, ObserverState, Target};
 use holdfast_core::round::RoundPlan;
 use holdfast_core::sample::{Finding, Sample};
 use holdfast_core::sampler::{Recorded, Sampler};
-use holdfast_core::spec::{Address, Check, Endpoint};
+use holdfast_core::spec::{Check, Endpoint};
+use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
@@ -36,13 +37,29 @@ pub(crate) struct TargetSpec {
     pub(crate) fingerprint: u64,
 }
 
+impl TargetSpec {
+    fn into_probe(self, target: &Target) -> Arc<ProbeSpec> {
+        let Self { service, endpoint, check, .. } = self;
+        Arc::new(ProbeSpec {
+            target: target.clone(),
+            service,
+            endpoint,
+            timeout: check.timeout,
+            check,
+        })
+    }
+}
+
 /// One target on the schedule.
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(crate) target: Target,
-    service: DnsName,
-    endpoint: Endpoint,
-    check: Check,
+    /// What its probes ask, which the round under way shares.
+    pub(crate) spec: Arc<ProbeSpec>,
+    /// The gate of its host, from its first probe on.
+    pub(crate) gate: Option<Arc<Semaphore>>,
+    /// True from the end of its first round on, when the digest has its observation.
+    pub(crate) is_shown: bool,
     fingerprint: u64,
     sampler: Sampler,
     rhythm: Rhythm,
@@ -70,14 +87,13 @@ pub(crate) struct Slot {
 
 impl Slot {
     pub(crate) fn new(target: Target, asked: TargetSpec, rhythm: Rhythm) -> Self {
-        let TargetSpec { service, endpoint, check, fingerprint } = asked;
         Self {
-            sampler: Sampler::new(&check),
+            sampler: Sampler::new(&asked.check),
+            fingerprint: asked.fingerprint,
+            spec: asked.into_probe(&target),
             target,
-            service,
-            endpoint,
-            check,
-            fingerprint,
+            gate: None,
+            is_shown: false,
             rhythm,
             steers: false,
             thresholds: Vec::new(),
@@ -95,23 +111,21 @@ impl Slot {
     /// Tells whether a declaration has the same check of the same address, apart from its times.
     pub(crate) fn asks_the_same(&self, asked: &TargetSpec) -> bool {
         let TargetSpec { endpoint, check, fingerprint, .. } = asked;
+        let ProbeSpec { endpoint: known, check: former, .. } = &*self.spec;
         // A check keeps its mark when its secrets are sealed under another key.
-        (self.fingerprint == *fingerprint || self.check.kind.sealed_as(&check.kind) == check.kind)
-            && (&self.endpoint.address, self.endpoint.port) == (&endpoint.address, endpoint.port)
+        (self.fingerprint == *fingerprint || former.kind.sealed_as(&check.kind) == check.kind)
+            && (&known.address, known.port) == (&endpoint.address, endpoint.port)
     }
 
     /// Sets new times and thresholds. True if anything changed.
     pub(crate) fn retune(&mut self, asked: TargetSpec) -> bool {
-        let TargetSpec { service, endpoint, check, fingerprint } = asked;
-        let changed = fingerprint != self.fingerprint;
+        let changed = asked.fingerprint != self.fingerprint;
         if changed {
-            self.sampler.retune(&check);
-            self.rhythm = self.rhythm.retuned(check.interval);
-            self.fingerprint = fingerprint;
+            self.sampler.retune(&asked.check);
+            self.rhythm = self.rhythm.retuned(asked.check.interval);
+            self.fingerprint = asked.fingerprint;
         }
-        self.service = service;
-        self.endpoint = endpoint;
-        self.check = check;
+        self.spec = asked.into_probe(&self.target);
         changed
     }
 
@@ -120,27 +134,13 @@ impl Slot {
         self.rhythm = self.rhythm.in_turn(turn, &self.target);
     }
 
-    pub(crate) fn host(&self) -> Address {
-        self.endpoint.address.clone()
-    }
-
     /// The longest delay of a probe after which its result still counts.
     pub(crate) fn patience(&self) -> Duration {
-        self.check.interval / 2
+        self.spec.check.interval / 2
     }
 
     pub(crate) fn observation(&self) -> Observation {
         self.sampler.observation(self.target.clone(), self.fingerprint)
-    }
-
-    pub(crate) fn spec(&self) -> ProbeSpec {
-        ProbeSpec {
-            target: self.target.clone(),
-            service: self.service.clone(),
-            endpoint: self.endpoint.clone(),
-            check: self.check.clone(),
-            timeout: self.check.timeout,
-        }
     }
 
     pub(crate) fn plan(&self) -> RoundPlan {

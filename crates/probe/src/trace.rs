@@ -2,6 +2,7 @@
 //!
 //! The phase is kept beside the probe's future, so that it is known when the deadline cuts the future off.
 
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -57,6 +58,37 @@ impl ProbeReport {
     pub const MAX_NOTES: usize = 64;
 }
 
+/// What a probe waits for. It becomes a text only where it does not come in time.
+#[derive(Debug)]
+pub(crate) enum Awaited {
+    Connection(SocketAddr),
+    /// The body of an answer with this status.
+    Body(u16),
+    Other(Cow<'static, str>),
+}
+
+impl From<String> for Awaited {
+    fn from(what: String) -> Self {
+        Self::Other(what.into())
+    }
+}
+
+impl From<&'static str> for Awaited {
+    fn from(what: &'static str) -> Self {
+        Self::Other(what.into())
+    }
+}
+
+impl std::fmt::Display for Awaited {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Connection(address) => write!(f, "connecting to {address}"),
+            Self::Body(status) => write!(f, "the body of an answer with status {status}"),
+            Self::Other(what) => f.write_str(what),
+        }
+    }
+}
+
 /// The course of one probe.
 #[derive(Debug)]
 pub(crate) struct Trace {
@@ -65,7 +97,7 @@ pub(crate) struct Trace {
     started: Instant,
     /// Time spent on finding addresses, which is not the endpoint's.
     resolving: Duration,
-    waiting: Option<String>,
+    waiting: Option<Awaited>,
     pub(crate) address: Option<SocketAddr>,
     timings: Vec<(Phase, Duration)>,
     notes: Option<Vec<String>>,
@@ -91,7 +123,9 @@ impl Trace {
 
     /// Ends the phase that the probe was in, and begins another.
     pub(crate) fn enter(&mut self, phase: Phase) {
-        if phase != self.phase {
+        // Without a report, only the time of finding addresses is needed.
+        let is_timed = self.notes.is_some() || [phase, self.phase].contains(&Phase::Resolve);
+        if phase != self.phase && is_timed {
             self.close();
         }
         self.phase = phase;
@@ -103,14 +137,14 @@ impl Trace {
         if self.phase == Phase::Resolve {
             self.resolving += now - self.since;
         }
-        if self.timings.len() < MAX_TIMINGS {
+        if self.notes.is_some() && self.timings.len() < MAX_TIMINGS {
             self.timings.push((self.phase, now - self.since));
         }
         self.since = now;
     }
 
     /// Says what is waited for, for the case that it does not come in time.
-    pub(crate) fn wait_for(&mut self, what: impl Into<String>) {
+    pub(crate) fn wait_for(&mut self, what: impl Into<Awaited>) {
         self.waiting = Some(what.into());
     }
 

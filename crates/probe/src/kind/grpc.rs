@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use holdfast_core::DnsName;
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::spec::{Address, Endpoint, GrpcCheck, HttpVersion};
+use holdfast_core::spec::{Address, Endpoint, GrpcCheck};
 use http_body_util::Full;
 use hyper::Request;
 
@@ -29,7 +29,7 @@ pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &
         }
         None => Box::new(course.connect(&endpoint.address, port).await?),
     };
-    let answer = exchange(course.trace, stream, HttpVersion::Http2, request, Upto::End).await?;
+    let answer = exchange(course.trace, stream, request, Upto::End).await?;
     course.trace.enter(Phase::Assert);
     judge(course.trace, &answer)
 }

@@ -3,51 +3,73 @@
 //! Each hop is a connection of its own, and its address goes through the same policy. What the check sends to the
 //! endpoint alone (its headers, the declared Host and TLS names) is not sent to another authority. A redirect to a name
 //! of the endpoint stays at the endpoint, as with `curl --connect-to`: DNS may lead to another one.
+//!
+//! A check that reuses connections asks its first hop over that of the last probe. Servers close idle connections at
+//! any time, so the end of such a connection is no failure: the probe asks again over a new one.
+
+use std::io::Write as _;
 
 use bytes::Bytes;
 use holdfast_core::DnsName;
+use holdfast_core::observation::Target;
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_core::spec::{Address, BodyExpectation, Endpoint, HttpCheck, HttpVersion, TlsOptions};
 use http_body_util::Full;
 use hyper::header::{
-    ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderValue, LOCATION, USER_AGENT,
+    ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderValue, LOCATION, TRANSFER_ENCODING,
+    USER_AGENT,
 };
-use hyper::{HeaderMap, Method, Request};
+use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
+use tokio::time::Instant;
 use url::{Host, Position, Url};
 
+use crate::connect::broken;
 use crate::encoding::decoded;
 use crate::exchange::{Answer, Stream, Upto, exchange};
 use crate::expect;
-use crate::prober::Course;
+use crate::line::Line;
+use crate::prober::{Course, ProbeSpec};
+use crate::reuse::{LIFETIME, Origin, Spare};
 use crate::tls::{Alpn, Peer, usual_names};
 use crate::trace::{Step, abstained, failed};
 
-pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &HttpCheck) -> Step {
-    let first = Hop::first(endpoint, check, Some(course.service));
+pub(crate) async fn probe(course: &mut Course<'_>, spec: &ProbeSpec, check: &HttpCheck) -> Step {
+    let first = Hop::first(&spec.endpoint, check, Some(course.service));
     let first = first.map_err(|why| abstained(AbstentionKind::Invalid, why))?;
-    let mut hop = first.clone();
-    let mut followed = 0;
+    let reuses = check.reuse_connection && spec.check.interval < LIFETIME;
+    let (mut later, mut followed) = (None, 0);
     loop {
-        let answer = hop.fetch(course, check).await?;
+        let hop = later.as_ref().unwrap_or(&first);
+        let owner = Some(&spec.target).filter(|_| reuses && followed == 0);
+        let (answer, spare) = hop.fetch(course, check, owner).await?;
         course.trace.enter(Phase::Assert);
         if check.follow_redirects == 0 || !is_redirect(&answer) {
-            return judge(course, check, answer);
+            judge(course, check, answer)?;
+            if let Some((owner, spare)) = owner.zip(spare) {
+                course.net.spares.keep(owner, spare);
+            }
+            return Ok(());
         }
         if followed == check.follow_redirects {
             let detail = format!("more than {followed} redirects");
             return Err(failed(Phase::Assert, FailureKind::Status, detail));
         }
         followed += 1;
-        hop = hop
+        let next = hop
             .redirected(&answer, &first)
             .map_err(|why| failed(Phase::Assert, FailureKind::Protocol, why))?;
-        course.trace.note(|| format!("redirected to {}", hop.url()));
+        course.trace.note(|| format!("redirected to {}", next.url()));
+        later = Some(next);
     }
 }
 
 /// Says whether the request of a check can be made. Errors: the field, and what is wrong with it.
 pub(crate) fn possible(endpoint: &Endpoint, check: &HttpCheck) -> Result<(), String> {
-    Hop::first(endpoint, check, None).map(drop)
+    let hop = Hop::first(endpoint, check, None)?;
+    match check.version {
+        HttpVersion::Http11 => hop.written().map(drop),
+        HttpVersion::Http2 => hop.request().map(drop),
+    }
 }
 
 fn judge(course: &mut Course<'_>, check: &HttpCheck, mut answer: Answer) -> Step {
@@ -99,72 +121,149 @@ impl Hop {
         check: &HttpCheck,
         service: Option<&DnsName>,
     ) -> Result<Self, String> {
-        let method = check.method.to_ascii_uppercase();
-        let method = if method.is_empty() { "GET".into() } else { method };
+        let method = match check.method.as_str() {
+            "" | "GET" => Method::GET,
+            other => Method::from_bytes(other.to_ascii_uppercase().as_bytes())
+                .map_err(|error| format!("method: {error}"))?,
+        };
         let port = check.port.unwrap_or(endpoint.port);
         let usual = || usual_authority(&endpoint.address, port, check.tls.is_some(), service);
-        let declared = check.host.as_deref().map(host_alone);
-        let asked = declared.map(str::to_owned).into_iter();
-        let hop = Self {
+        let mut asked = Vec::new();
+        if check.tls.is_some() || check.follow_redirects > 0 {
+            asked.extend(check.host.as_deref().map(host_alone).map(str::to_owned));
+            asked.extend(usual_names(&endpoint.address, service));
+        }
+        Ok(Self {
             host: endpoint.address.clone(),
             port,
             tls: check.tls.clone(),
-            asked: asked.chain(usual_names(&endpoint.address, service)).collect(),
-            method: Method::from_bytes(method.as_bytes())
-                .map_err(|error| format!("method: {error}"))?,
+            asked,
+            method,
             path: check.path.clone(),
             authority: check.host.clone().unwrap_or_else(usual),
             headers: headers(check)?,
-        };
-        hop.request(check.version)?;
-        Ok(hop)
+        })
     }
 
-    async fn fetch(&self, course: &mut Course<'_>, check: &HttpCheck) -> Step<Answer> {
-        let version = check.version;
-        let request = self.request(version);
-        let request = request.map_err(|why| abstained(AbstentionKind::Invalid, why))?;
-        let stream: Box<dyn Stream> = match &self.tls {
-            Some(options) => {
-                let alpn = match version {
-                    HttpVersion::Http11 => Alpn::Http11,
-                    HttpVersion::Http2 => Alpn::H2,
-                };
-                let peer = Peer { host: &self.host, asked: &self.asked, options };
-                Box::new(course.connect_tls(self.port, peer, alpn).await?)
-            }
-            None => Box::new(course.connect(&self.host, self.port).await?),
-        };
+    /// Asks, over the spare connection of `owner` if it has one. Returns the connection too if it stays open.
+    async fn fetch(
+        &self,
+        course: &mut Course<'_>,
+        check: &HttpCheck,
+        owner: Option<&Target>,
+    ) -> Step<(Answer, Option<Spare>)> {
         let expected = check.expect_body.as_ref();
         let enough = expected
             .map(|expected| move |headers: &_, body: &_| is_enough(expected, headers, body));
         let upto = enough.as_ref().map_or(Upto::Head, |enough| Upto::Body(enough));
-        exchange(course.trace, stream, version, request, upto).await
+        if check.version == HttpVersion::Http2 {
+            return Ok((Box::pin(self.fetch_h2(course, upto)).await?, None));
+        }
+        let request = self.written().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
+        let spares = &course.net.spares;
+        let terms = owner.and(self.tls.as_ref()).map(|tls| spares.terms(tls, &self.asked));
+        if let Some(spare) = owner.and_then(|owner| spares.take(owner, terms))
+            && let Some(fetched) = self.fetch_again(course, spare, &request, upto).await?
+        {
+            return Ok(fetched);
+        }
+        let at = Instant::now();
+        let (mut line, sent) = match &self.tls {
+            Some(options) => {
+                let peer = Peer { host: &self.host, asked: &self.asked, options };
+                (
+                    Line::secure(
+                        Box::pin(course.connect_tls(self.port, peer, Alpn::Http11)).await?,
+                    ),
+                    0,
+                )
+            }
+            None => {
+                let (stream, sent) = course.connect_for((&self.host, self.port), &request).await?;
+                (Line::plain(stream), sent)
+            }
+        };
+        let sent = line.send(course.trace, &request[sent..]).await;
+        sent.map_err(|error| broken(Phase::FirstByte, &error))?;
+        let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
+        let origin = course.trace.address.map(|address| Origin { address, at, terms });
+        Ok((answer, line.zip(origin).map(|(line, origin)| Spare { line, origin })))
     }
 
-    fn request(&self, version: HttpVersion) -> Result<Request<Full<Bytes>>, String> {
+    /// Asks over a spare connection; `None` if it leads to another address, or the server has given it up.
+    async fn fetch_again(
+        &self,
+        course: &mut Course<'_>,
+        Spare { mut line, origin }: Spare,
+        request: &[u8],
+        upto: Upto<'_>,
+    ) -> Step<Option<(Answer, Option<Spare>)>> {
+        if !course.resolve(&self.host, self.port).await?.contains(&origin.address) {
+            return Ok(None);
+        }
+        course.trace.address = Some(origin.address);
+        if line.send(course.trace, request).await.is_err() || !line.answers().await {
+            return Ok(None);
+        }
+        let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
+        // Some servers say this as they close an idle connection (RFC 9110, 15.5.9).
+        let is_farewell = answer.status == StatusCode::REQUEST_TIMEOUT;
+        Ok((!is_farewell).then(|| (answer, line.map(|line| Spare { line, origin }))))
+    }
+
+    async fn fetch_h2(&self, course: &mut Course<'_>, upto: Upto<'_>) -> Step<Answer> {
+        let request = self.request().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            Some(options) => {
+                let peer = Peer { host: &self.host, asked: &self.asked, options };
+                Box::new(course.connect_tls(self.port, peer, Alpn::H2).await?)
+            }
+            None => Box::new(course.connect(&self.host, self.port).await?),
+        };
+        exchange(course.trace, stream, request, upto).await
+    }
+
+    /// Whether the request has to say that it has no body (RFC 9110, 8.6).
+    fn lacks_length(&self) -> bool {
+        matches!(self.method, Method::POST | Method::PUT | Method::PATCH)
+            && !self.headers.contains_key(CONTENT_LENGTH)
+    }
+
+    /// The bytes of the request in HTTP/1.1. Every part is parsed first, so none can hold the end of a line.
+    fn written(&self) -> Result<Vec<u8>, String> {
+        let host: HeaderValue = self.authority.parse().map_err(|error| format!("host: {error}"))?;
+        let target = uri(&self.path)?;
+        let mut bytes = Vec::with_capacity(256);
+        write!(bytes, "{} {target} HTTP/1.1\r\n", self.method).expect("a vector takes it");
+        let mut add = |name: &str, value: &[u8]| {
+            for part in [name.as_bytes(), b": ", value, b"\r\n"] {
+                bytes.extend_from_slice(part);
+            }
+        };
+        for (name, value) in self.headers.iter().filter(|(name, _)| **name != TRANSFER_ENCODING) {
+            add(name.as_str(), value.as_bytes());
+        }
+        if self.lacks_length() {
+            add("content-length", b"0");
+        }
+        if !self.headers.contains_key(HOST) {
+            add("host", host.as_bytes());
+        }
+        bytes.extend_from_slice(b"\r\n");
+        Ok(bytes)
+    }
+
+    /// The request in HTTP/2.
+    fn request(&self) -> Result<Request<Full<Bytes>>, String> {
         let mut request = Request::new(Full::new(Bytes::new()));
         *request.method_mut() = self.method.clone();
         *request.headers_mut() = self.headers.clone();
-        if matches!(self.method, Method::POST | Method::PUT | Method::PATCH) {
-            // Servers want to know that there is none (RFC 9110, 8.6).
-            let none = const { HeaderValue::from_static("0") };
-            request.headers_mut().entry(CONTENT_LENGTH).or_insert(none);
+        if self.lacks_length() {
+            request.headers_mut().insert(CONTENT_LENGTH, const { HeaderValue::from_static("0") });
         }
-        let target = match version {
-            HttpVersion::Http11 => {
-                let host = self.authority.parse().map_err(|error| format!("host: {error}"))?;
-                request.headers_mut().entry(HOST).or_insert(host);
-                self.path.clone()
-            }
-            HttpVersion::Http2 => {
-                let authority = self.authority.parse::<hyper::http::uri::Authority>();
-                authority.map_err(|error| format!("host: {:?}: {error}", self.authority))?;
-                self.url()
-            }
-        };
-        *request.uri_mut() =
-            target.parse().map_err(|error| format!("path: {target:?}: {error}"))?;
+        let authority = self.authority.parse::<hyper::http::uri::Authority>();
+        authority.map_err(|error| format!("host: {:?}: {error}", self.authority))?;
+        *request.uri_mut() = uri(&self.url())?;
         Ok(request)
     }
 
@@ -231,6 +330,10 @@ impl Hop {
             None => TlsOptions { verify: true, ..TlsOptions::default() },
         }
     }
+}
+
+fn uri(target: &str) -> Result<Uri, String> {
+    target.parse().map_err(|error| format!("path: {target:?}: {error}"))
 }
 
 /// A Host header without its port.
@@ -313,7 +416,7 @@ mod tests {
 
     fn redirect(from: &Hop, location: &str) -> Result<Hop, String> {
         let answer = Answer {
-            status: hyper::StatusCode::FOUND,
+            status: StatusCode::FOUND,
             headers: HeaderMap::from_iter([(LOCATION, location.parse().expect("valid"))]),
             body: vec![],
             cut: false,
@@ -342,6 +445,15 @@ mod tests {
         for bad in ["ftp://other.test/", "http://", "http://a b/", "gopher://x"] {
             assert!(redirect(&hop(false), bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_request_is_written_as_declared_and_no_part_can_add_a_line() {
+        let post = Hop { method: Method::POST, path: "/a?b#c".into(), ..hop(false) };
+        let want = "POST /a?b HTTP/1.1\r\nauthorization: secret\r\ncontent-length: 0\r\nhost: shop.test\r\n\r\n";
+        assert_eq!(post.written().as_deref(), Ok(want.as_bytes()));
+        assert!(Hop { path: "/a\r\nb: c".into(), ..hop(false) }.written().is_err());
+        assert!(Hop { authority: "a\r\nb: c".into(), ..hop(false) }.written().is_err());
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod fixture;
 mod kinds;
+mod reuse;
 mod schedule;
 mod servers;
 mod starved;

@@ -1,0 +1,162 @@
+//! The connections that checks with `reuse_connection` keep between their probes: one for each target.
+//!
+//! A probe takes its connection out, and only one that passes puts it back. So probes that overlap never share one.
+//!
+//! Invariants:
+//!
+//! - A connection is used only under the TLS options and names with which it was opened.
+//! - None is used after [`LIFETIME`], so listener and certificate are judged again.
+//! - They take a bounded share of the process's descriptors. Beyond it, probes close their connections.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use holdfast_core::observation::Target;
+use holdfast_core::spec::TlsOptions;
+use rustix::process::{Resource, getrlimit};
+use tokio::time::{Instant, sleep};
+
+use crate::line::Line;
+
+/// For how long after its opening a connection is used.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(60);
+/// How often connections are closed that no probe has come for.
+const SWEEP: Duration = Duration::from_secs(10);
+/// Below this limit of descriptors, the rest of the agent needs most of them.
+const FEW_DESCRIPTORS: usize = 8192;
+
+/// A connection between two probes.
+#[derive(Debug)]
+pub(crate) struct Spare {
+    pub(crate) line: Line,
+    pub(crate) origin: Origin,
+}
+
+/// How a connection was opened.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Origin {
+    pub(crate) address: SocketAddr,
+    pub(crate) at: Instant,
+    /// See [`Spares::terms`].
+    pub(crate) terms: Option<u64>,
+}
+
+/// The spare connections of a prober.
+#[derive(Debug)]
+pub(crate) struct Spares {
+    most: usize,
+    hasher: RandomState,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    spares: HashMap<Target, Spare>,
+    is_swept: bool,
+    has_warned: bool,
+}
+
+impl Default for Spares {
+    fn default() -> Self {
+        let limit = getrlimit(Resource::Nofile).current.and_then(|most| most.try_into().ok());
+        let limit = limit.unwrap_or(usize::MAX);
+        Self::at_most(if limit < FEW_DESCRIPTORS { limit / 8 } else { limit / 2 })
+    }
+}
+
+impl Spares {
+    fn at_most(most: usize) -> Self {
+        Self { most, hasher: RandomState::new(), state: Mutex::default() }
+    }
+
+    /// A hash of all by which a handshake is judged. A copy would hold certificates and a key for each target.
+    pub(crate) fn terms(&self, tls: &TlsOptions, asked: &[String]) -> u64 {
+        let TlsOptions { server_name, ca_pem, verify, min_days_left, client_pem } = tls;
+        self.hasher.hash_one((server_name, ca_pem, verify, min_days_left, client_pem, asked))
+    }
+
+    /// Takes the connection of a target, if it is young, idle, and of these terms.
+    pub(crate) fn take(&self, target: &Target, terms: Option<u64>) -> Option<Spare> {
+        let mut spare = self.lock().spares.remove(target)?;
+        let fits = spare.origin.terms == terms && spare.origin.at.elapsed() < LIFETIME;
+        (fits && spare.line.is_idle()).then_some(spare)
+    }
+
+    /// Keeps a connection for the next probe of a target, if there is room.
+    pub(crate) fn keep(self: &Arc<Self>, target: &Target, spare: Spare) {
+        let mut state = self.lock();
+        if state.spares.len() >= self.most {
+            if !std::mem::replace(&mut state.has_warned, true) {
+                tracing::warn!(
+                    kept = self.most,
+                    "some checks cannot reuse their connections; raise the limit of open files"
+                );
+            }
+            return;
+        }
+        state.spares.insert(target.clone(), spare);
+        if !std::mem::replace(&mut state.is_swept, true) {
+            tokio::spawn(sweep(Arc::downgrade(self)));
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Closes old connections, such as those of removed targets, for as long as the prober lives.
+async fn sweep(spares: Weak<Spares>) {
+    loop {
+        sleep(SWEEP).await;
+        let Some(spares) = spares.upgrade() else { return };
+        let is_old = |_: &Target, spare: &mut Spare| spare.origin.at.elapsed() >= LIFETIME;
+        // They are closed after the lock is given up.
+        let old: Vec<_> = spares.lock().spares.extract_if(is_old).collect();
+        drop(old);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::{CheckName, EndpointName, ServiceId};
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+
+    fn target(endpoint: &str) -> Target {
+        Target {
+            service: ServiceId::new("shop").expect("valid"),
+            endpoint: EndpointName::new(endpoint).expect("valid"),
+            check: CheckName::new("http").expect("valid"),
+        }
+    }
+
+    async fn spare(listener: &TcpListener) -> Spare {
+        let address = listener.local_addr().expect("bound");
+        let line = Line::plain(TcpStream::connect(address).await.expect("it listens"));
+        Spare { line, origin: Origin { address, at: Instant::now(), terms: None } }
+    }
+
+    #[tokio::test]
+    async fn connections_are_bounded_in_number_and_age() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let spares = Arc::new(Spares::at_most(3));
+        for name in ["a", "b", "removed", "beyond"] {
+            spares.keep(&target(name), spare(&listener).await);
+        }
+        assert!(spares.take(&target("beyond"), None).is_none());
+        assert!(spares.take(&target("a"), None).is_some());
+        tokio::time::pause();
+        sleep(SWEEP / 2).await;
+        let mut old = spares.take(&target("b"), None).expect("it is young");
+        sleep(LIFETIME + SWEEP).await;
+        assert!(spares.lock().spares.is_empty(), "nobody came for one");
+        assert!(old.line.is_idle());
+        spares.keep(&target("b"), old);
+        assert!(spares.take(&target("b"), None).is_none());
+    }
+}
