@@ -51,7 +51,13 @@ fn zone(apex: &str) -> (DnsName, Arc<ZoneAnswers>) {
 }
 
 fn at(sets: Vec<RecordSet>) -> Arc<NameAnswers> {
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
+    Arc::new(NameAnswers {
+        service: None,
+        epoch: Epoch(0),
+        refused: false,
+        sets: sets.into(),
+        lease: None,
+    })
 }
 
 fn view() -> Answers {
@@ -62,7 +68,7 @@ fn view() -> Answers {
         service: Some(ServiceId::new("closed").expect("valid")),
         epoch: Epoch(3),
         refused: true,
-        sets: vec![all(&[a(99)])],
+        sets: vec![all(&[a(99)])].into(),
         lease: None,
     };
     let names = [

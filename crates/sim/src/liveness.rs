@@ -124,8 +124,8 @@ async fn fail_over(
 /// The addresses that answers have for a service.
 pub(crate) fn served(answers: &holdfast_core::view::Answers, service: &Service) -> Vec<Address> {
     use holdfast_core::spec::RecordData;
-    let sets = answers.names.get(&service.dns.name).map(|name| &name.sets);
-    let records = sets.into_iter().flatten().flat_map(|set| &set.records);
+    let sets = answers.names.get(&service.dns.name).map(|name| name.sets.all()).unwrap_or_default();
+    let records = sets.iter().flat_map(|set| &set.records);
     let addresses = records.filter_map(|(data, _)| match data {
         RecordData::A(ip) => Some(Address::Ip((*ip).into())),
         _ => None,

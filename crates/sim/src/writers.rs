@@ -111,7 +111,8 @@ pub(crate) fn answered(server: &AnswersSource, vault: &Service) -> Option<usize>
     let published = server.current()?;
     let here = published.answers().names.get(&vault.dns.name)?;
     let is_given = !here.refused && published.holds(here.lease);
-    let (RecordData::A(ip), _) = here.sets.first().filter(|_| is_given)?.records.first()? else {
+    let sets = here.sets.all();
+    let (RecordData::A(ip), _) = sets.first().filter(|_| is_given)?.records.first()? else {
         return None;
     };
     vault.endpoints().position(|(_, endpoint)| endpoint.address == Address::Ip((*ip).into()))

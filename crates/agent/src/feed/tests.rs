@@ -71,7 +71,13 @@ type SharedNames = holdfast_core::SharedMap<DnsName, Arc<NameAnswers>>;
 fn answers(index: u64, strings: usize) -> Answers {
     let records = vec![(RecordData::Txt(vec![vec![b'x'; 255]; strings]), 1)];
     let sets = vec![RecordSet { ttl: Duration::from_secs(5), pick: Pick::All, records }];
-    let here = NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None };
+    let here = NameAnswers {
+        service: None,
+        epoch: Epoch(0),
+        refused: false,
+        sets: sets.into(),
+        lease: None,
+    };
     let names = [("shop.eu.test".parse().expect("a name"), Arc::new(here))].into();
     Answers { group: EU, generation: 1, index, at: Timestamp(index), names, ..Answers::default() }
 }

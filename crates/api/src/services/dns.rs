@@ -128,15 +128,15 @@ fn failed(decided: pb::PreviewAnswerResponse, why: String) -> pb::PreviewAnswerR
 
 /// How the records of a service's set were chosen.
 fn steps(view: &View, here: &NameAnswers, kind: Kind, client: &Client) -> Vec<String> {
-    let set = here.sets.iter().find(|set| set.records.iter().any(|(data, _)| data.kind() == kind));
+    let set = here.sets.of(kind);
     let service = here.service.as_ref().and_then(|id| view.services.get(id));
-    let steps = set.zip(service).map(|(set, service)| steer::explain(&service.spec, set, client));
+    let steps = set.zip(service).map(|(set, service)| steer::explain(&service.spec, &set, client));
     steps.unwrap_or_default()
 }
 
 /// Why an ALIAS is answered with a failure.
 fn dead_alias(here: &NameAnswers) -> Option<String> {
-    let mut records = here.sets.iter().flat_map(|set| &set.records);
+    let mut records = here.sets.listed().iter().flat_map(|set| &set.records);
     records.find_map(|(data, _)| match data {
         RecordData::Alias(target) => Some(format!(
             "its ALIAS leads to {target}, which has no address to answer with; correct the record, or what {target} leads to"
@@ -213,7 +213,8 @@ fn dump(
 }
 
 fn dumped(name: &DnsName, here: &NameAnswers, withheld: bool) -> pb::NameAnswers {
-    let sets = here.sets.iter().filter(|_| !withheld);
+    let sets = here.sets.all();
+    let sets = sets.iter().filter(|_| !withheld);
     let records = sets.flat_map(|set| {
         set.records.iter().map(|(data, _)| {
             let data = AnswerData::Record(data.clone());

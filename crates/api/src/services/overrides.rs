@@ -87,7 +87,7 @@ fn resumed(body: &pb::EndPauseRequest) -> Result<Command, Refusal> {
 
 /// The answers of a name as clients get them.
 pub(super) fn answer(answers: &NameAnswers) -> pb::NameAnswer {
-    let ttl_ms = answers.sets.iter().map(|set| millis(set.ttl)).max().unwrap_or_default();
+    let ttl_ms = answers.sets.all().iter().map(|set| millis(set.ttl)).max().unwrap_or_default();
     pb::NameAnswer { records: AnswerChange::ways(answers), ttl_ms }
 }
 

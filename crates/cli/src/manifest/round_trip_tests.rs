@@ -389,8 +389,8 @@ fn data() -> impl Strategy<Value = RecordData> {
         vec(text().prop_map(String::into_bytes), 1..3).prop_map(RecordData::Txt),
         (any::<u8>(), octets()).prop_map(|(flags, value)| RecordData::Caa {
             flags,
-            tag: "issue".to_owned(),
-            value
+            tag: "issue".to_owned().into(),
+            value: value.into()
         }),
     ]
 }

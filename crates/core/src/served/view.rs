@@ -5,6 +5,10 @@
 //! ([`SharedMap::differences`]). DNS serves the part [`Answers`]. An agent keeps it on disk, to
 //! answer after a restart without quorum.
 
+mod sets;
+
+pub use self::sets::RecordSets;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -166,7 +170,7 @@ pub struct NameAnswers {
     /// `true` if queries get SERVFAIL, because the service is fail-closed or has no writer.
     pub refused: bool,
     /// Record sets, one per type.
-    pub sets: Vec<RecordSet>,
+    pub sets: RecordSets,
     /// Lease without which an agent answers SERVFAIL; present for an exclusive service.
     pub lease: Option<Duration>,
 }

@@ -6,6 +6,7 @@
 //!
 //! Invariant: data that [`validate`](RecordData::validate) accepts can be put on the wire.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -68,6 +69,8 @@ impl Kind {
 }
 
 /// Data of one record.
+///
+/// Every record pays for the largest variant, so the parts of rare ones are boxed.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RecordData {
     /// An IPv4 address.
@@ -103,16 +106,16 @@ pub enum RecordData {
         /// Flags; 128 if the property must be understood.
         flags: u8,
         /// Property, such as `issue`.
-        tag: String,
+        tag: Box<String>,
         /// Value of the property.
-        value: Vec<u8>,
+        value: Box<[u8]>,
     },
     /// Target name; in reverse DNS, the name of an address.
     Ptr(DnsName),
     /// A service binding (RFC 9460).
-    Svcb(Binding),
+    Svcb(Box<Binding>),
     /// A service binding for HTTP (RFC 9460).
-    Https(Binding),
+    Https(Box<Binding>),
     /// A name in our zones whose addresses are answered as the owner's own, also at the apex.
     Alias(DnsName),
     /// The name to which all names below the owner are redirected (RFC 6672).
@@ -272,6 +275,24 @@ pub struct Record {
 }
 
 impl Record {
+    /// Makes records that are kept for long small: neighbours share their name, and no room is
+    /// spare.
+    pub(crate) fn compact(records: &mut Vec<Self>) {
+        for next in 1..records.len() {
+            let (before, after) = records.split_at_mut(next);
+            let (known, name) = (&before[next - 1].name, &mut after[0].name);
+            if name.as_str().as_ptr() != known.as_str().as_ptr() && *name == *known {
+                *name = known.clone();
+            }
+        }
+        if records.capacity() - records.len() > records.len() / 16 {
+            // An allocator may shrink a block in place, and keep its end.
+            let mut exact = Vec::with_capacity(records.len());
+            exact.append(records);
+            *records = exact;
+        }
+    }
+
     /// Returns the length of the record on the wire, with uncompressed names (RFC 1035, 3.2.1).
     pub fn wire_len(&self) -> usize {
         self.name.wire_len() + 10 + self.data.wire_len()

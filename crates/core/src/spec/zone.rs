@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::bounds::{LONGEST_TTL, within};
 use super::owners::{Owners, validate_record};
@@ -75,6 +75,7 @@ pub struct Zone {
     /// TTL of SOA, NS and glue; at most 1 day.
     pub ttl: Duration,
     /// Static records of the zone.
+    #[serde(deserialize_with = "read_compactly")]
     pub records: Vec<Record>,
     /// `true` if answers depend on the client's network that a resolver sends (RFC 7871).
     pub client_subnet: bool,
@@ -86,6 +87,12 @@ pub struct Zone {
     pub dnssec: Option<Dnssec>,
     /// Servers from which the zone is copied, with its SOA, name servers and records.
     pub primaries: Option<Primaries>,
+}
+
+fn read_compactly<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Record>, D::Error> {
+    let mut records: Vec<Record> = Vec::deserialize(deserializer)?;
+    Record::compact(&mut records);
+    Ok(records)
 }
 
 impl Zone {

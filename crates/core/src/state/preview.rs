@@ -40,7 +40,8 @@ impl AnswerChange {
     ///
     /// There are none if clients get SERVFAIL.
     pub fn ways(answers: &NameAnswers) -> Vec<String> {
-        let sets = answers.sets.iter().filter(|_| !answers.refused);
+        let sets = answers.sets.all();
+        let sets = sets.iter().filter(|_| !answers.refused);
         let records = sets.flat_map(RecordSet::usual_records).map(|(data, _)| data);
         let ways = records.filter(|data| {
             matches!(data, RecordData::A(_) | RecordData::Aaaa(_) | RecordData::Cname(_))
@@ -68,7 +69,10 @@ impl State {
             let mut then = after.answers.names.get(&name)?.clone();
             if self.data.services.get(service)?.spec.is_exclusive() {
                 let sets = [&mut now, &mut then].map(|answers| &mut Arc::make_mut(answers).sets);
-                sets.into_iter().flatten().for_each(|set| set.ttl = Duration::ZERO);
+                let uncached = |sets: &mut Vec<RecordSet>| {
+                    sets.iter_mut().for_each(|set| set.ttl = Duration::ZERO)
+                };
+                sets.into_iter().for_each(|sets| sets.change(uncached));
             }
             let same = now.sets == then.sets && now.refused == then.refused;
             (!same).then_some(AnswerChange { name, now, then })

@@ -8,6 +8,7 @@ mod zone_names;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Bound;
 use core::time::Duration;
 
 use self::service_names::names_of_service;
@@ -17,7 +18,7 @@ pub use self::supposed::dead_aliases;
 use self::zone_names::{answers_at, static_names};
 use super::judge::{Observers, evidence_of, is_heartbeat};
 use super::zone_records::ZoneRecords;
-use super::{Owner, ServiceState, Snapshot, ZoneState};
+use super::{ServiceState, Snapshot, ZoneState};
 use crate::access::Rights;
 use crate::id::ServiceId;
 use crate::name::DnsName;
@@ -32,7 +33,7 @@ use crate::view::{
 
 type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 type Zones = SharedMap<DnsName, (Arc<Zone>, u64)>;
-type Names = BTreeMap<DnsName, Owner>;
+type Names = BTreeMap<DnsName, ServiceId>;
 
 /// The last publication, and the changes since.
 #[derive(Debug, Clone, Default)]
@@ -49,9 +50,8 @@ pub(super) struct Published {
     updated: BTreeMap<DnsName, BTreeSet<DnsName>>,
     orders: bool,
     agents: bool,
-    /// Names to which each service, and each zone, contributes data.
+    /// Names to which each service contributes data.
     owned: BTreeMap<ServiceId, Vec<DnsName>>,
-    static_names: BTreeMap<DnsName, Vec<DnsName>>,
     /// Number of services per TTL in each zone.
     ///
     /// Negative answers must not outlive positive ones.
@@ -280,13 +280,12 @@ impl Published {
             let state = data.zones.get(&apex);
             let served = state.and_then(|state| Some((state, state.served()?)));
             if records.contains(&apex) {
-                let old = self.static_names.remove(&apex).unwrap_or_default();
-                let of_service = |name: &_| matches!(owners.get(name), Some(Owner::Service(_)));
+                let old = names_of_zone(&self.view.answers, &apex);
+                let of_service = |name: &DnsName| owners.contains_key(name);
                 let names =
                     served.map(|(state, zone)| static_names(zone, &state.dynamic, of_service));
                 let names = names.unwrap_or_default();
-                let new = renaming.replace(&self.view.answers, old, names);
-                self.static_names.insert(apex.clone(), new);
+                renaming.replace(&self.view.answers, old, names);
             }
             match served {
                 Some((state, zone)) => {
@@ -304,7 +303,6 @@ impl Published {
                     }
                 }
                 None => {
-                    self.static_names.remove(&apex);
                     zones.remove(&apex);
                 }
             }
@@ -347,19 +345,12 @@ impl Published {
         for (apex, names) in core::mem::take(&mut self.updated) {
             let state = data.zones.get(&apex).filter(|_| !self.records.contains(&apex));
             let Some(state) = state else { continue };
-            let known = self.static_names.entry(apex).or_default();
-            let mut old = Vec::new();
-            for name in &names {
-                if let Ok(place) = known.binary_search(name) {
-                    old.push(known.remove(place));
-                }
-            }
+            let present = &self.view.answers;
+            let is_of_zone =
+                |name: &&DnsName| present.names.get(name).is_some_and(|it| it.service.is_none());
+            let old = names.iter().filter(is_of_zone).cloned().collect();
             let new = names.into_iter().filter_map(|name| answers_at(state, records, name));
-            for name in renaming.replace(&self.view.answers, old, new.collect()) {
-                if let Err(place) = known.binary_search(&name) {
-                    known.insert(place, name);
-                }
-            }
+            renaming.replace(present, old, new.collect());
         }
     }
 
@@ -402,6 +393,17 @@ pub(super) fn zone_of(data: &Snapshot, name: &DnsName) -> Option<DnsName> {
         at = apex.parent();
     }
     None
+}
+
+/// Returns the names to which a zone itself gives data in these answers, sorted.
+fn names_of_zone(answers: &Answers, apex: &DnsName) -> Vec<DnsName> {
+    // Else the names below the apex are those of another zone, which is deleted in this batch.
+    if !answers.zones.contains_key(apex) {
+        return Vec::new();
+    }
+    let names = answers.names.iter_from(Bound::Included(apex));
+    let names = names.take_while(|(name, _)| name.is_within(apex));
+    names.filter(|(_, here)| here.service.is_none()).map(|(name, _)| name.clone()).collect()
 }
 
 /// Returns the old map, or a new one if something changed.

@@ -49,7 +49,7 @@ use crate::sample::{Abstention, Failure};
 use crate::selection::{Automatic, Blocked, Departures};
 use crate::shared_map::SharedMap;
 use crate::signing::Signing;
-use crate::spec::{Service, Settings, Zone};
+use crate::spec::{Record, Service, Settings, Zone};
 use crate::time::{Timestamp, for_certain};
 use crate::tsig::TsigKey;
 use crate::ttl::Ttl;
@@ -239,7 +239,8 @@ pub struct ZoneState {
 
 impl ZoneState {
     /// Creates the state of a zone that was just declared.
-    pub fn new(zone: Zone, index: u64) -> Self {
+    pub fn new(mut zone: Zone, index: u64) -> Self {
+        Record::compact(&mut zone.records);
         Self {
             zone: Arc::new(zone),
             revision: index,

@@ -189,6 +189,7 @@ pub(crate) fn merged(
         return Err(problem("records", why));
     }
     zone.validate_records()?;
+    Record::compact(&mut zone.records);
     Ok(zone)
 }
 

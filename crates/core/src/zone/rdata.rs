@@ -155,7 +155,7 @@ pub fn record_data(kind: Kind, mut data: Reader<'_>) -> Result<RecordData, Unrea
             let length = data.u8()?;
             let tag = String::from_utf8(data.take(length.into())?.to_vec());
             let tag = tag.map_err(|_| Unread::Malformed)?;
-            RecordData::Caa { flags, tag, value: data.rest().to_vec() }
+            RecordData::Caa { flags, tag: tag.into(), value: data.rest().into() }
         }
         Kind::DS => RecordData::Ds {
             key_tag: data.u16()?,
@@ -163,8 +163,8 @@ pub fn record_data(kind: Kind, mut data: Reader<'_>) -> Result<RecordData, Unrea
             digest_type: data.u8()?,
             digest: data.rest().to_vec(),
         },
-        Kind::SVCB => RecordData::Svcb(binding(&mut data)?),
-        Kind::HTTPS => RecordData::Https(binding(&mut data)?),
+        Kind::SVCB => RecordData::Svcb(binding(&mut data)?.into()),
+        Kind::HTTPS => RecordData::Https(binding(&mut data)?.into()),
         Kind(number) if OBSOLETE.contains(&number) => return Err(Unread::Unheld),
         kind => RecordData::Other { kind, data: data.rest().to_vec() },
     };

@@ -174,8 +174,8 @@ impl Group {
     pub(crate) fn served(&mut self, owner: &str, kind: Kind) -> Vec<String> {
         let view = self.state.view();
         let here = view.answers.names.get(&name(owner));
-        let sets = here.into_iter().flat_map(|here| &here.sets);
-        let records = sets.flat_map(|set| &set.records).map(|(data, _)| data);
+        let sets = here.map(|here| here.sets.all()).unwrap_or_default();
+        let records = sets.iter().flat_map(|set| &set.records).map(|(data, _)| data);
         records.filter(|data| data.kind() == kind).map(ToString::to_string).collect()
     }
 }

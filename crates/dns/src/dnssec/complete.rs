@@ -368,9 +368,7 @@ impl<'a> Writer<'a> {
     fn prove_delegation(&mut self, cut: &'a [u8]) -> Written<Proofs<'a>> {
         let Some(zone) = self.zone_of(cut, DS)? else { return Ok(Proofs::new()) };
         let here = self.answers.names.get(&core_name(cut));
-        let is_ds = |(data, _): &(RecordData, u32)| data.kind() == Kind::DS;
-        let set = here.into_iter().flat_map(|here| &here.sets);
-        let Some(set) = set.into_iter().find(|set| set.records.first().is_some_and(is_ds)) else {
+        let Some(set) = here.and_then(|here| here.sets.listed_of(Kind::DS)) else {
             return self.prove(Some(zone), Denied { name: cut, kind: Some(DS), expanded: false });
         };
         let data: Vec<Vec<u8>> = set.records.iter().filter_map(|(data, _)| ds_data(data)).collect();

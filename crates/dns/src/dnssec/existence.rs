@@ -60,8 +60,8 @@ pub(super) fn types_of(
     asked: Option<u16>,
 ) -> Vec<u16> {
     let mut types: Vec<u16> = Vec::new();
-    for kind in here.into_iter().flat_map(|here| &here.sets).filter_map(|set| set.records.first()) {
-        match kind.0.kind() {
+    for kind in here.into_iter().flat_map(|here| here.sets.kinds()) {
+        match kind {
             Kind::ALIAS => types.extend([Kind::A.0, Kind::AAAA.0]),
             kind => types.push(kind.0),
         }
@@ -83,9 +83,7 @@ pub(super) fn types_of(
 
 /// Whether data at a name delegate it.
 pub(super) fn is_cut(here: Option<&NameAnswers>) -> bool {
-    let mut kinds =
-        here.into_iter().flat_map(|here| &here.sets).filter_map(|set| set.records.first());
-    kinds.any(|(data, _)| data.kind() == Kind::NS)
+    here.is_some_and(|here| here.sets.listed_of(Kind::NS).is_some())
 }
 
 fn apex_types(answers: &Answers, apex: &DnsName) -> &'static [u16] {

@@ -38,15 +38,15 @@ pub(crate) fn look_ahead<'a>(
         count += 1;
         black_box(limiter.map(|limiter| limiter.visit(from.ip(), hash)));
     }
-    let mut entries: [Option<&Entry>; BATCH] = [None; BATCH];
+    let mut entries: [Option<Entry<'_>>; BATCH] = [None; BATCH];
     for (entry, hash) in entries.iter_mut().zip(&hashes[..count]) {
         *entry = table.likely(*hash);
     }
     for entry in entries.iter().flatten() {
-        black_box((entry.name.first(), entry.node.parts()));
+        entry.visit();
     }
     for entry in entries.iter().flatten() {
-        entry.node.visit();
+        entry.node().visit();
     }
 }
 

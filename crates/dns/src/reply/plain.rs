@@ -99,11 +99,11 @@ pub(crate) fn answer(
                     table.zone(node.zone).push_tail(name, out)?;
                     ResponseCode::NoError
                 }
-                Plan::Records(records, here) => {
+                Plan::Records(records) => {
                     let subnet = table.zone(node.zone).tailors();
-                    let need = Need { subnet, place: records.by_place };
+                    let need = Need { subnet, place: records.by_place() };
                     let client = asker.client(turn(), need);
-                    let (count, scope) = records.push(here, &client, out);
+                    let (count, scope) = records.push(&client, out);
                     let scope = asker.sent_scope(scope, need);
                     finish(query, (Section::Answer, count), ResponseCode::NoError, limit, out);
                     let (zone, code) = (Some(node.zone), ResponseCode::NoError);

@@ -41,6 +41,6 @@ impl Aliases {
 
 /// Whether a name's records depend on those of another one.
 fn has_alias(here: &NameAnswers) -> bool {
-    let mut all = here.sets.iter().flat_map(|set| &set.records);
+    let mut all = here.sets.listed().iter().flat_map(|set| &set.records);
     all.any(|(data, _)| matches!(data, RecordData::Alias(_)))
 }

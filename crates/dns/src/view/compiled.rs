@@ -29,6 +29,12 @@ const POINTER_TARGETS: usize = 64;
 const FOREIGN_LABEL: [u8; 2] = [1, b'!'];
 /// Sets of so many bytes need no memory of their own: two IPv4 addresses, or one IPv6 address.
 const USUAL_RECORD: usize = 32;
+/// The most records of a name that are packed, and so searched one by one.
+const PACKED_RECORDS: usize = 8;
+/// The most bytes of these. A change of any name copies the packed records of its shard.
+const PACKED_BYTES: usize = 512;
+/// The bytes of a compiled record before its data.
+const RECORD_HEAD: usize = 12;
 
 /// The records of one type at one name, each whole; of types in which no name can be compressed.
 #[derive(Debug)]
@@ -40,7 +46,7 @@ pub(crate) struct Flat {
     /// The set's place among the name's, where the client decides.
     steered: Option<usize>,
     /// Whether the choice asks where the client is.
-    pub(crate) by_place: bool,
+    by_place: bool,
 }
 
 impl Flat {
@@ -66,18 +72,13 @@ impl Flat {
     }
 
     /// Writes the records that a client gets; returns how many they are, and the scope of the choice.
-    pub(crate) fn push(
-        &self,
-        here: &NameAnswers,
-        client: &Client,
-        out: &mut Vec<u8>,
-    ) -> (usize, u8) {
+    fn push(&self, here: &NameAnswers, client: &Client, out: &mut Vec<u8>) -> (usize, u8) {
         let Some(place) = self.steered else {
             out.extend_from_slice(&self.bytes);
             return (self.ends.len(), 0);
         };
         let mut count = 0;
-        let scope = steer::choose(&here.sets[place], client, |record| {
+        let scope = steer::choose(&here.sets.listed()[place], client, |record| {
             let begin = record.checked_sub(1).map_or(0, |before| self.ends[before]);
             out.extend_from_slice(&self.bytes[begin..self.ends[record]]);
             count += 1;
@@ -105,20 +106,30 @@ fn flat(data: &RecordData) -> Option<Vec<u8>> {
 }
 
 /// What is known about a name that exists: it has data, is an apex, or has names below it.
-#[derive(Debug)]
-pub(crate) struct Node {
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Node<'a> {
     /// The place of its zone among the view's.
     pub(crate) zone: usize,
-    data: Option<Data>,
-    apex: bool,
+    pub(crate) body: Body<'a>,
+    pub(crate) apex: bool,
     /// It is at a delegation, or below one or below a DNAME.
-    shade: bool,
+    pub(crate) shade: bool,
     /// What does not exist below it does not belong to its zone either.
     pub(crate) covers: bool,
 }
 
+/// The data of a name.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Body<'a> {
+    /// A few whole records, set by set, which all clients get. None at a name without data.
+    Packed(&'a [u8]),
+    /// Data that need more than that.
+    Listed(&'a Arc<Data>),
+}
+
+/// The compiled sets of a name, and what else decides its answers.
 #[derive(Debug)]
-struct Data {
+pub(crate) struct Data {
     here: Arc<NameAnswers>,
     /// As in `here`, which plain answers need not follow to.
     refused: bool,
@@ -132,57 +143,117 @@ struct Data {
 /// How a question of one type is answered at a name that exists.
 #[derive(Debug)]
 pub(crate) enum Plan<'a> {
-    Records(&'a Flat, &'a NameAnswers),
+    Records(Records<'a>),
     NoData,
     Failure,
     /// Not compiled: the handler answers.
     Handler,
 }
 
-impl Node {
-    /// Makes the node of a name that exists in this view.
-    pub(crate) fn compile(answers: &Answers, name: &DnsName, zone: usize) -> Self {
+/// The records of one type, of which a client gets all or some.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Records<'a> {
+    /// The bytes of so many records.
+    All(&'a [u8], usize),
+    Of(&'a Flat, &'a NameAnswers),
+}
+
+impl Records<'_> {
+    /// Whether the choice asks where the client is.
+    pub(crate) fn by_place(self) -> bool {
+        matches!(self, Self::Of(flat, _) if flat.by_place)
+    }
+
+    /// Writes the records that a client gets; returns how many they are, and the scope of the choice.
+    #[inline]
+    pub(crate) fn push(self, client: &Client, out: &mut Vec<u8>) -> (usize, u8) {
+        match self {
+            Self::All(bytes, count) => {
+                out.extend_from_slice(bytes);
+                (count, 0)
+            }
+            Self::Of(flat, here) => flat.push(here, client, out),
+        }
+    }
+}
+
+impl<'a> Node<'a> {
+    /// Makes the node of a name that exists in this view, and lends it to `keep`.
+    pub(crate) fn compile<R>(
+        answers: &Answers,
+        (name, zone): (&DnsName, usize),
+        keep: impl FnOnce(Node<'_>) -> R,
+    ) -> R {
         let data = answers.names.get(name).map(|here| Data::compile(Arc::clone(here)));
         let within = answer::zone_of(answers, name);
         let shade =
             within.is_some_and(|within| answer::cut_above(answers, within, (name, name)).is_some());
         let renames = data.as_ref().is_some_and(|data| data.others.contains(&Kind::DNAME));
         let apex = answers.zones.contains_key(name);
-        Self { zone, data, apex, shade, covers: shade || renames }
+        let packed = data.as_ref().and_then(Data::packed);
+        let listed = data.filter(|_| packed.is_none()).map(Arc::new);
+        let packed = Body::Packed(packed.as_deref().unwrap_or_default());
+        let body = listed.as_ref().map_or(packed, Body::Listed);
+        keep(Node { zone, body, apex, shade, covers: shade || renames })
     }
 
     /// The lease without which the name is not answered.
     pub(crate) fn lease(&self) -> Option<Duration> {
-        self.data.as_ref().filter(|data| data.leased)?.here.lease
+        match self.body {
+            Body::Listed(data) if data.leased => data.here.lease,
+            _ => None,
+        }
     }
 
-    /// How many compiled sets there are.
-    pub(crate) fn parts(&self) -> usize {
-        self.data.as_ref().map_or(0, |data| data.flat.len())
-    }
-
-    /// Reads a little of each compiled set, so that it is near.
+    /// Reads a little of each listed set, so that it is near.
     pub(crate) fn visit(&self) {
-        for flat in self.data.iter().flat_map(|data| &data.flat) {
+        let Body::Listed(data) = self.body else { return };
+        for flat in &data.flat {
             black_box((flat.kind, flat.bytes.first()));
         }
     }
 
     /// How a question of this type is answered here.
-    pub(crate) fn plan(&self, kind: u16) -> Plan<'_> {
+    #[inline]
+    pub(crate) fn plan(&self, kind: u16) -> Plan<'a> {
         let kind = Kind(kind);
         let own = self.apex && matches!(kind, Kind::NS | Kind::SOA | Kind::DS | Kind::ANY);
         if own || self.shade {
             return Plan::Handler;
         }
-        self.data.as_ref().map_or(Plan::NoData, |data| data.plan(kind))
+        match self.body {
+            Body::Packed(records) => plan_packed(records, kind),
+            Body::Listed(data) => data.plan(kind),
+        }
+    }
+}
+
+/// Finds the records of a type among packed ones.
+#[inline]
+fn plan_packed(records: &[u8], kind: Kind) -> Plan<'_> {
+    let (mut at, mut begin, mut count) = (0, 0, 0);
+    while let Some(head) = records.get(at..at + RECORD_HEAD) {
+        let is_asked = u16::from_be_bytes([head[2], head[3]]) == kind.0;
+        if !is_asked && count > 0 {
+            break;
+        }
+        at += RECORD_HEAD + usize::from(u16::from_be_bytes([head[10], head[11]]));
+        match is_asked {
+            true => count += 1,
+            false => begin = at,
+        }
+    }
+    match count {
+        0 if kind == Kind::ANY && !records.is_empty() => Plan::Handler,
+        0 => Plan::NoData,
+        _ => Plan::Records(Records::All(&records[begin..at], count)),
     }
 }
 
 impl Data {
     fn compile(here: Arc<NameAnswers>) -> Self {
         let (mut flat, mut others) = (Vec::new(), Vec::new());
-        for (place, set) in here.sets.iter().enumerate() {
+        for (place, set) in here.sets.all().iter().enumerate() {
             match Flat::compile(set, place) {
                 Some(compiled) => flat.push(compiled),
                 None => others.extend(set.records.first().map(|(data, _)| data.kind())),
@@ -190,6 +261,18 @@ impl Data {
         }
         let (refused, leased) = (here.refused, here.lease.is_some());
         Self { refused, leased, here, flat: flat.into(), others: others.into() }
+    }
+
+    /// All records one behind the other, if they are few and nothing else decides an answer.
+    fn packed(&self) -> Option<Vec<u8>> {
+        let (flat, is_open) = (&self.flat, !self.refused && !self.leased);
+        let is_plain = self.others.is_empty() && flat.iter().all(|set| set.steered.is_none());
+        let is_small = flat.iter().map(|set| set.ends.len()).sum::<usize>() <= PACKED_RECORDS
+            && flat.iter().map(|set| set.bytes.len()).sum::<usize>() <= PACKED_BYTES;
+        // Two sets of one type would run into each other.
+        let is_parted = flat.windows(2).all(|pair| pair[0].kind != pair[1].kind);
+        let bytes = flat.iter().flat_map(|set| set.bytes.iter().copied());
+        (is_open && is_plain && is_small && is_parted).then(|| bytes.collect())
     }
 
     fn plan(&self, kind: Kind) -> Plan<'_> {
@@ -203,7 +286,7 @@ impl Data {
         match flat {
             _ if self.refused => Plan::Failure,
             _ if held(kind) => Plan::Handler,
-            Some(flat) => Plan::Records(flat, &self.here),
+            Some(flat) => Plan::Records(Records::Of(flat, &self.here)),
             None if elsewhere || held(Kind::CNAME) => Plan::Handler,
             None => Plan::NoData,
         }

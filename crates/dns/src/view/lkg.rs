@@ -303,7 +303,7 @@ mod tests {
             service: None,
             epoch: Epoch(2),
             refused: true,
-            sets: vec![],
+            sets: vec![].into(),
             lease: None,
         };
         let names = [(name, Arc::new(here))].into();

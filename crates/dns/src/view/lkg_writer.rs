@@ -401,8 +401,13 @@ mod tests {
         for index in 2..=20 {
             let name = DnsName::new("shop.example.test").expect("valid");
             let epoch = Epoch(index);
-            let here =
-                NameAnswers { service: None, epoch, refused: false, sets: vec![], lease: None };
+            let here = NameAnswers {
+                service: None,
+                epoch,
+                refused: false,
+                sets: vec![].into(),
+                lease: None,
+            };
             let names = [(name, Arc::new(here))].into_iter().collect();
             let failover = Answers { index, names, ..Answers::default() };
             bench.publisher.publish(Arc::new(failover));

@@ -190,7 +190,7 @@ impl Presigner {
         if !is_signed(newest, name) {
             return;
         }
-        for set in &here.sets {
+        for set in here.sets.all().iter() {
             self.note_alias(name, set);
             self.sign_set(newest, name, set);
         }
@@ -269,10 +269,8 @@ impl Presigner {
 
 /// What is asked of a name to have every proof about it: an ALIAS may have no address of one family.
 fn denied_kinds(answers: &Answers, name: &DnsName) -> &'static [Kind] {
-    let is_alias =
-        |set: &RecordSet| set.records.first().is_some_and(|(data, _)| data.kind() == Kind::ALIAS);
     match answers.names.get(name) {
-        Some(here) if here.sets.iter().any(is_alias) => &[NOBODYS, Kind::A, Kind::AAAA],
+        Some(here) if here.sets.listed_of(Kind::ALIAS).is_some() => &[NOBODYS, Kind::A, Kind::AAAA],
         _ => &[NOBODYS],
     }
 }

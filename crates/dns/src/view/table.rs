@@ -9,54 +9,30 @@
 //! names and their parents, and all names of a zone that was added or removed. It also renews the
 //! names below a changed delegation or DNAME. All other shards are shared.
 //!
-//! A name is hashed once, for its shard and its slot. The slot stores the hash, so a lookup reads
+//! A name is hashed once, for its shard and its slot. The slot stores 32 bits of it, so a lookup reads
 //! no entry of another name. The hash key is random per process. Queries add nothing to the table.
 //! Only people who declare names could cause collisions, and they see neither the key nor a hash.
 //!
 //! Invariant: the table holds exactly the names that exist for `holdfast_core::answer` in the
 //! view's zones. Those are names with data, apexes, and all names above them.
 
+mod shard;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, Hasher as _};
 use std::sync::{Arc, LazyLock};
 
 use foldhash::quality::SeedableRandomState;
-use hashbrown::HashTable;
 use holdfast_core::DnsName;
 use holdfast_core::answer::{self, Kind};
 use holdfast_core::view::{Answers, NameAnswers};
 
-use smallvec::SmallVec;
-
+pub(crate) use self::shard::Entry;
+use self::shard::Shard;
 use crate::compiled::{Node, Zone};
 use crate::keys;
 use crate::limits::MAX_NAME;
 use crate::names::{labels, names_within};
-
-type Shard = HashTable<Slot>;
-
-/// The slot of a name in its shard.
-#[derive(Debug, Clone)]
-struct Slot {
-    hash: u64,
-    entry: Arc<Entry>,
-}
-
-impl Slot {
-    fn is(&self, hash: u64, name: &[u8]) -> bool {
-        self.hash == hash && *self.entry.name == *name
-    }
-}
-
-/// A name and its compiled answers, side by side in memory.
-#[derive(Debug)]
-pub(crate) struct Entry {
-    pub(crate) name: SmallVec<[u8; USUAL_NAME]>,
-    pub(crate) node: Node,
-}
-
-/// The most bytes of a name in wire form that is stored without an allocation.
-const USUAL_NAME: usize = 48;
 
 /// The number of shards. Only changed shards are copied.
 const SHARDS: usize = 1024;
@@ -77,7 +53,7 @@ pub(crate) struct Table {
 #[derive(Debug)]
 pub(crate) enum NameMatch<'a> {
     /// The name exists.
-    Node(&'a Node),
+    Node(Node<'a>),
     /// The name does not exist in the zone of this number, and no wildcard matches it.
     Missing(usize),
     /// A wildcard matches the name, or it is below a delegation or DNAME.
@@ -88,9 +64,7 @@ pub(crate) enum NameMatch<'a> {
 
 /// Tells whether a name has NS or DNAME records, which change the answers for all names below it.
 fn cuts(here: Option<&Arc<NameAnswers>>) -> [bool; 2] {
-    let sets = || here.into_iter().flat_map(|here| &here.sets);
-    let kinds = || sets().filter_map(|set| set.records.first()).map(|(data, _)| data.kind());
-    [Kind::NS, Kind::DNAME].map(|kind| kinds().any(|here| here == kind))
+    [Kind::NS, Kind::DNAME].map(|kind| here.is_some_and(|here| here.sets.listed_of(kind).is_some()))
 }
 
 /// Hashes a name in wire form and lower case.
@@ -116,7 +90,7 @@ pub(crate) fn lowered<'a>(name: &[u8], scratch: &'a mut [u8; MAX_NAME]) -> &'a m
 }
 
 fn shard_of(hash: u64) -> usize {
-    // Within a shard the lowest and the seven highest bits decide.
+    // Within a shard the low half decides.
     (hash >> 32) as usize % SHARDS
 }
 
@@ -129,7 +103,7 @@ impl Table {
     }
 
     fn empty() -> Self {
-        let empty = Arc::new(Shard::new());
+        let empty = Arc::new(Shard::default());
         Self {
             zones: Vec::new(),
             places: Arc::default(),
@@ -163,6 +137,11 @@ impl Table {
             if last.is_none_or(|last| !name.is_within(last)) {
                 next.renew_within(before, answers, name);
                 last = Some(name);
+            }
+        }
+        for (shard, before) in next.shards.iter_mut().zip(&self.shards) {
+            if !Arc::ptr_eq(shard, before) {
+                Arc::make_mut(shard).tidy();
             }
         }
         next
@@ -216,13 +195,13 @@ impl Table {
         let Some(zone) = self.zone_number(answers, name) else { return };
         let wire = name.to_wire();
         self.depth = self.depth.max(labels(&wire).count());
-        self.set(&wire, Node::compile(answers, name, zone));
+        self.set(answers, (name, &wire), zone);
         let mut above = name.parent();
         while let Some(parent) = above {
             let Some(zone) = self.zone_number(answers, &parent) else { return };
             let wire = parent.to_wire();
             if self.node(&wire).is_none() {
-                self.set(&wire, Node::compile(answers, &parent, zone));
+                self.set(answers, (&parent, &wire), zone);
             }
             above = parent.parent();
         }
@@ -238,7 +217,7 @@ impl Table {
             if !below && !answers.zones.contains_key(&here) {
                 self.remove(&wire);
             } else if here == *name {
-                self.set(&wire, Node::compile(answers, &here, zone));
+                self.set(answers, (&here, &wire), zone);
             }
             if below {
                 return;
@@ -247,39 +226,29 @@ impl Table {
         }
     }
 
-    fn set(&mut self, wire: &[u8], node: Node) {
+    fn set(&mut self, answers: &Answers, (name, wire): (&DnsName, &[u8]), zone: usize) {
         let hash = hash_of(wire);
-        let entry = Arc::new(Entry { name: wire.into(), node });
         let shard = Arc::make_mut(&mut self.shards[shard_of(hash)]);
-        match shard.find_mut(hash, |slot| slot.is(hash, wire)) {
-            Some(slot) => slot.entry = entry,
-            None => {
-                shard.insert_unique(hash, Slot { hash, entry }, |slot| slot.hash);
-                self.names += 1;
-            }
-        }
+        let is_new = Node::compile(answers, (name, zone), |node| shard.set(hash, wire, node));
+        self.names += usize::from(is_new);
     }
 
     fn remove(&mut self, wire: &[u8]) {
         let hash = hash_of(wire);
         let shard = Arc::make_mut(&mut self.shards[shard_of(hash)]);
-        if let Ok(slot) = shard.find_entry(hash, |slot| slot.is(hash, wire)) {
-            slot.remove();
-            self.names -= 1;
-        }
+        self.names -= usize::from(shard.remove(hash, wire));
     }
 
     fn zone_number(&self, answers: &Answers, name: &DnsName) -> Option<usize> {
         self.places.get(&answer::zone_of(answers, name)?.zone.name).copied()
     }
 
-    fn node(&self, name: &[u8]) -> Option<&Node> {
+    fn node(&self, name: &[u8]) -> Option<Node<'_>> {
         self.node_of(name, hash_of(name))
     }
 
-    fn node_of(&self, name: &[u8], hash: u64) -> Option<&Node> {
-        let slot = self.shards[shard_of(hash)].find(hash, |slot| slot.is(hash, name))?;
-        Some(&slot.entry.node)
+    fn node_of(&self, name: &[u8], hash: u64) -> Option<Node<'_>> {
+        self.shards[shard_of(hash)].find(hash, name).map(Entry::node)
     }
 
     /// The number of names in the table.
@@ -288,9 +257,8 @@ impl Table {
     }
 
     /// Finds an entry by its hash alone. In rare cases it is that of another name.
-    pub(crate) fn likely(&self, hash: u64) -> Option<&Entry> {
-        let slot = self.shards[shard_of(hash)].find(hash, |slot| slot.hash == hash)?;
-        Some(&slot.entry)
+    pub(crate) fn likely(&self, hash: u64) -> Option<Entry<'_>> {
+        self.shards[shard_of(hash)].likely(hash)
     }
 
     /// The zone with this number.

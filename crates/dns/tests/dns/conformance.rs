@@ -337,7 +337,7 @@ fn a_name_that_a_dname_makes_too_long_is_said_to_be() {
         service: None,
         epoch: Epoch(0),
         refused: false,
-        sets: vec![set],
+        sets: vec![set].into(),
         lease: None,
     };
     view.names.insert(name("old.example.test"), Arc::new(here));
@@ -377,7 +377,7 @@ fn glue_that_does_not_fit_is_truncation_and_other_addresses_are_left_out() {
             service: None,
             epoch: Epoch(0),
             refused: false,
-            sets: vec![set],
+            sets: vec![set].into(),
             lease: None,
         };
         (name(owner), Arc::new(here))

@@ -179,7 +179,8 @@ fn check_same(follower: &mut Follower, primary: &Answers) {
     let view = follower.state.view();
     let pairs = |answers: &Answers| -> BTreeMap<DnsName, BTreeSet<RecordData>> {
         let all = answers.names.iter().map(|(owner, here)| {
-            let records = here.sets.iter().flat_map(|set| &set.records);
+            let sets = here.sets.all();
+            let records = sets.iter().flat_map(|set| &set.records);
             (owner.clone(), records.map(|(data, _)| data.clone()).collect())
         });
         all.collect()

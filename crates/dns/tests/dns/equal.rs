@@ -224,11 +224,11 @@ fn set() -> impl Strategy<Value = RecordSet> {
                     digest_type: 2,
                     digest: vec![1; 32],
                 },
-                "HTTPS" => RecordData::Https(Binding {
+                "HTTPS" => RecordData::Https(Box::new(Binding {
                     priority: 1,
                     target: target.clone(),
                     params: SvcParams::default(),
-                }),
+                })),
                 "TYPE52" => RecordData::Other { kind: Kind(52), data: vec![place as u8; 9] },
                 _ => RecordData::Srv { priority: 0, weight: 1, port: 1, target: target.clone() },
             };
@@ -242,7 +242,13 @@ fn set() -> impl Strategy<Value = RecordSet> {
 
 fn here() -> impl Strategy<Value = Arc<NameAnswers>> {
     (prop::bool::weighted(0.1), prop::collection::vec(set(), 0..4)).prop_map(|(refused, sets)| {
-        Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets, lease: None })
+        Arc::new(NameAnswers {
+            service: None,
+            epoch: Epoch(0),
+            refused,
+            sets: sets.into(),
+            lease: None,
+        })
     })
 }
 

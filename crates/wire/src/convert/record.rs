@@ -33,7 +33,7 @@ impl Convert for RecordData {
             }),
             Self::Caa { flags, tag, value } => Data::Caa(pb::Caa {
                 flags: (*flags).into(),
-                tag: tag.clone(),
+                tag: String::clone(tag),
                 value: escaped(value),
             }),
             Self::Ptr(name) => Data::Ptr(name.to_string()),
@@ -77,15 +77,15 @@ impl Convert for RecordData {
             },
             Data::Caa(caa) => Self::Caa {
                 flags: narrow("caa.flags", caa.flags)?,
-                tag: caa.tag,
-                value: bytes("caa.value", &caa.value)?,
+                tag: caa.tag.into(),
+                value: bytes("caa.value", &caa.value)?.into(),
             },
             Data::Ptr(name) => Self::Ptr(parse("ptr", &name)?),
             Data::Svcb(binding) => {
-                Self::Svcb(Binding::from_proto(binding).map_err(|e| e.within("svcb"))?)
+                Self::Svcb(Binding::from_proto(binding).map_err(|e| e.within("svcb"))?.into())
             }
             Data::Https(binding) => {
-                Self::Https(Binding::from_proto(binding).map_err(|e| e.within("https"))?)
+                Self::Https(Binding::from_proto(binding).map_err(|e| e.within("https"))?.into())
             }
             Data::Alias(name) => Self::Alias(parse("alias", &name)?),
             Data::Dname(name) => Self::Dname(parse("dname", &name)?),

@@ -63,6 +63,8 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
             Self::Leaf(entries) => match place_of(entries, &key) {
                 Ok(at) => Some(core::mem::replace(&mut entries[at].1, value)),
                 Err(at) => {
+                    // Doubling would leave most leaves half empty.
+                    entries.reserve_exact(1);
                     entries.insert(at, (key, value));
                     None
                 }
@@ -93,10 +95,9 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
 
     /// Splits off the second half, with a lower bound of its keys.
     pub(super) fn split(&mut self) -> (K, Child<K, V>) {
-        let middle = self.len() / 2;
         let right = match self {
-            Self::Leaf(entries) => Self::Leaf(entries.split_off(middle)),
-            Self::Branch(children) => Self::Branch(children.split_off(middle)),
+            Self::Leaf(entries) => Self::Leaf(second_half(entries)),
+            Self::Branch(children) => Self::Branch(second_half(children)),
         };
         (right.bound().clone(), Arc::new(right))
     }
@@ -114,6 +115,13 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
             }
         }
     }
+}
+
+/// Takes the second half of the places, and frees their room.
+fn second_half<T>(places: &mut Vec<T>) -> Vec<T> {
+    let second = places.split_off(places.len() / 2);
+    places.shrink_to_fit();
+    second
 }
 
 pub(super) fn place_of<K: Ord, V>(entries: &[(K, V)], key: &K) -> Result<usize, usize> {

@@ -23,8 +23,8 @@ pub fn steering(view: &View, id: &ServiceId, client: Option<&Client>) -> Option<
     let status = view.services.get(id)?;
     let service = &status.spec;
     let here = view.answers.names.get(&service.dns.name);
-    let sets = here.filter(|here| !here.refused).map_or(&[][..], |here| &here.sets);
-    let of_set = |set| candidates(service, set, client);
+    let sets = here.filter(|here| !here.refused).map(|here| here.sets.all()).unwrap_or_default();
+    let of_set = |set: &RecordSet| candidates(service, set, client);
     Some(
         Reason::new("steering", service.policy.label(), headline(status, client))
             .with(sets.iter().filter(|set| steers(set)).filter_map(of_set)),

@@ -61,7 +61,11 @@ fn of_two_pools_of_one_endpoint_each_is_foreseen_and_both_together() {
     assert_eq!(seconds, [5, 30]);
     let first = prospects.sets(0, prospects.ttls()[1]);
     let name = &status.spec.dns.name;
-    assert_eq!(view.answers.names.get(name).expect("published").sets, first, "what is served");
+    assert_eq!(
+        view.answers.names.get(name).expect("published").sets.all(),
+        first,
+        "what is served"
+    );
 }
 
 #[test]

@@ -5,7 +5,6 @@ use alloc::sync::Arc;
 use core::ops::Bound;
 
 use super::Kind;
-use super::walk::set_of_exactly;
 use crate::name::DnsName;
 use crate::view::{Answers, RecordSet, ZoneAnswers};
 
@@ -73,8 +72,8 @@ pub fn cut_above<'a>(
     while let Some(here) = at.filter(|here| here.is_within(&zone.zone.name)) {
         let apex = here == zone.zone.name;
         if let Some(data) = view.names.get(&here) {
-            let delegation = set_of_exactly(data, Kind::NS).filter(|_| !apex);
-            let dname = set_of_exactly(data, Kind::DNAME).filter(|_| here != *asked);
+            let delegation = data.sets.listed_of(Kind::NS).filter(|_| !apex);
+            let dname = data.sets.listed_of(Kind::DNAME).filter(|_| here != *asked);
             let cut = delegation.map(Cut::Delegation).or(dname.map(Cut::Dname));
             found = cut.map(|cut| (here.clone(), cut)).or(found);
         }

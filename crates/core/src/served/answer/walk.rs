@@ -1,5 +1,6 @@
 //! Builds one answer, in a step for each name to which the question leads.
 
+use alloc::borrow::Cow;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -120,7 +121,7 @@ impl<'a> Walk<'a> {
     fn tell(&mut self, zone: &ZoneAnswers, owner: &DnsName, here: &NameAnswers) -> Next {
         if let Some(set) = set_of(here, self.kind) {
             let first = self.result.answers.len();
-            self.push(owner, set);
+            self.push(owner, &set);
             // Of several CNAMEs one was chosen.
             return match self.result.answers.get(first).map(|record| &record.data) {
                 Some(AnswerData::Record(RecordData::Cname(target)))
@@ -131,7 +132,7 @@ impl<'a> Walk<'a> {
                 _ => Next::Done,
             };
         }
-        match set_of_exactly(here, Kind::ALIAS) {
+        match here.sets.listed_of(Kind::ALIAS) {
             Some(set) if matches!(self.kind, Kind::A | Kind::AAAA | Kind::ANY) => {
                 self.flatten(zone, owner, set)
             }
@@ -290,9 +291,9 @@ impl<'a> Walk<'a> {
             return;
         }
         for kind in [Kind::A, Kind::AAAA] {
-            if let Some(set) = set_of_exactly(here, kind) {
-                let scope = push_set(target, set, self.asker, &mut self.result.additional);
-                self.note(scope, steer::varies(set));
+            if let Some(set) = here.sets.of(kind) {
+                let scope = push_set(target, &set, self.asker, &mut self.result.additional);
+                self.note(scope, steer::varies(&set));
             }
         }
     }
@@ -303,11 +304,12 @@ impl<'a> Walk<'a> {
 /// A service binding to the root means its owner.
 fn target_of(record: &AnswerRecord) -> Option<&DnsName> {
     match &record.data {
-        AnswerData::Record(RecordData::Svcb(binding) | RecordData::Https(binding)) => match binding
-        {
-            Binding { priority: 1.., target, .. } if target.is_root() => Some(&record.name),
-            Binding { target, .. } => Some(target),
-        },
+        AnswerData::Record(RecordData::Svcb(binding) | RecordData::Https(binding)) => {
+            match &**binding {
+                Binding { priority: 1.., target, .. } if target.is_root() => Some(&record.name),
+                Binding { target, .. } => Some(target),
+            }
+        }
         AnswerData::Record(data) => data.target(),
         AnswerData::Soa { .. } => None,
     }
@@ -319,17 +321,13 @@ fn is_alias(data: &AnswerData) -> bool {
 }
 
 /// Returns the set that answers a type: its own, or the CNAME.
-fn set_of(here: &NameAnswers, kind: Kind) -> Option<&RecordSet> {
-    let told =
-        |set: &&RecordSet| set.records.first().is_some_and(|(data, _)| data.kind() != Kind::ALIAS);
+fn set_of(here: &NameAnswers, kind: Kind) -> Option<Cow<'_, RecordSet>> {
+    let sets = &here.sets;
     match kind {
-        Kind::ANY => here.sets.iter().find(told),
-        _ => set_of_exactly(here, kind).or_else(|| set_of_exactly(here, Kind::CNAME)).filter(told),
+        Kind::ANY => sets.of(sets.kinds().find(|kind| *kind != Kind::ALIAS)?),
+        Kind::ALIAS if sets.listed_of(kind).is_some() => None,
+        _ => sets.of(kind).or_else(|| sets.of(Kind::CNAME)),
     }
-}
-
-pub(super) fn set_of_exactly(here: &NameAnswers, kind: Kind) -> Option<&RecordSet> {
-    here.sets.iter().find(|set| set.records.first().is_some_and(|(data, _)| data.kind() == kind))
 }
 
 /// Adds the records of a set that the client gets, and returns the scope of the choice.

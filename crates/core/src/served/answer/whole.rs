@@ -15,9 +15,11 @@ use crate::view::{Answers, NameAnswers, RecordSet};
 
 /// Returns all records of a name, as a secondary gives them.
 pub fn all_records(view: &Answers, name: &DnsName, here: &NameAnswers) -> Vec<AnswerRecord> {
-    let sets: &[RecordSet] = if here.refused || here.lease.is_some() { &[] } else { &here.sets };
     let mut records = Vec::new();
-    for set in sets {
+    if here.refused || here.lease.is_some() {
+        return records;
+    }
+    for set in here.sets.all().iter() {
         if set.records.iter().any(|(data, _)| data.kind() == Kind::ALIAS) {
             records.extend(flattened(view, name));
             continue;

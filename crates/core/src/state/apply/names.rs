@@ -160,7 +160,7 @@ impl State {
         {
             return taken(String::from("the view's generation"), "choose another name");
         }
-        match self.index.names.get(name) {
+        match &self.owner_of_name(name) {
             Some(Owner::Zone(apex)) if name != apex && self.is_copied(apex) => Ok(()),
             Some(Owner::Service(id)) if *owner != Owner::Service(id.clone()) => {
                 let next_step = format!("choose another name, or delete service {id} first");
@@ -181,11 +181,8 @@ impl State {
 
     /// Returns a service that has a name in this zone, if there is one.
     pub(super) fn service_in(&self, apex: &DnsName) -> Option<ServiceId> {
-        let names = self.index.names.range(apex.clone()..);
-        names.take_while(|(name, _)| name.is_within(apex)).find_map(|(_, owner)| match owner {
-            Owner::Service(id) => Some(id.clone()),
-            Owner::Zone(_) => None,
-        })
+        let (name, service) = self.index.names.range(apex.clone()..).next()?;
+        name.is_within(apex).then(|| service.clone())
     }
 
     /// Raises the serial of a name's zone, because something in it changed.

@@ -164,7 +164,7 @@ impl State {
     /// zone's own data.
     fn check_apex(&self, apex: &DnsName) -> Result<(), Rejection> {
         match self.index.names.get(apex) {
-            Some(Owner::Service(id)) => Err(Rejection::NameInUse {
+            Some(id) => Err(Rejection::NameInUse {
                 name: apex.to_string(),
                 owner: alloc::format!("service {id}, and the apex is the primaries' own"),
                 next_step: alloc::format!("give service {id} another name, or delete it first"),

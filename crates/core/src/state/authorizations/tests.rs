@@ -191,7 +191,7 @@ fn a_preview_shows_the_next_writer_and_not_the_withdrawal() {
     let (state, pin) = (Group::with(fenced()).state, Order::Pin("us".parse().expect("a name")));
     let changes = state.preview_order(&service().id, &pin, SECOND).expect("possible");
     assert_eq!(crate::state::AnswerChange::ways(&changes[0].then), ["A 10.0.0.2"]);
-    assert_eq!(changes[0].then.sets[0].ttl, Duration::ZERO);
+    assert_eq!(changes[0].then.sets.all()[0].ttl, Duration::ZERO);
 }
 
 #[test]

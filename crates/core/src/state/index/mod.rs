@@ -15,6 +15,7 @@ mod journeys;
 mod led_away;
 mod objectives;
 mod orders;
+mod owners;
 mod regions;
 mod revisions;
 mod services;
@@ -66,8 +67,8 @@ pub(super) enum Owner {
 /// Index of a snapshot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Index {
-    /// Owner of each DNS name.
-    pub(super) names: BTreeMap<DnsName, Owner>,
+    /// Service of each DNS name that has one; `owners` also finds the names of zones.
+    pub(super) names: BTreeMap<DnsName, ServiceId>,
     /// Places of the records at each name of a zone.
     pub(super) records: ZoneRecords,
     /// Zones whose answers depend on other zones.

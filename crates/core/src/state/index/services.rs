@@ -3,11 +3,11 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Index, Owner, reschedule};
+use super::{Index, reschedule};
 use crate::name::DnsName;
 use crate::spec::Service;
 use crate::state::publish::zone_of;
-use crate::state::{ServiceState, Snapshot, ZoneState};
+use crate::state::{ServiceState, Snapshot};
 use crate::time::Timestamp;
 
 /// Indexed parts of a service.
@@ -79,7 +79,7 @@ impl Index {
             return false;
         }
         if let Some(before) = before {
-            self.disown_service_names(data, before);
+            self.disown_service_names(before);
         }
         if let Some(after) = after {
             self.own_service_names(after);
@@ -88,31 +88,13 @@ impl Index {
     }
 
     fn own_service_names(&mut self, service: &Service) {
-        let owner = Owner::Service(service.id.clone());
+        let owner = &service.id;
         self.names.extend(names_of_service(service).into_iter().map(|name| (name, owner.clone())));
     }
 
-    /// Returns a service's names to the copied zone that has records at them.
-    fn disown_service_names(&mut self, data: &Snapshot, service: &Service) {
-        let apex = zone_of(data, &service.dns.name);
-        let zone = apex.as_ref().and_then(|apex| data.zones.get(apex));
+    fn disown_service_names(&mut self, service: &Service) {
         for name in names_of_service(service) {
-            match &apex {
-                Some(apex) if zone.is_some_and(|zone| has_copied(zone, &name)) => {
-                    self.names.insert(name, Owner::Zone(apex.clone()));
-                }
-                _ => {
-                    self.names.remove(&name);
-                }
-            }
+            self.names.remove(&name);
         }
     }
-}
-
-/// Returns `true` if the copy of a zone has records at this name.
-fn has_copied(zone: &ZoneState, name: &DnsName) -> bool {
-    zone.copied.as_ref().is_some_and(|copied| {
-        let mut servers = copied.zone.name_servers.iter();
-        copied.has(name) || servers.any(|server| server.name == *name)
-    })
 }

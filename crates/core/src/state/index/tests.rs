@@ -211,7 +211,7 @@ fn the_index_that_is_kept_is_the_one_that_a_restore_makes() {
 
     group.declare_service(service_at("copied", "shop2.copy.test"));
     let copy = Owner::Zone(name("copy.test"));
-    assert_eq!(group.0.index.names.get(&name("shop.copy.test")), Some(&copy));
+    assert_eq!(group.0.owner_of_name(&name("shop.copy.test")), Some(copy));
     group.apply(30 * 86_400, Command::AdvanceTime);
     let index = &group.0.index;
     assert_eq!((index.key_dues.len(), index.ends.len(), index.orders.first()), (0, 0, None));

@@ -3,9 +3,12 @@
 //!
 //! A record set is either declared or made by updates, never both. So no program changes what
 //! people declared, and a repeated declaration keeps what programs registered.
+//!
+//! The index holds no name of a record: it sorts the records' places, at four bytes each.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::name::DnsName;
 use crate::spec::{Kind, NameServer, Record, RecordData, Zone};
@@ -40,7 +43,7 @@ impl Volume {
 /// Places of the records at each name.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::state) struct ZoneRecords {
-    /// Places of a name's records in the declaration of its zone.
+    /// Places of the records in each zone's declaration, sorted by name and then by place.
     declared: BTreeMap<DnsName, Vec<u32>>,
     /// Volume of declared records and those of updates, by apex.
     volumes: BTreeMap<DnsName, Volume>,
@@ -49,10 +52,7 @@ pub(in crate::state) struct ZoneRecords {
 impl ZoneRecords {
     /// Adds a zone with the records of its updates.
     pub(super) fn add(&mut self, zone: &Zone, dynamic: &Dynamic) {
-        for (place, record) in zone.records.iter().enumerate() {
-            // Zone::MAX_RECORDS fits.
-            self.declared.entry(record.name.clone()).or_default().push(place as u32);
-        }
+        self.declared.insert(zone.name.clone(), sorted(zone, 0..zone.records.len()));
         let dynamic = Volume::of(dynamic.values().flatten());
         let volume = Volume::of(&zone.records).after(dynamic, Volume::default());
         self.volumes.insert(zone.name.clone(), volume);
@@ -60,38 +60,29 @@ impl ZoneRecords {
 
     /// Removes a zone.
     pub(super) fn remove(&mut self, zone: &Zone) {
-        for record in &zone.records {
-            self.declared.remove(&record.name);
-        }
+        self.declared.remove(&zone.name);
         self.volumes.remove(&zone.name);
     }
 
     /// Replaces one declaration of a zone by another.
     pub(super) fn change(&mut self, old: &Zone, new: &Zone, changes: &ZoneChanges) {
         let ZoneChanges { old: gone, new: come, .. } = changes;
-        for place in gone.clone() {
-            let name = &old.records[place].name;
-            if let Some(places) = self.declared.get_mut(name) {
-                places.retain(|known| *known as usize != place);
-                if places.is_empty() {
-                    self.declared.remove(name);
-                }
-            }
+        let mut kept = self.declared.remove(&new.name).unwrap_or_default();
+        kept.retain(|place| !gone.contains(&(*place as usize)));
+        for place in kept.iter_mut().filter(|place| **place as usize >= gone.end) {
+            // Zone::MAX_RECORDS fits.
+            *place = (*place as usize + come.end - gone.end) as u32;
         }
-        if gone.end != come.end {
-            let within = self.declared.range_mut(new.name.clone()..);
-            for (_, places) in within.take_while(|(name, _)| name.is_within(&new.name)) {
-                for place in places.iter_mut().filter(|place| **place as usize >= gone.end) {
-                    // Zone::MAX_RECORDS fits.
-                    *place = (*place as usize + come.end - gone.end) as u32;
-                }
-            }
+        let key = |place: u32| (&new.records[place as usize].name, place);
+        let (mut places, mut rest) = (Vec::with_capacity(new.records.len()), &kept[..]);
+        for place in sorted(new, come.clone()) {
+            let (before, after) = rest.split_at(rest.partition_point(|it| key(*it) < key(place)));
+            places.extend_from_slice(before);
+            places.push(place);
+            rest = after;
         }
-        for place in come.clone() {
-            let places = self.declared.entry(new.records[place].name.clone()).or_default();
-            let at = places.partition_point(|known| (*known as usize) < place);
-            places.insert(at, place as u32);
-        }
+        places.extend_from_slice(rest);
+        self.declared.insert(new.name.clone(), places);
         self.update(&new.name, &old.records[gone.clone()], &new.records[come.clone()]);
     }
 
@@ -106,14 +97,43 @@ impl ZoneRecords {
         self.volumes.get(apex).copied().unwrap_or_default()
     }
 
+    /// Returns the places of a zone's declared records, from the first name that is not `passed`.
+    fn places_behind(&self, zone: &Zone, passed: impl Fn(&DnsName) -> bool) -> &[u32] {
+        let places = self.declared.get(&zone.name).map_or(&[][..], Vec::as_slice);
+        let is_passed =
+            |place: &u32| zone.records.get(*place as usize).is_some_and(|it| passed(&it.name));
+        &places[places.partition_point(is_passed)..]
+    }
+
+    /// Returns the records that a zone declares at a name, with their places.
+    fn placed<'a>(
+        &self,
+        zone: &'a Zone,
+        name: &DnsName,
+    ) -> impl Iterator<Item = (usize, &'a Record)> {
+        let places = self.places_behind(zone, |other| other < name).iter();
+        let places = places.map(|place| *place as usize);
+        let records = places.filter_map(move |place| Some((place, zone.records.get(place)?)));
+        records.take_while(move |(_, record)| record.name == *name)
+    }
+
+    /// Returns the first name with declared records that follows this one.
+    pub(in crate::state) fn name_after<'a>(
+        &self,
+        zone: &'a Zone,
+        name: &DnsName,
+    ) -> Option<&'a DnsName> {
+        let place = self.places_behind(zone, |other| other <= name).first()?;
+        Some(&zone.records.get(*place as usize)?.name)
+    }
+
     /// Returns the records that a zone declares at a name.
     pub(in crate::state) fn declared<'a>(
         &self,
         zone: &'a Zone,
         name: &DnsName,
     ) -> impl Iterator<Item = &'a Record> {
-        let places = self.declared.get(name).into_iter().flatten();
-        places.filter_map(|place| zone.records.get(*place as usize))
+        self.placed(zone, name).map(|(_, record)| record)
     }
 
     /// Returns the records that a zone's new declaration has at a name.
@@ -124,9 +144,8 @@ impl ZoneRecords {
         changes: &ZoneChanges,
         name: &DnsName,
     ) -> Vec<&'a Record> {
-        let places = self.declared.get(name).into_iter().flatten();
-        let kept = places.filter(|place| !changes.old.contains(&(**place as usize)));
-        let kept = kept.filter_map(|place| old.records.get(*place as usize));
+        let kept = self.placed(old, name).filter(|(place, _)| !changes.old.contains(place));
+        let kept = kept.map(|(_, record)| record);
         let (_, come) = changes.records(old, new);
         kept.chain(come.iter().filter(|record| record.name == *name)).collect()
     }
@@ -142,6 +161,14 @@ impl ZoneRecords {
         let records = self.declared(zone, name).map(|record| record.data.kind());
         records.chain(server_addresses(zone, name).map(|data| data.kind()))
     }
+}
+
+/// Returns these places of a zone's records, sorted by name and then by place.
+fn sorted(zone: &Zone, places: Range<usize>) -> Vec<u32> {
+    // Zone::MAX_RECORDS fits.
+    let mut places: Vec<u32> = places.map(|place| place as u32).collect();
+    places.sort_by_key(|place| &zone.records[*place as usize].name);
+    places
 }
 
 /// Returns the names at which a zone has records, sorted and each once.

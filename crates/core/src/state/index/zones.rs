@@ -1,11 +1,9 @@
-//! Index of zones: their records and names, dependence on other zones, and key times.
+//! Index of zones: their records, dependence on other zones, and key times.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::zone_records::names_of;
-use super::{Index, Owner, reschedule};
-use crate::name::DnsName;
+use super::{Index, reschedule};
 use crate::spec::Zone;
 use crate::state::ZoneState;
 use crate::state::zone_changes::ZoneChanges;
@@ -36,11 +34,6 @@ impl IndexedZone {
         let served = |zone: &Self| zone.served.as_ref().map(Arc::as_ptr);
         Arc::ptr_eq(&self.zone, &other.zone) && served(self) == served(other)
     }
-
-    /// Returns the names at which the zone has records, each once.
-    fn names(&self) -> Vec<DnsName> {
-        self.served.as_ref().map(|zone| names_of(zone, &self.dynamic)).unwrap_or_default()
-    }
 }
 
 impl Index {
@@ -65,61 +58,33 @@ impl Index {
                 self.records_updated(before, after);
                 self.records.change(&before.zone, &after.zone, changes);
                 self.led_away.declare(after);
-                changes.names.iter().for_each(|name| self.reown(after, &after.zone, name));
             }
             _ => self.replace_zone(before, after),
         }
     }
 
-    /// Records the names at which updates changed records.
+    /// Records what updates changed.
     fn records_updated(&mut self, before: &IndexedZone, after: &IndexedZone) {
         let zone = &before.zone;
-        for (name, gone, come) in before.dynamic.differences(&after.dynamic) {
+        for (_, gone, come) in before.dynamic.differences(&after.dynamic) {
             let [gone, come] =
                 [gone, come].map(|records| records.map(Vec::as_slice).unwrap_or_default());
             self.led_away.update(&zone.name, gone, come);
             self.records.update(&zone.name, gone, come);
-            self.reown(after, zone, name);
-        }
-    }
-
-    /// Gives a name to the zone if it has records there, or else to no owner.
-    ///
-    /// `self.records` is the index of `declared`.
-    fn reown(&mut self, after: &IndexedZone, declared: &Zone, name: &DnsName) {
-        let is_updated = after.dynamic.contains_key(name);
-        if is_updated || self.records.declared_kinds(declared, name).next().is_some() {
-            self.own_zone_name(&declared.name, name.clone());
-        } else {
-            self.disown_zone_name(name);
         }
     }
 
     fn replace_zone(&mut self, before: Option<&IndexedZone>, after: Option<&IndexedZone>) {
         if let Some(before) = before {
             self.records.remove(&before.zone);
-            before.names().iter().for_each(|name| self.disown_zone_name(name));
         }
         match (before, after) {
             (_, Some(after)) => {
                 self.records.add(&after.zone, &after.dynamic);
                 self.led_away.declare(after);
-                let apex = &after.zone.name;
-                after.names().into_iter().for_each(|name| self.own_zone_name(apex, name));
             }
             (Some(before), None) => self.led_away.remove(&before.zone.name),
             (None, None) => {}
-        }
-    }
-
-    /// Gives a name to the zone, unless it belongs to a service.
-    fn own_zone_name(&mut self, apex: &DnsName, name: DnsName) {
-        self.names.entry(name).or_insert_with(|| Owner::Zone(apex.clone()));
-    }
-
-    fn disown_zone_name(&mut self, name: &DnsName) {
-        if matches!(self.names.get(name), Some(Owner::Zone(_))) {
-            self.names.remove(name);
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::name::DnsName;
 use crate::overrides::{Override, Pause};
 use crate::pauses::{PausedPart, pauses_of};
 use crate::revision::{Declaration, DeclarationKey};
-use crate::state::{Owner, ServiceState, State, Touch, Work, ZoneState};
+use crate::state::{ServiceState, State, Touch, Work, ZoneState};
 use crate::time::Timestamp;
 use crate::tsig::TsigKey;
 
@@ -46,10 +46,7 @@ impl State {
     pub(super) fn services_within(&self, apex: &DnsName) -> BTreeSet<ServiceId> {
         let names = self.index.names.range(apex.clone()..);
         let names = names.take_while(|(name, _)| name.is_within(apex));
-        let services = names.filter_map(|(_, owner)| match owner {
-            Owner::Service(id) => Some(id.clone()),
-            Owner::Zone(_) => None,
-        });
+        let services = names.map(|(_, id)| id.clone());
         services.filter(|_| self.data.zones.contains_key(apex)).collect()
     }
 

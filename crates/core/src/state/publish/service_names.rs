@@ -37,11 +37,11 @@ pub(super) fn names_of_service(
     state: &ServiceState,
 ) -> Vec<(DnsName, NameAnswers)> {
     let spec = &state.spec;
-    let answers = |sets, refused| NameAnswers {
+    let answers = |sets: Vec<RecordSet>, refused| NameAnswers {
         service: Some(id.clone()),
         epoch: state.epoch,
         refused,
-        sets,
+        sets: sets.into(),
         lease: None,
     };
     let (served, lease) = answered(data, state);
@@ -282,7 +282,7 @@ fn https_data(https: &ServiceBinding, served: &[&Served], once: bool) -> RecordD
         }
     }
     let params = https.params.with_hints(&v4, &v6);
-    RecordData::Https(Binding { priority: 1, target: DnsName::root(), params })
+    RecordData::Https(Binding { priority: 1, target: DnsName::root(), params }.into())
 }
 
 fn push_hint<T: PartialEq>(hints: &mut Vec<T>, address: T, once: bool) {

@@ -6,10 +6,9 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Bound;
 
-use super::Renaming;
 use super::zone_names::static_names;
+use super::{Renaming, names_of_zone};
 use crate::answer;
 use crate::name::DnsName;
 use crate::spec::{RecordData, Zone};
@@ -35,10 +34,7 @@ pub fn dead_aliases<'a>(view: &View, zone: &'a Zone) -> Vec<(&'a DnsName, &'a Dn
 fn with_zone(view: &View, zone: &Zone) -> Answers {
     let mut answers = view.answers.as_ref().clone();
     let Zone { name: apex, soa, name_servers, ttl, .. } = zone;
-    let present = answers.names.iter_from(Bound::Included(apex));
-    let present = present.take_while(|(name, _)| name.is_within(apex));
-    let old = present.filter(|(_, here)| here.service.is_none()).map(|(name, _)| name.clone());
-    let old = old.collect();
+    let old = names_of_zone(&answers, apex);
     let of_service =
         |name: &DnsName| view.answers.names.get(name).is_some_and(|here| here.service.is_some());
     let dynamic = view.dynamic.get(apex).cloned().unwrap_or_default();

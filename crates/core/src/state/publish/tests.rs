@@ -109,7 +109,7 @@ fn an_https_record_hints_at_what_is_served_in_the_same_view() {
         apply(state, Command::ApplyService { service, if_revision: None });
         let view = state.view();
         let here = view.answers.names.get(&name).expect("published").clone();
-        let set = |kind| here.sets.iter().find(|set| set.records[0].0.kind() == kind).cloned();
+        let set = |kind| here.sets.listed_of(kind).cloned();
         (set(Kind::A).expect("addresses"), set(Kind::HTTPS).expect("a binding"))
     };
     let told = |set: &RecordSet| -> Vec<alloc::string::String> {

@@ -39,7 +39,7 @@ pub(super) fn static_names(
 }
 
 fn of_zone(sets: Vec<RecordSet>) -> NameAnswers {
-    NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None }
+    NameAnswers { service: None, epoch: Epoch(0), refused: false, sets: sets.into(), lease: None }
 }
 
 /// Returns the record sets of a declared zone at one name.

@@ -158,8 +158,8 @@ impl Fields<'_> {
             Kind::TXT => RecordData::Txt(self.texts()?),
             Kind::CAA => RecordData::Caa {
                 flags: self.number("number of flags")?,
-                tag: String::from_utf8_lossy(&self.word("tag")?.raw).to_ascii_lowercase(),
-                value: unescaped(&self.word("value")?.raw)?,
+                tag: String::from_utf8_lossy(&self.word("tag")?.raw).to_ascii_lowercase().into(),
+                value: unescaped(&self.word("value")?.raw)?.into(),
             },
             Kind::DS => RecordData::Ds {
                 key_tag: self.number("key tag")?,
@@ -167,8 +167,8 @@ impl Fields<'_> {
                 digest_type: self.number("digest type")?,
                 digest: self.hex()?,
             },
-            Kind::SVCB => RecordData::Svcb(self.binding()?),
-            Kind::HTTPS => RecordData::Https(self.binding()?),
+            Kind::SVCB => RecordData::Svcb(self.binding()?.into()),
+            Kind::HTTPS => RecordData::Https(self.binding()?.into()),
             kind => RecordData::Other { kind, data: self.laid_out(kind)? },
         })
     }

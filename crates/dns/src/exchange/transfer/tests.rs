@@ -64,7 +64,13 @@ fn set(pick: Pick, records: &[RecordData]) -> RecordSet {
 }
 
 fn here(sets: Vec<RecordSet>) -> Arc<NameAnswers> {
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
+    Arc::new(NameAnswers {
+        service: None,
+        epoch: Epoch(0),
+        refused: false,
+        sets: sets.into(),
+        lease: None,
+    })
 }
 
 /// A view in which shop.example.test has one address, and `crowd` names are beside it.

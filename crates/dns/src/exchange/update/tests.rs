@@ -174,8 +174,8 @@ impl Stage {
     fn texts_at(&self, owner: &str) -> Vec<String> {
         let view = self.model.state.lock().expect("not poisoned").0.view();
         let here = view.answers.names.get(&name(owner)).cloned();
-        let sets = here.iter().flat_map(|here| &here.sets);
-        sets.flat_map(|set| &set.records).map(|(data, _)| data.to_string()).collect()
+        let sets = here.map(|here| here.sets.all().into_owned()).unwrap_or_default();
+        sets.iter().flat_map(|set| &set.records).map(|(data, _)| data.to_string()).collect()
     }
 }
 

@@ -77,7 +77,7 @@ impl Presigner {
             let Some((here, name)) = here else { continue };
             for ttl in ttls {
                 let other = |set: &RecordSet| RecordSet { ttl: *ttl, ..set.clone() };
-                let sets: Vec<RecordSet> = here.sets.iter().map(other).collect();
+                let sets: Vec<RecordSet> = here.sets.all().iter().map(other).collect();
                 let world = with_sets(newest.answers(), &name, sets.clone());
                 sets.iter().for_each(|set| self.sign_in((newest, &world), &name, set));
             }
@@ -112,7 +112,13 @@ pub(super) fn negative_ttls(newest: &Published) -> BTreeMap<DnsName, Vec<Duratio
 
 /// A view with nothing but these sets at a name.
 pub(super) fn with_sets(answers: &Answers, name: &DnsName, sets: Vec<RecordSet>) -> Answers {
-    let here = NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None };
+    let here = NameAnswers {
+        service: None,
+        epoch: Epoch(0),
+        refused: false,
+        sets: sets.into(),
+        lease: None,
+    };
     let mut world = answers.clone();
     world.names.insert(name.clone(), Arc::new(here));
     world

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_core::answer::Kind;
-use holdfast_core::view::{Answers, NameAnswers, RecordSet};
+use holdfast_core::view::{Answers, NameAnswers, RecordSets};
 use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap};
 
 use super::directory::{Directory, Route};
@@ -104,13 +104,13 @@ impl Joined {
         let parent = parent.and_then(|parent| in_zone(&parent));
         let above =
             parent.filter(|it| !Arc::ptr_eq(it, view)).and_then(|it| it.answers.names.get(name));
-        let is_ds = |set: &&RecordSet| set.records.iter().any(|(data, _)| data.kind() == Kind::DS);
-        let Some((above, ds)) = above.and_then(|it| Some((it, it.sets.iter().find(is_ds)?))) else {
+        let Some((above, ds)) = above.and_then(|it| Some((it, it.sets.listed_of(Kind::DS)?)))
+        else {
             return own;
         };
-        let empty = || NameAnswers { sets: Vec::new(), ..NameAnswers::clone(above) };
+        let empty = || NameAnswers { sets: RecordSets::default(), ..NameAnswers::clone(above) };
         let mut both = own.map_or_else(empty, Arc::unwrap_or_clone);
-        both.sets.push(ds.clone());
+        both.sets.change(|sets| sets.push(ds.clone()));
         Some(Arc::new(both))
     }
 

@@ -35,7 +35,7 @@ mod tests {
                 service,
                 epoch: Epoch(epoch),
                 refused: false,
-                sets: Vec::new(),
+                sets: Vec::new().into(),
                 lease: None,
             })
         };

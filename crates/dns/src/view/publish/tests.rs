@@ -108,7 +108,7 @@ fn queries_get_what_is_laid_over_every_view_and_the_file_and_secondaries_do_not(
     let (publisher, source) = channel();
     let name = DnsName::new("www.test").expect("a valid name");
     let mut laid = NameAnswers::clone(view(1).names.get(&name).expect("it is there"));
-    laid.sets[0].records[0].0 = RecordData::A(Ipv4Addr::new(192, 0, 2, 9));
+    laid.sets.change(|sets| sets[0].records[0].0 = RecordData::A(Ipv4Addr::new(192, 0, 2, 9)));
     publisher.lay(vec![(name, laid)]);
     for index in [1, 2] {
         publisher.publish(view(index));

@@ -19,7 +19,13 @@ fn data(last: u8, refused: bool) -> Arc<NameAnswers> {
     let address = RecordData::A(Ipv4Addr::new(192, 0, 2, last));
     let set =
         RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: vec![(address, 1)] };
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets: vec![set], lease: None })
+    Arc::new(NameAnswers {
+        service: None,
+        epoch: Epoch(0),
+        refused,
+        sets: vec![set].into(),
+        lease: None,
+    })
 }
 
 fn zone(apex: &str) -> Arc<ZoneAnswers> {
@@ -43,21 +49,16 @@ fn view() -> Answers {
     }
 }
 
-/// The names whose entries two tables do not share, and the number of shards that they do not
+/// The names whose entries differ between two tables, and the number of shards that they do not
 /// share.
 fn unshared(old: &Table, new: &Table) -> (Vec<Vec<u8>>, usize) {
     let mut names = Vec::new();
     let mut shards = 0;
-    let held = |shard: &Shard, slot: &Slot| {
-        shard.find(slot.hash, |other| other.is(slot.hash, &slot.entry.name)).cloned()
-    };
     for (old, new) in old.shards.iter().zip(&new.shards) {
         shards += usize::from(!Arc::ptr_eq(old, new));
-        let kept =
-            |slot: &&Slot| held(old, slot).is_some_and(|old| Arc::ptr_eq(&old.entry, &slot.entry));
-        names.extend(new.iter().filter(|slot| !kept(slot)).map(|slot| slot.entry.name.to_vec()));
-        let gone = old.iter().filter(|slot| held(new, slot).is_none());
-        names.extend(gone.map(|slot| slot.entry.name.to_vec()));
+        let (old, new) = (old.described(), new.described());
+        let all: BTreeSet<&Vec<u8>> = old.keys().chain(new.keys()).collect();
+        names.extend(all.into_iter().filter(|name| old.get(*name) != new.get(*name)).cloned());
     }
     (names, shards)
 }
@@ -143,7 +144,7 @@ fn a_dname_in_the_place_of_name_servers_at_an_apex_renews_what_is_below() {
             service: None,
             epoch: Epoch(0),
             refused: false,
-            sets: vec![set],
+            sets: vec![set].into(),
             lease: None,
         };
         view.names.insert(name("example.test"), Arc::new(here));
@@ -160,14 +161,64 @@ fn a_dname_in_the_place_of_name_servers_at_an_apex_renews_what_is_below() {
 #[test]
 fn names_of_one_hash_are_kept_apart() {
     let table = Table::of(None, &view());
-    let (hash, known) = (7, name("h7.svc.example.test").to_wire());
-    let node = Node::compile(&view(), &name("h7.svc.example.test"), 0);
-    let slot = Slot { hash, entry: Arc::new(Entry { name: known[..].into(), node }) };
-    assert!(slot.is(hash, &known));
-    assert!(!slot.is(hash, &name("h8.svc.example.test").to_wire()));
+    let (view, mut shard) = (view(), Shard::default());
+    let names = ["h7.svc.example.test", "closed.example.test"].map(name);
+    for (zone, name) in names.iter().enumerate() {
+        assert!(Node::compile(&view, (name, zone), |node| shard.set(7, &name.to_wire(), node)));
+    }
+    let zone = |name: &DnsName| shard.find(7, &name.to_wire()).map(|entry| entry.node().zone);
+    assert_eq!(names.each_ref().map(zone), [Some(0), Some(1)]);
+    assert_eq!(zone(&name("h8.svc.example.test")), None);
     let long = format!("{}.{}.example.test", "a".repeat(63), "b".repeat(63));
-    let mut view = view();
+    let mut view = view;
     view.names.insert(name(&long), data(3, false));
     let next = Table::of(Some((&self::view(), &table)), &view);
     assert_eq!(answered(&next, &long, 1), Some((NoError, 1)), "longer than the usual name");
+}
+
+/// Data of so many addresses; those of a closed name, and more than eight, are not packed.
+fn addresses(count: u8, refused: bool) -> Arc<NameAnswers> {
+    let records = (0..count).map(|last| (RecordData::A(Ipv4Addr::new(192, 0, 2, last)), 1));
+    let set =
+        RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: records.collect() };
+    let sets = std::iter::once(set).collect();
+    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets, lease: None })
+}
+
+#[test]
+fn a_shard_whose_entries_grow_shrink_and_go_is_as_a_new_one_and_as_small() {
+    let (mut view, mut shard) = (Answers::default(), Shard::default());
+    let set = |shard: &mut Shard, view: &Answers, name: &DnsName| {
+        let wire = name.to_wire();
+        Node::compile(view, (name, 3), |node| shard.set(hash_of(&wire), &wire, node))
+    };
+    let mut chance = 1_u32;
+    for step in 0..3000 {
+        chance = chance.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
+        let [host, count, closed, _] = chance.to_be_bytes();
+        let (owner, count) = (name(&format!("h{}.test", host % 40)), count % 11);
+        let wire = owner.to_wire();
+        if count == 0 {
+            assert_eq!(shard.remove(hash_of(&wire), &wire), view.names.remove(&owner).is_some());
+        } else {
+            let before = view.names.insert(owner.clone(), addresses(count, closed < 64));
+            assert_eq!(set(&mut shard, &view, &owner), before.is_none());
+        }
+        if step % 100 == 99 {
+            let mut anew = Shard::default();
+            view.names.keys().for_each(|name| assert!(set(&mut anew, &view, name)));
+            assert_eq!(shard.described(), anew.described());
+            shard.tidy();
+            anew.tidy();
+            assert_eq!(shard.described(), anew.described(), "once tidied");
+            assert!(shard.allocated() <= anew.allocated() * 3 / 2, "after step {step}");
+        }
+    }
+}
+
+#[test]
+fn a_name_with_an_address_takes_less_than_a_hundred_bytes() {
+    let table = Table::of(None, &view());
+    let bytes: usize = table.shards.iter().map(|shard| shard.allocated()).sum();
+    assert!(bytes / table.len() < 100, "{bytes} bytes");
 }

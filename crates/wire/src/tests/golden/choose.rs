@@ -131,7 +131,13 @@ fn answers() -> impl Strategy<Value = (String, Answers)> {
     let here = (any::<bool>(), any::<u64>(), any::<bool>(), vec(set, 0..3));
     let here = here.prop_map(|(service, epoch, refused, sets)| {
         let service = service.then(|| ServiceId::new("eu/shop").expect("an id"));
-        Arc::new(NameAnswers { service, epoch: Epoch(epoch), refused, sets, lease: None })
+        Arc::new(NameAnswers {
+            service,
+            epoch: Epoch(epoch),
+            refused,
+            sets: sets.into(),
+            lease: None,
+        })
     });
     let zone = (value::zone(), value::signing(), any::<u32>());
     let zone = zone.prop_map(|(zone, signing, serial)| {

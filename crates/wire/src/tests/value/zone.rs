@@ -16,12 +16,12 @@ pub(in crate::tests) fn record_data() -> impl Strategy<Value = RecordData> {
             .prop_map(|(preference, exchange)| RecordData::Mx { preference, exchange }),
         (any::<u8>(), text(), bytes()).prop_map(|(flags, tag, value)| RecordData::Caa {
             flags,
-            tag,
-            value
+            tag: tag.into(),
+            value: value.into()
         }),
         host().prop_map(RecordData::Ptr),
-        binding().prop_map(RecordData::Svcb),
-        binding().prop_map(RecordData::Https),
+        binding().prop_map(Box::new).prop_map(RecordData::Svcb),
+        binding().prop_map(Box::new).prop_map(RecordData::Https),
         dns_name().prop_map(RecordData::Alias),
         dns_name().prop_map(RecordData::Dname),
         (any::<(u16, u8, u8)>(), bytes()).prop_map(

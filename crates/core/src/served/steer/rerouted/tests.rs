@@ -85,7 +85,7 @@ fn the_policy_chooses_within_a_route() {
 #[test]
 fn a_secondary_gets_no_record_of_a_route() {
     let routed = rerouted(set(&[1], false), set(&[2], false));
-    let (name, sets) = (named("shop.example.test"), vec![routed]);
+    let (name, sets) = (named("shop.example.test"), vec![routed].into());
     let epoch = crate::id::Epoch(1);
     let here = crate::view::NameAnswers { service: None, epoch, refused: false, sets, lease: None };
     let copied = crate::answer::all_records(&crate::view::Answers::default(), &name, &here);

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::{Draft, Refused, refuse};
 use crate::name::DnsName;
 use crate::spec::{Kind, Record, RecordData, Zone};
-use crate::state::{Owner, State};
+use crate::state::State;
 use crate::update::UpdateCode;
 
 impl State {
@@ -61,12 +61,12 @@ impl State {
                 continue;
             }
             walked = Some(name);
-            let known = self.index.names.range(name..).map(|(below, owner)| (below, Some(owner)));
-            let known = known.take_while(|(below, _)| below.is_within(name));
+            let known = self.owned_names_within(zone, name);
+            let known = known.map(|below| (below, self.index.names.get(below)));
             let changed = draft.range(name..).map(|(below, _)| (below, None));
             let changed = changed.take_while(|(below, _)| below.is_within(name));
             for (below, owner) in known.chain(changed) {
-                if let Some(Owner::Service(service)) = owner {
+                if let Some(service) = owner {
                     let problem = format!("it would hide service {service}");
                     return refuse(UpdateCode::Refused, problem);
                 }

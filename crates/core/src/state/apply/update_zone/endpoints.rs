@@ -152,7 +152,7 @@ impl State {
         key: &DnsName,
         name: &DnsName,
     ) -> Option<(&'a Service, &'a Registers)> {
-        let Owner::Service(id) = self.index.names.get(name)? else { return None };
+        let id = self.index.names.get(name)?;
         let service = &*self.data.services.get(id)?.spec;
         let registers = zone.registers(key, name)?;
         (service.dns.name == *name).then_some((service, registers))

@@ -14,9 +14,9 @@ use alloc::vec::Vec;
 use super::{Refused, check_within, refuse};
 use crate::name::DnsName;
 use crate::spec::{Kind, RecordData, Zone};
+use crate::state::State;
 use crate::state::publish::records_of_service;
 use crate::state::zone_records::server_addresses;
-use crate::state::{Owner, State};
 use crate::update::{Condition, UpdateCode, ZoneUpdate};
 
 /// Existing records of a name, and those that an update names.
@@ -69,7 +69,7 @@ impl State {
         let servers = zone.name_servers.iter().filter(|_| *name == zone.name);
         let servers = servers.map(|server| RecordData::Ns(server.name.clone()));
         let served = match self.index.names.get(name) {
-            Some(Owner::Service(id)) => records_of_service(&self.data, id, name),
+            Some(id) => records_of_service(&self.data, id, name),
             _ => Vec::new(),
         };
         let made = servers.chain(server_addresses(zone, name)).chain(served);

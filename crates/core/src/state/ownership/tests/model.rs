@@ -129,7 +129,7 @@ fn served(two: &mut Two) -> (Vec<RecordSet>, Epoch, u32) {
     let lane = lane.expect("some group answers");
     assert!(lane.owners.get(&apex()).is_none_or(|owner| owner.held));
     let name = lane.names.get(&service().dns.name).expect("the shop has an answer");
-    (name.sets.clone(), name.epoch, lane.zones.get(&apex()).expect("held").serial)
+    (name.sets.all().into_owned(), name.epoch, lane.zones.get(&apex()).expect("held").serial)
 }
 
 #[test]
