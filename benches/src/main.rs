@@ -8,6 +8,7 @@
 //! holdfast-bench steps                      what a step of a plan costs beyond its hook
 //! holdfast-bench evacuate                   an order ─▶ a thousand services have left their region
 //! holdfast-bench dns --peer nsd,gdnsd       answers per second, their cost and their time, one core each
+//! holdfast-bench memory                     memory of an idle agent, and of each name
 //! holdfast-bench xdp                        the same through XDP, over veth, and under a flood
 //! holdfast-bench probes --peer haproxy      processor time of an HTTP check, with a new connection and with reuse
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
@@ -100,6 +101,8 @@ enum Bench {
     Dns(bench::dns::Args),
     /// DNS through XDP against the sockets and Knot, and under a flood; needs root.
     Xdp(bench::dns::xdp::Args),
+    /// Memory of an idle agent, and of each name beside other servers.
+    Memory(bench::dns::memory::Args),
     /// Processor time of an HTTP check, with a new connection and with reuse.
     Probes(bench::probes::Args),
     /// Durable registrations per second.
@@ -147,6 +150,7 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Steps(args) => bench::plans::steps(args, setup).await.map(Some),
         Bench::Evacuate(args) => bench::plans::evacuate(args, setup).await.map(Some),
         Bench::Dns(args) => bench::dns::run(args, setup).await.map(Some),
+        Bench::Memory(args) => bench::dns::memory::run(args, setup).await.map(Some),
         Bench::Xdp(args) => bench::dns::xdp::run(args, setup).await.map(Some),
         Bench::Registrations(args) => bench::registrations::run(args, setup).await.map(Some),
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),

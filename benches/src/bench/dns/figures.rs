@@ -176,10 +176,9 @@ impl Figures {
             report.number(&format!("memory_mib_{server}_{names}"), bytes / f64::from(1 << 20));
         }
         for server in [OWN].into_iter().chain(self.peers()) {
-            let mut sizes = self.memory.iter().filter(|((_, of), _)| *of == server);
-            let Some(((few, _), small)) = sizes.next() else { continue };
-            let Some(((many, _), large)) = sizes.next_back() else { continue };
-            let each = (large - small) / (many - few) as f64;
+            let sizes = self.memory.iter().filter(|((_, of), _)| *of == server);
+            let sizes = sizes.map(|((names, _), bytes)| (*names, *bytes)).collect();
+            let Some(each) = super::memory::per_name(&sizes) else { continue };
             report.headline(&format!("memory_per_name_bytes_{server}"), each);
         }
     }

@@ -17,6 +17,7 @@
 mod elections;
 mod figures;
 mod kind;
+pub(crate) mod memory;
 mod pairs;
 mod probes;
 mod server;

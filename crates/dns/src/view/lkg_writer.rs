@@ -375,7 +375,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn many_names_are_written_more_seldom_unless_somebody_waits() {
         let bench = bench_with(Duration::from_millis(1));
-        let (service, epoch, sets) = (None, Epoch(1), Vec::new());
+        let (service, epoch, sets) = (None, Epoch(1), Vec::new().into());
         let here = Arc::new(NameAnswers { service, epoch, refused: false, sets, lease: None });
         let name = |n| (DnsName::new(&format!("n{n}.test")).expect("valid"), Arc::clone(&here));
         let first = Answers { names: (0..2_000).map(name).collect(), ..Answers::default() };

@@ -59,3 +59,72 @@ impl State {
         core::iter::successors(Some(top), next).skip(usize::from(is_bare))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+    use core::time::Duration;
+
+    use super::*;
+    use crate::command::{Actor, Command, Entry};
+    use crate::id::GroupId;
+    use crate::spec::tests::{service, zone};
+    use crate::spec::{NameServer, Record, RecordData};
+    use crate::time::Timestamp;
+
+    fn name(text: &str) -> DnsName {
+        DnsName::new(text).expect("a name")
+    }
+
+    fn apply(state: &mut State, command: Command) {
+        let entry = Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command };
+        state.apply(state.index() + 1, &entry).outcome.result.expect("it is accepted");
+    }
+
+    /// A zone whose records are in no order, with a name server of its own.
+    fn zone_at(apex: &str) -> Zone {
+        let hosts = ["z.b", "a.b", "m.b", "a.b"].into_iter().zip(1_u8..);
+        let records = hosts.map(|(host, last)| Record {
+            name: name(&alloc::format!("{host}.example.test")),
+            ttl: Duration::from_secs(60),
+            data: RecordData::A([192, 0, 2, last].into()),
+        });
+        let addresses = [[192, 0, 2, 53].into()].into();
+        let name_servers = [NameServer { name: name("ns.b.example.test"), addresses }].into();
+        Zone { name: name(apex), records: records.collect(), name_servers, ..zone() }
+    }
+
+    fn state_with(zone: Zone) -> State {
+        let mut state = State::new(GroupId(1));
+        apply(&mut state, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        apply(&mut state, Command::ApplyZone { zone, if_revision: None });
+        state
+    }
+
+    #[test]
+    fn the_names_with_an_owner_are_those_that_are_answered() {
+        let zone = zone_at("example.test");
+        let mut state = state_with(zone.clone());
+        apply(&mut state, Command::ApplyService { service: service(), if_revision: None });
+        let view = state.view();
+        let answered: Vec<&DnsName> = view.answers.names.keys().collect();
+        assert_eq!(state.owned_names_within(&zone, &zone.name).collect::<Vec<_>>(), answered);
+        for (name, here) in &view.answers.names {
+            let owner = here.service.clone().map_or(Owner::Zone(zone.name.clone()), Owner::Service);
+            assert_eq!(state.owner_of_name(name), Some(owner), "{name}");
+        }
+        let between = name("b.example.test");
+        assert_eq!(state.owner_of_name(&between), None);
+        assert_eq!(state.owned_names_within(&zone, &between).count(), 4);
+    }
+
+    #[test]
+    fn names_stay_when_they_pass_to_another_zone_between_two_views() {
+        let mut state = state_with(zone_at("example.test"));
+        let before = state.view();
+        apply(&mut state, Command::DeleteZone { name: name("example.test") });
+        let zone = zone_at("b.example.test");
+        apply(&mut state, Command::ApplyZone { zone, if_revision: None });
+        assert_eq!(state.view().answers.names, before.answers.names);
+    }
+}
