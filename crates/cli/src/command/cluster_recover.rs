@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use holdfast_core::Generation;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
@@ -54,15 +55,20 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let survey = survey(&client, false).await?;
     let chosen = chosen(&survey, args.member.as_deref())?;
-    let page = page(&survey, chosen).warnings(at_stake(&survey, chosen));
+    let region = client.group().filter(|group| *group != GLOBAL_NAME);
+    let page = page(&survey, chosen, region).warnings(at_stake(&survey, chosen, region));
     if !args.force_new_cluster {
         session.out.page(&page)?;
         return Ok(Exit::Success);
     }
     let cluster_name = &survey.cluster.cluster;
+    let whole = match region {
+        Some(region) => format!("group {region} of cluster {cluster_name}"),
+        None => format!("cluster {cluster_name}"),
+    };
     if survey.has_quorum() {
-        let message = format!("cluster {cluster_name} has a quorum: it goes on by itself");
-        return Err(Failure::error(message).next("holdfast cluster status"));
+        let message = format!("{whole} has a quorum: it goes on by itself");
+        return Err(Failure::error(message).next(aimed("holdfast cluster status", region)));
     }
     session.out.aside(&page);
     if most_run(&survey).is_some() && left_behind(&survey).is_empty() {
@@ -70,26 +76,34 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     let name = &chosen.listed.name;
     let action = format!(
-        "let {name} go on as the only voter of cluster {cluster_name}, and shut lost members out for good"
+        "let {name} go on as the only voter of {whole}, and shut lost members out for good"
     );
     session.confirm_in_full(&action, cluster_name, args.confirm.as_deref())?;
     let terms = (args.reason.as_str(), args.although_another_has_more);
     let answer = order(&client, (&chosen.listed, cluster_name), terms).await?;
     let learners = answer.members.iter().filter(|member| !member.voter);
     let learners: Vec<&str> = learners.map(|member| member.name.as_str()).collect();
-    let next = match learners.is_empty() {
-        true => "next: let new agents in: holdfast cluster add, then holdfast cluster promote"
+    let next = match region {
+        Some(region) => format!(
+            "next: remove the lost agents: holdfast region rebuild {region}; new agents of {region} join its group by themselves"
+        ),
+        None if learners.is_empty() => "next: let new agents in: holdfast cluster add, then holdfast cluster promote"
             .to_owned(),
-        false => format!(
+        None => format!(
             "members without a vote: {}\nnext: give two more a vote: holdfast cluster promote; let new agents in: holdfast cluster add",
             learners.join(", ")
         ),
     };
     let generation = Generation(answer.generation);
     let text =
-        format!("{name} goes on alone as cluster {cluster_name}, generation {generation}\n{next}");
+        format!("{name} goes on alone as {whole}, generation {generation}\n{next}");
     session.out.page(&Page::line(told::of(&answer), text))?;
     Ok(Exit::Success)
+}
+
+/// A command that reaches the group of this region, or else the global one.
+fn aimed(command: &str, region: Option<&str>) -> String {
+    region.map_or_else(|| command.to_owned(), |region| format!("{command} --in {region}"))
 }
 
 /// Lets the survivor with the newest log go on alone, and returns its name. Errors: a quorum may form without that.
@@ -169,7 +183,7 @@ fn chosen<'a>(survey: &'a Survey, wanted: Option<&str>) -> Result<&'a Member, Fa
     Ok(found)
 }
 
-fn page(survey: &Survey, chosen: &Member) -> Page {
+fn page(survey: &Survey, chosen: &Member, region: Option<&str>) -> Page {
     let mut table = Table::new([
         Column::new("MEMBER"),
         Column::new("VOTES"),
@@ -208,7 +222,7 @@ fn page(survey: &Survey, chosen: &Member) -> Page {
             "stopped": stopped,
         }));
     }
-    let (text, recommended) = advice(survey, chosen, Some(prospects(chosen)) == most);
+    let (text, recommended) = advice(survey, chosen, Some(prospects(chosen)) == most, region);
     let data = json!({
         "cluster": survey.cluster.cluster,
         "quorum": survey.has_quorum(),
@@ -219,7 +233,11 @@ fn page(survey: &Survey, chosen: &Member) -> Page {
 }
 
 /// Warns of what a recovery by force takes from the other members.
-fn at_stake(survey: &Survey, chosen: &Member) -> Vec<String> {
+fn at_stake(survey: &Survey, chosen: &Member, region: Option<&str>) -> Vec<String> {
+    let out = match region {
+        Some(region) => format!("shut out of group {region} for good"),
+        None => "shut out for good, also from its region's group".to_owned(),
+    };
     let warning = |member: &Member| {
         let pb::Member { name, voter, .. } = &member.listed;
         if survey.cluster.logic_version < KEEPS_MEMBERS {
@@ -228,7 +246,7 @@ fn at_stake(survey: &Survey, chosen: &Member) -> Vec<String> {
             ))
         } else if member.answer.is_err() && *voter {
             Some(format!(
-                "{name} would be shut out for good, also from its region's group; start it if it lives"
+                "{name} would be {out}; start it if it lives"
             ))
         } else if member.stopped().is_none() && log_end(member) > log_end(chosen) {
             Some(format!("{name} would give up the changes that {} lacks", chosen.listed.name))
@@ -242,7 +260,7 @@ fn at_stake(survey: &Survey, chosen: &Member) -> Vec<String> {
 }
 
 /// What to do, and whether that is to let the chosen survivor go on alone.
-fn advice(survey: &Survey, chosen: &Member, has_most: bool) -> (String, bool) {
+fn advice(survey: &Survey, chosen: &Member, has_most: bool, region: Option<&str>) -> (String, bool) {
     let name = &chosen.listed.name;
     let behind = left_behind(survey);
     let text = if let Some((text, next)) = chosen.answer.as_ref().ok().and_then(dismissal) {
@@ -262,7 +280,7 @@ fn advice(survey: &Survey, chosen: &Member, has_most: bool) -> (String, bool) {
              them from backups of one moment (docs/guides/mend-an-agent.md)"
         )
     } else if has_most {
-        let order = format!("holdfast cluster recover {name} --force-new-cluster");
+        let order = aimed(&format!("holdfast cluster recover {name} --force-new-cluster"), region);
         return (format!("{}{name} has most: {order}", lost(survey)), true);
     } else {
         format!("{name} has less than another survivor, whose changes would be lost")
@@ -370,7 +388,7 @@ mod tests {
         let survey = survey(&[None, Some((5, 80)), Some((5, 79)), None]);
         let shown = |wanted| {
             let chosen = chosen(&survey, wanted).expect("it answers");
-            page(&survey, chosen).render(Format::Table, false).expect("printable")
+            page(&survey, chosen, None).render(Format::Table, false).expect("printable")
         };
         let expected = "MEMBER  VOTES  STATE        LOG ENDS AT(TERM/INDEX)  APPLIED  QUORUM LAST SEEN\n\
             a1      yes    UNREACHABLE  -                        -        -\n\
@@ -388,7 +406,7 @@ mod tests {
             let mut survey = survey(&[Some((5, 80)), Some((5, 79)), None]);
             change(survey.members[1].answer.as_mut().expect("it answers"));
             let chosen = chosen(&survey, None).expect("one answers");
-            page(&survey, chosen).render(Format::Table, false).expect("printable")
+            page(&survey, chosen, None).render(Format::Table, false).expect("printable")
         };
         let apart = shown(|_| {});
         assert!(apart.ends_with(&format!("{MOST_RUN}\n{STOP_OTHERS}\n")), "{apart}");
@@ -402,12 +420,23 @@ mod tests {
     fn only_silent_voters_and_members_with_more_are_warned_of() {
         let mut survey = survey(&[Some((5, 80)), None, None, Some((5, 81)), Some((5, 80))]);
         survey.members[2..].iter_mut().for_each(|member| member.listed.voter = false);
-        assert_eq!(at_stake(&survey, &survey.members[0]).len(), 4, "under older rules");
+        assert_eq!(at_stake(&survey, &survey.members[0], None).len(), 4, "under older rules");
         survey.cluster.logic_version = KEEPS_MEMBERS;
-        let warnings = at_stake(&survey, &survey.members[0]);
+        let warnings = at_stake(&survey, &survey.members[0], None);
         let [silent, ahead] = &warnings[..] else { panic!("{warnings:?}") };
         assert!(silent.starts_with("a2 would be shut out"), "{silent}");
         assert_eq!(ahead, "a4 would give up the changes that a1 lacks");
+    }
+
+    #[test]
+    fn advice_for_a_region_does_not_recover_the_global_group() {
+        let mut survey = survey(&[Some((5, 80)), None, None]);
+        survey.cluster.logic_version = KEEPS_MEMBERS;
+        let (survivor, region) = (&survey.members[0], Some("eu"));
+        let text = page(&survey, survivor, region).render(Format::Table, false).expect("printable");
+        assert!(text.ends_with("recover a1 --force-new-cluster --in eu\n"), "{text}");
+        let warned = "a2 would be shut out of group eu for good; start it if it lives";
+        assert_eq!(at_stake(&survey, survivor, region)[0], warned);
     }
 
     #[test]
@@ -415,7 +444,7 @@ mod tests {
         let survey = survey(&[Some((4, 80)), Some((0, 0)), Some((0, 0))]);
         let shown = |wanted| {
             let chosen = chosen(&survey, wanted).expect("it answers");
-            page(&survey, chosen).render(Format::Table, false).expect("printable")
+            page(&survey, chosen, None).render(Format::Table, false).expect("printable")
         };
         let text = shown(None);
         let told = "a2: older copy\na3: older copy\nchanges that only these have are lost\n\
