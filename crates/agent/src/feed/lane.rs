@@ -115,7 +115,7 @@ impl Lane {
         self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn place(&self) -> Option<LogPlace> {
+    pub(super) fn place(&self) -> Option<LogPlace> {
         let position = self.answers.current()?.position();
         Some((position.generation, position.index))
     }

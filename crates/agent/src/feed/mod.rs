@@ -13,6 +13,9 @@
 //! nothing is sent. An agent whose global group does not run goes on taking answers, by the register
 //! that the others relay to it.
 //!
+//! Each poll names the generation that its sender serves. So members of a region's group that a
+//! recovery left behind hear of it from any agent, although they reach no member of the new group.
+//!
 //! Invariant: a lane is dropped only if the register has had its group, and has it no more. A
 //! view of the global group that is behind drops nothing.
 
@@ -178,6 +181,9 @@ impl Feed {
     fn look_at(&self, entry: &RegionGroup) -> Option<(Arc<Lane>, Vec<PeerAddress>)> {
         let lane = self.lane_of(entry);
         let is_home = entry.region.as_str() == self.me.1;
+        if let Some((generation, _)) = lane.place() {
+            self.tell_home(entry.id, generation);
+        }
         if is_home && self.is_in_touch(entry.id) {
             lane.note_home();
         }
@@ -191,6 +197,14 @@ impl Feed {
         let there = self.peers.contacts().into_iter();
         let there = there.filter(|(_, region)| region == entry.region.as_str()).map(|it| it.0);
         Some((lane, there.take(MOST_SOURCES).collect()))
+    }
+
+    /// Tells the group of this agent's region, if it is this one, of a generation that agents serve.
+    fn tell_home(&self, group: GroupId, generation: u64) {
+        let home = self.home.borrow().as_ref().map(|tier| tier.group.clone());
+        if let Some(home) = home.filter(|home| home.id() == group) {
+            home.hear_of(generation);
+        }
     }
 
     /// Tells whether this agent hears the leader of its region's group, and serves what that decides.
@@ -255,6 +269,7 @@ impl Feed {
                 return Ok(self.applied(ask).await.encode());
             }
             let ask = AskLane::decode(&message.body).map_err(malformed)?;
+            self.tell_home(ask.group, ask.place.0);
             let lane = self.registered(ask.group).ok_or("it does not know the group yet");
             let news = match lane {
                 Ok(lane) => lane.give(ask).await,

@@ -87,16 +87,17 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         Some(region) => format!(
             "next: remove the lost agents: holdfast region rebuild {region}; new agents of {region} join its group by themselves"
         ),
-        None if learners.is_empty() => "next: let new agents in: holdfast cluster add, then holdfast cluster promote"
-            .to_owned(),
+        None if learners.is_empty() => {
+            "next: let new agents in: holdfast cluster add, then holdfast cluster promote"
+                .to_owned()
+        }
         None => format!(
             "members without a vote: {}\nnext: give two more a vote: holdfast cluster promote; let new agents in: holdfast cluster add",
             learners.join(", ")
         ),
     };
     let generation = Generation(answer.generation);
-    let text =
-        format!("{name} goes on alone as {whole}, generation {generation}\n{next}");
+    let text = format!("{name} goes on alone as {whole}, generation {generation}\n{next}");
     session.out.page(&Page::line(told::of(&answer), text))?;
     Ok(Exit::Success)
 }
@@ -245,9 +246,7 @@ fn at_stake(survey: &Survey, chosen: &Member, region: Option<&str>) -> Vec<Strin
                 "{name} would be shut out for good: logic version {KEEPS_MEMBERS} is not in force"
             ))
         } else if member.answer.is_err() && *voter {
-            Some(format!(
-                "{name} would be {out}; start it if it lives"
-            ))
+            Some(format!("{name} would be {out}; start it if it lives"))
         } else if member.stopped().is_none() && log_end(member) > log_end(chosen) {
             Some(format!("{name} would give up the changes that {} lacks", chosen.listed.name))
         } else {
@@ -260,7 +259,12 @@ fn at_stake(survey: &Survey, chosen: &Member, region: Option<&str>) -> Vec<Strin
 }
 
 /// What to do, and whether that is to let the chosen survivor go on alone.
-fn advice(survey: &Survey, chosen: &Member, has_most: bool, region: Option<&str>) -> (String, bool) {
+fn advice(
+    survey: &Survey,
+    chosen: &Member,
+    has_most: bool,
+    region: Option<&str>,
+) -> (String, bool) {
     let name = &chosen.listed.name;
     let behind = left_behind(survey);
     let text = if let Some((text, next)) = chosen.answer.as_ref().ok().and_then(dismissal) {

@@ -152,6 +152,13 @@ impl Group {
         self.0.link.heed(error);
     }
 
+    /// Takes note that the group has published answers in this generation.
+    ///
+    /// If that is a later one, this member decides nothing more in its own.
+    pub fn hear_of(&self, generation: u64) {
+        self.0.link.hear_generation(generation);
+    }
+
     /// This agent's id, and all members, each with its right to vote. Errors: this agent cannot
     /// recover the group.
     #[allow(clippy::type_complexity, reason = "used once, and taken apart at once")]

@@ -81,6 +81,19 @@ async fn living_members_run_on_and_the_old_majority_stays_out() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_old_majority_that_reaches_no_new_member_stops_when_it_hears_of_them() {
+    let (mut cluster, [leader, second, third, survivor, _]) = formed().await;
+    let lost = [leader, second, third];
+    cluster.net.isolate(&lost);
+    let generation = recover(&mut cluster, survivor, true).await;
+    cluster.group(leader).hear_of(0);
+    cluster.declare(leader, 2).await;
+    cluster.group(leader).hear_of(generation);
+    cluster.wait_status(second, |status| !status.quorum_ok).await;
+    cluster.wait_status(leader, |status| status.role == RaftRole::Stopped).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_with_entries_that_the_survivor_lacks_gives_them_up() {
     let (mut cluster, [leader, second, third, survivor, voter]) = formed().await;
     cluster.net.isolate(&[survivor]);
