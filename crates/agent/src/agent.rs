@@ -326,7 +326,8 @@ impl RunningAgent {
     fn begin_duties(&self, cast: Cast, id: AgentId) {
         let Cast { hub, heartbeats, probing, .. } = cast;
         let token = self.tasks.cancel_token();
-        self.tasks.supervise("silence", move || hub.clone().watch_silence(token.clone()));
+        let watching = hub.clone();
+        self.tasks.supervise("silence", move || watching.clone().watch_silence(token.clone()));
         let token = self.tasks.cancel_token();
         self.tasks.supervise("heartbeats", move || heartbeats.clone().run(token.clone()));
         let roster = Arc::new(Roster { agent: id, group: self.group.clone() });
@@ -336,7 +337,7 @@ impl RunningAgent {
         self.tasks.supervise("gate", move || gate.clone().run(token.clone()));
         let replicas = self.gate.replicas.clone();
         crate::residence::begin(&self.tasks, replicas.clone(), probing);
-        let succession = Arc::new(Succession { replicas: replicas.clone() });
+        let succession = Arc::new(Succession { replicas: replicas.clone(), hub });
         let token = self.tasks.cancel_token();
         self.tasks.supervise("succession", move || succession.clone().run(token.clone()));
         let (comparing, token) = (replicas.clone(), self.tasks.cancel_token());

@@ -1,6 +1,7 @@
 //! A leader whose audit store is in trouble refuses every change, so it hands leadership to a voter whose store is not.
 //! So does one that nobody can connect to: it keeps its quorum over the connections that it opens itself, hears no
-//! opinions, and could decide nothing.
+//! opinions, and could decide nothing. Reports that arrive and wait for a busy log are no such case: the next leader would
+//! be as busy, and its warm-up would begin anew.
 //!
 //! ```text
 //! well ──store halted, or behind for long; unheard──▶ ailing ──store writable──▶ well
@@ -13,7 +14,7 @@
 //! ailing member may hold entries that the others need, so it stands all the same where nobody else is elected. And
 //! where stores ail in turn, every other leader at least is past its warm-up, during which nothing moves by itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,7 @@ use holdfast_core::view::Agent;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::observe::hub::Hub;
 use crate::replicas::Replicas;
 
 /// How often a store that may be ailing is looked at; a halt and a change of the group are noticed at once.
@@ -47,6 +49,8 @@ const SLOWER: u32 = 4;
 pub(crate) struct Succession {
     /// How the members stand.
     pub(crate) replicas: Arc<Replicas>,
+    /// Whose messages arrive.
+    pub(crate) hub: Arc<Hub>,
 }
 
 /// What is remembered from look to look.
@@ -173,10 +177,12 @@ impl Succession {
         agents.values_mut().for_each(|one| one.observer |= !view.roles_of(one.id).prober);
         let voters = status.members.iter().filter(|member| member.voter);
         let voters: Vec<AgentId> = voters.map(|member| member.id).collect();
-        let deaf = status.role == RaftRole::Leader && status.quorum_ok && is_deaf(&voters, &agents);
+        let callers = self.hub.callers();
+        let leads = status.role == RaftRole::Leader && status.quorum_ok;
+        let deaf = leads && is_deaf(&voters, &agents, &callers);
         memory.deaf_since = deaf.then(|| memory.deaf_since.unwrap_or(now));
         let long = memory.deaf_since.is_some_and(|since| now - since >= DEAF_PATIENCE);
-        let why = "most agents cannot connect to this one: look at its firewall and listen.peer";
+        let why = "no message of most agents arrives here: look at listen.peer, the firewall, and their load";
         long.then(|| why.to_owned())
     }
 
@@ -207,13 +213,16 @@ impl Succession {
     }
 }
 
-/// Whether a majority of the voters observes, and no majority is heard.
-fn is_deaf(voters: &[AgentId], agents: &BTreeMap<AgentId, Agent>) -> bool {
-    let most = |holds: fn(&Agent) -> bool| {
-        let count = voters.iter().filter(|id| agents.get(id).is_some_and(holds)).count();
-        count * 2 > voters.len()
-    };
-    most(|agent| agent.observer) && !most(|agent| agent.observer && agent.heard.is_some())
+/// Whether a majority of the voters observes, and no majority is heard or among the callers.
+fn is_deaf(
+    voters: &[AgentId],
+    agents: &BTreeMap<AgentId, Agent>,
+    callers: &BTreeSet<AgentId>,
+) -> bool {
+    let observers = || voters.iter().filter(|id| agents.get(id).is_some_and(|one| one.observer));
+    let is_heard = |id: &AgentId| agents.get(id).is_some_and(|one| one.heard.is_some());
+    let arrive = observers().filter(|id| is_heard(id) || callers.contains(id)).count();
+    observers().count() * 2 > voters.len() && arrive * 2 <= voters.len()
 }
 
 #[cfg(test)]
@@ -234,11 +243,30 @@ mod tests {
         let deaf = |heard: [(bool, bool); 3]| {
             let agents = heard.map(|(observer, heard)| agent(observer, heard));
             let voters = [1, 2, 3].map(AgentId);
-            is_deaf(&voters, &voters.into_iter().zip(agents).collect())
+            is_deaf(&voters, &voters.into_iter().zip(agents).collect(), &BTreeSet::new())
         };
         assert!(deaf([(true, true), (true, false), (true, false)]), "itself alone");
         assert!(!deaf([(true, true), (true, true), (true, false)]), "one is silent");
         assert!(!deaf([(true, true), (false, false), (false, false)]), "nobody else observes");
+    }
+
+    #[test]
+    fn a_leader_whose_reports_arrive_late_is_not_deaf() {
+        let deaf = |count: u64, callers: &[u64]| {
+            let unheard = |id| Agent {
+                id,
+                name: AgentName::new("a").expect("valid"),
+                region: RegionName::new("eu").expect("valid"),
+                observer: true,
+                heard: None,
+            };
+            let voters: Vec<AgentId> = (1..=count).map(AgentId).collect();
+            let agents = voters.iter().map(|id| (*id, unheard(*id))).collect();
+            is_deaf(&voters, &agents, &callers.iter().copied().map(AgentId).collect())
+        };
+        assert!(!deaf(1, &[1]), "an agent alone reaches itself");
+        assert!(!deaf(3, &[1, 2]), "a majority reaches it");
+        assert!(deaf(3, &[1, 9]), "only a learner does");
     }
 
     #[tokio::test(start_paused = true)]

@@ -108,6 +108,7 @@ impl Switchboard {
         }
         parts.group.check_sender(sender, message)?;
         parts.group.check_generation(message)?;
+        parts.hub.note_call(message.from);
         Ok(parts)
     }
 }

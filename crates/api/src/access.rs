@@ -8,6 +8,7 @@
 //!
 //! A region group is judged by the global group's rights, and inherits the latest of these before each change.
 
+mod agents;
 mod ending;
 mod inherited;
 mod object;
@@ -291,17 +292,24 @@ impl Access {
         Body::new(body.map_frame(move |frame| self.last_frame(&actor, &ask).unwrap_or(frame)))
     }
 
-    /// Has the group record that a caller was denied or used a binding, unless it did so lately.
-    fn record_at_times(self: &Arc<Self>, actor: &Actor, ask: &Ask) {
+    /// Notes a caller and a verb. Returns `false` if they were noted within [`QUIET`].
+    fn is_first_lately(&self, actor: &Actor, verb: Verb) -> bool {
         let now = Instant::now();
-        let caller = (format!("{:?}/{}", actor.kind, actor.name), ask.verb);
+        let caller = (format!("{:?}/{}", actor.kind, actor.name), verb);
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         recorded.retain(|_, at| now - *at < QUIET);
         if recorded.len() >= MOST_RECORDED || recorded.contains_key(&caller) {
-            return;
+            return false;
         }
         recorded.insert(caller, now);
-        drop(recorded);
+        true
+    }
+
+    /// Has the group record that a caller was denied or used a binding, unless it did so lately.
+    fn record_at_times(self: &Arc<Self>, actor: &Actor, ask: &Ask) {
+        if !self.is_first_lately(actor, ask.verb) {
+            return;
+        }
         let (access, actor, ask) = (Arc::clone(self), actor.clone(), ask.clone());
         tokio::spawn(async move { access.record(actor, ask).await });
     }
@@ -360,6 +368,16 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let need = Need::of(request.uri().path());
+        if let Some(Caller { actor, .. }) = request.extensions().get::<Caller>()
+            && let Err(refusal) = self.access.check_agent(actor, need, request.uri().path())
+        {
+            let (access, actor) = (Arc::clone(&self.access), actor.clone());
+            let (path, status) = (request.uri().path().to_owned(), Status::from(refusal));
+            return Box::pin(async move {
+                access.record_agent(actor, &path, status.message()).await;
+                Ok(status.into_http())
+            });
+        }
         if self.access.heir.is_some() && inherited::needs_heritage(need, request.uri().path()) {
             return Box::pin(self.clone().after_heritage(need, request));
         }

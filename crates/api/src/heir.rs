@@ -22,7 +22,7 @@ pub struct Heir {
     pub(crate) global: Arc<dyn Consensus>,
     region: Arc<dyn Consensus>,
     /// This agent, in whose name the region inherits.
-    agent: Actor,
+    pub(crate) agent: Actor,
     /// One proposal serves all requests that wait.
     proposing: Mutex<()>,
     sum: std::sync::Mutex<HeritageSum>,

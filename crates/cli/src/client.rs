@@ -11,6 +11,7 @@
 //! does, for changes: as long as it is not known whether one was made, and where the cluster has answered this command before.
 
 mod aim;
+mod waiting;
 
 use std::cell::Cell;
 use std::error::Error as _;
@@ -502,8 +503,10 @@ impl Client {
         if let Ok(settled) = tokio::time::timeout(SILENT_FOR, &mut settling).await {
             return settled;
         }
-        let (what, left) = (what.as_ref(), words::duration(millis(self.remaining())));
-        note(&format!("no member could {what} yet; trying on for {left}"));
+        if waiting::SLOW_CHANGES.is_due(Instant::now()) {
+            let (what, left) = (what.as_ref(), words::duration(millis(self.remaining())));
+            note(&format!("no member could {what} yet; trying on for {left}"));
+        }
         settling.await
     }
 

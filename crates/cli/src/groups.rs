@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Commands know nothing of this. A list runs once for each group, and its pages are joined.
-//! `apply`, `diff` and `export` have many objects, and aim at each themselves.
+//! `apply`, `diff`, `export` and `coverage` have many objects, and aim at each themselves.
 
 mod hints;
 mod reach;

@@ -228,6 +228,7 @@ impl Feed {
     fn lane_of(&self, entry: &RegionGroup) -> Arc<Lane> {
         let make = || {
             let pair = self.publisher.lane(entry.id);
+            pair.0.name_region(entry.region.as_str());
             if entry.region.as_str() != self.me.1 {
                 pair.0.mark_foreign();
             }

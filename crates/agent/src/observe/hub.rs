@@ -39,6 +39,8 @@ pub(crate) struct Hub {
     heard: Mutex<Heard>,
     heard_again: Notify,
     asking: Asking,
+    /// When the last message of each member arrived, whatever became of it.
+    calls: Mutex<BTreeMap<AgentId, Instant>>,
 }
 
 /// When each observer was last heard, in the present term.
@@ -76,8 +78,20 @@ impl Hub {
         silent_after: Duration,
     ) -> Self {
         let (heard, heard_again) = (Mutex::default(), Notify::new());
-        let asking = Arc::default();
-        Self { agent, group, peers, confirm, silent_after, heard, heard_again, asking }
+        let (asking, calls) = (Arc::default(), Mutex::default());
+        Self { agent, group, peers, confirm, silent_after, heard, heard_again, asking, calls }
+    }
+
+    /// Notes that a member has connected to this agent.
+    pub(crate) fn note_call(&self, from: AgentId) {
+        self.calls.lock().unwrap_or_else(PoisonError::into_inner).insert(from, Instant::now());
+    }
+
+    /// The agents that reach this one, itself too. Their reports may still wait for the log.
+    pub(crate) fn callers(&self) -> BTreeSet<AgentId> {
+        let mut calls = self.calls.lock().unwrap_or_else(PoisonError::into_inner);
+        calls.retain(|_, at| at.elapsed() < self.silent_after);
+        calls.keys().copied().chain([self.agent]).collect()
     }
 
     /// Takes a bulletin. Errors: this agent is not the leader, or the log takes nothing at present.

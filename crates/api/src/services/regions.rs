@@ -55,7 +55,11 @@ fn zones(view: &View, with_services: bool) -> Vec<pb::ZoneOwnership> {
     let zone = |apex: &DnsName| {
         let (owner, release) = (ownership.owners.get(apex), ownership.releases.get(apex));
         let group = owner.map_or(own, |owner| owner.group);
+        let declared = view.zones.get(apex).filter(|_| with_services);
+        let keys = declared.into_iter().flat_map(|(zone, _)| zone.key_uses().map(|(_, key)| key));
+        let keys: BTreeSet<&DnsName> = keys.collect();
         pb::ZoneOwnership {
+            tsig_keys: keys.into_iter().map(ToString::to_string).collect(),
             zone: apex.to_string(),
             owner: ownership.name_of(group),
             owner_id: group.0,

@@ -1,5 +1,7 @@
 //! A node with a real state machine and audit log behind a real server, and a client of it.
 
+mod declarations;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -37,6 +39,7 @@ use tokio::sync::{oneshot, watch};
 use tokio_stream::wrappers::WatchStream;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 
+pub(super) use self::declarations::{apply, apply_zone, service, zone};
 use crate::agreement::{
     AgreementError, Consensus, GroupMember, GroupOverview, MemberRole, NewMember,
 };
@@ -586,115 +589,6 @@ pub(super) fn joining(id: u64) -> joining::Member {
 /// A request id of its own.
 pub(super) fn id() -> String {
     uuid::Uuid::new_v4().to_string()
-}
-
-pub(super) fn zone() -> pb::Zone {
-    pb::Zone {
-        name: "example.test".to_owned(),
-        soa: Some(pb::Soa {
-            mailbox: "hostmaster.example.test".to_owned(),
-            refresh_ms: 3_600_000,
-            retry_ms: 600_000,
-            expire_ms: 86_400_000,
-            negative_ttl_ms: 5_000,
-            serial: 0,
-        }),
-        name_servers: vec![pb::NameServer {
-            name: "ns1.example.test".to_owned(),
-            addresses: vec!["127.0.0.1".to_owned()],
-        }],
-        ttl_ms: 30_000,
-        records: Vec::new(),
-        ..pb::Zone::default()
-    }
-}
-
-fn endpoint(name: &str, ip: &str) -> pb::Endpoint {
-    let address = Some(pb::endpoint::Address::Ip(ip.to_owned()));
-    pb::Endpoint { name: name.to_owned(), address, port: 8080, weight: 1 }
-}
-
-fn pool(name: &str, priority: u32, endpoint: pb::Endpoint) -> pb::Pool {
-    pb::Pool {
-        name: name.to_owned(),
-        region: None,
-        priority,
-        weight: 1,
-        min_up: 1,
-        endpoints: vec![endpoint],
-    }
-}
-
-fn check(name: &str, kind: pb::check::Kind) -> pb::Check {
-    pb::Check {
-        name: name.to_owned(),
-        interval_ms: 1000,
-        timeout_ms: 500,
-        rise: 2,
-        fall: 3,
-        confirm_ms: 100,
-        kind: Some(kind),
-    }
-}
-
-/// A service of two pools, with a check of each sort.
-pub(super) fn service(name: &str) -> pb::Service {
-    let tcp = pb::check::Kind::Tcp(pb::TcpCheck::default());
-    let beat = pb::check::Kind::Heartbeat(pb::HeartbeatCheck { ttl_ms: 5000 });
-    pb::Service {
-        id: name.to_owned(),
-        dns: Some(pb::ServiceDns {
-            name: format!("{name}.example.test"),
-            ttl_ms: 5000,
-            txt: Vec::new(),
-            ..pb::ServiceDns::default()
-        }),
-        policy: Some(pb::Policy {
-            policy: Some(pb::policy::Policy::Failover(pb::FailoverPolicy {})),
-        }),
-        pools: vec![
-            pool("blue", 1, endpoint("blue-1", "192.0.2.1")),
-            pool("green", 2, endpoint("green-1", "192.0.2.2")),
-        ],
-        checks: vec![check("tcp", tcp), check("beat", beat)],
-        quorum: Some(pb::Quorum {
-            regions: Some(pb::quorum::Regions::Majority(pb::MajorityOfRegions {})),
-            veto_percent: 33,
-        }),
-        failover: Some(pb::FailoverRules {
-            exclusive: None,
-            prevent_cross_region: false,
-            reroute: None,
-            mode: pb::Mode::Enforce as i32,
-            failback: pb::Failback::Auto as i32,
-            hold_down_ms: 1000,
-            cooldown_ms: 1000,
-            max_moves: 5,
-            window_ms: 60_000,
-            all_down: Some(pb::AllDown {
-                policy: Some(pb::all_down::Policy::FailOpen(pb::FailOpen {})),
-            }),
-        }),
-        ..pb::Service::default()
-    }
-}
-
-pub(super) fn apply(service: pb::Service) -> pb::ApplyServiceRequest {
-    pb::ApplyServiceRequest {
-        request_id: id(),
-        service: Some(service),
-        if_revision: None,
-        validate_only: false,
-    }
-}
-
-pub(super) fn apply_zone() -> pb::ApplyZoneRequest {
-    pb::ApplyZoneRequest {
-        request_id: id(),
-        zone: Some(zone()),
-        if_revision: None,
-        validate_only: false,
-    }
 }
 
 /// A registry client of a node that has a zone.

@@ -289,6 +289,35 @@ async fn only_a_member_speaks_for_another_caller() {
 }
 
 #[tokio::test]
+async fn the_certificate_of_an_agent_changes_a_region_only_at_that_agent() {
+    let pair = Pair::start().await;
+    let as_agent = async |node: &Node, name: &str| {
+        let tls = material(&pair.authority, CertificateRole::Agent, name).client(None);
+        node.tls_channel(tls).await.expect("it is one of ours")
+    };
+    for node in [&pair.near, &pair.far] {
+        let stranger = as_agent(node, "ap-7").await;
+        let refused = pause(stranger.clone(), pause_request()).await.expect_err("it is no member");
+        check(&refused, Code::PermissionDenied, "NOT_A_MEMBER", "ap-7");
+        let refused = OverrideServiceClient::new(stranger).pause_automation(pause_request()).await;
+        check(&refused.expect_err("nor globally"), Code::PermissionDenied, "NOT_A_MEMBER", "ap-7");
+        let foreign = as_agent(node, "us-1").await;
+        let refused = pause(foreign.clone(), pause_request()).await.expect_err("eu-1 serves it");
+        check(&refused, Code::PermissionDenied, "PERMISSION_DENIED", "speak for agent us-1");
+        RegistryServiceClient::new(foreign).get_service(in_eu(shop())).await.expect("it reads");
+    }
+    assert_eq!((pair.paused_by(), view(&pair.global).pause.is_some()), (None, false));
+
+    let own = as_agent(&pair.near, "eu-1").await;
+    let removal = pb::RemoveMemberRequest { request_id: id(), id: 2 };
+    let mut cluster = pb::cluster_service_client::ClusterServiceClient::new(own.clone());
+    let refused = cluster.remove_member(in_eu(removal)).await.expect_err("it inherits them");
+    check(&refused, Code::PermissionDenied, "PERMISSION_DENIED", "--in global");
+    pause(own, pause_request()).await.expect("this is the way out of a lock-out");
+    assert_eq!(pair.paused_by().as_deref(), Some("eu-1"));
+}
+
+#[tokio::test]
 async fn streams_flow_through_another_agent_and_end_with_the_group() {
     let pair = Pair::start().await;
     let mut client = RegistryServiceClient::new(pair.person(&pair.far, "root").await);

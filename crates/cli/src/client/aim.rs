@@ -103,6 +103,13 @@ impl Client {
         if self.group().is_some() { Vec::new() } else { self.aim.heard.borrow().clone() }
     }
 
+    /// The group that has answered, if its answers say that the cluster has several.
+    pub(crate) fn sole_group(&self) -> Option<String> {
+        let answered = self.aim.told.group.get().map(String::as_str).or(self.group());
+        let has_several = !self.aim.heard.borrow().is_empty();
+        has_several.then(|| answered.unwrap_or(GLOBAL_NAME).to_owned())
+    }
+
     /// Waits until an answer names region groups.
     pub(crate) async fn groups_heard(&self) {
         // The sender is a part of `self`, so this cannot fail.

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use holdfast_core::Generation;
 use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_core::membership::KEEPS_MEMBERS;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
@@ -23,8 +24,6 @@ use crate::words;
 
 /// How long the survivor may take to start anew and to lead.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// First logic version in which members that answer outlast a recovery.
-const KEEPS_MEMBERS: u32 = 15;
 
 /// Why nobody goes on alone beside voters that can form a quorum again, and what to do.
 const MOST_RUN: &str = "most voters run and do not hear each other; a recovery by force could leave two clusters that both decide";

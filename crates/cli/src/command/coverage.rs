@@ -4,8 +4,11 @@
 //! services, objectives, failovers, plans ─▶ inventory ─▶ gaps ─▶ scores, and one line of `doctor`
 //! ```
 //!
+//! The services of all groups are scored together, unless `--in` names one.
+//!
 //! A score is the share of the criteria that apply and are met. What nobody could look at counts neither way.
 
+mod cluster;
 pub(crate) mod gaps;
 pub(crate) mod inventory;
 mod plans;
@@ -61,17 +64,18 @@ impl Score {
 
 /// Shows the gaps of all services.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let inventory = inventory::take(&mut session.client()?, &args.namespace, args.stale).await?;
-    if inventory.services.is_empty() && !args.namespace.is_empty() {
+    let stock = cluster::take(&session.client()?, &args.namespace, args.stale).await?;
+    let mut all = stock.assess();
+    if all.is_empty() && stock.absent.is_none() && !args.namespace.is_empty() {
         let message = format!("no service is in namespace {}", args.namespace);
         return Err(Failure::error(message).next("see which there are: holdfast service list"));
     }
-    let mut all = gaps::assess(&inventory);
     let is_wanted = |tier: u8| args.tier.contains(&tier);
     all.retain(|one| args.tier.is_empty() || tier_of(one).is_some_and(is_wanted));
-    session.out.page(&page(&all, &inventory.unchecked, args.limit))?;
+    session.out.page(&page(&all, &stock.unchecked, args.limit))?;
     if let Some(least) = args.fail_under {
-        check(&all, &inventory.unchecked, least)?;
+        stock.absent.clone().map_or(Ok(()), Err)?;
+        check(&all, &stock.unchecked, least)?;
     }
     Ok(Exit::Success)
 }

@@ -1,5 +1,6 @@
 //! `holdfast history | rollback | confirm`: what was declared before, and the way back.
 
+mod moves;
 pub(crate) mod trial;
 
 use std::time::Duration;
@@ -136,8 +137,9 @@ pub(crate) async fn revisions(
 
 /// Shows who changed a declaration, and why.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let client = session.client()?;
+    let mut client = session.client()?;
     let all = revisions(&client, Some((args.kind, &args.name)), 0).await?;
+    let moves = moves::among(&mut client, &all).await;
     let mut table = Table::new([
         Column::new("REVISION"),
         Column::new("AT"),
@@ -157,13 +159,14 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             pb::Revision { created: true, .. } => "created",
             _ => "changed",
         };
+        let moved = moves.get(&one.revision).map(String::as_str);
         let at = if one.at_ms == 0 { "-".into() } else { words::moment(one.at_ms) };
         let kept = if one.declared.is_some() { "yes" } else { "-" };
         table.row([
             Cell::new(one.revision),
             at.into(),
             actor.into(),
-            change.into(),
+            moved.unwrap_or(change).into(),
             words::dash(&one.reason).into(),
             words::dash(&one.ticket).into(),
             kept.into(),
@@ -174,6 +177,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             "at_ms": one.at_ms,
             "actor": one.actor.as_ref().map(|actor| &actor.name),
             "change": change,
+            "move": moved,
             "reason": one.reason,
             "ticket": one.ticket,
             "kept": one.declared.is_some(),

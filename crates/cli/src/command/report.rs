@@ -100,7 +100,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         seek_quorum(&client).await;
         let (_, until) = args.period(now, known_until(&client).await.min(now))?;
         client.begin_again();
-        let mut reporting = begin(args.scope.resolved(&mut client).await?, until)?;
+        let scope = args.scope.resolved(&mut client).await?;
+        let mut reporting = begin(scope::within(scope, client.sole_group()), until)?;
         let take = |record: &Record| reporting.record(record).map_err(refused);
         records::from_member(&mut client, pb::AuditFilter::default(), take).await?;
         report_age(&client).await;

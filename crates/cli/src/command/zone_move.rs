@@ -3,19 +3,22 @@
 //! The command only asks the owner for the release, and waits. The agents carry the zone, so a
 //! command that ends early leaves nothing half done, and may be given again.
 
-use std::collections::BTreeSet;
+mod clashes;
+mod owners;
+
+use std::cell::Cell;
 use std::time::Duration;
 
 use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 
+pub(crate) use self::owners::{OwnersArgs, owners};
 use crate::client::{Client, regions};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::output::{Page, json};
 use crate::polling::Polling;
-use crate::reading::read;
 use crate::session::Session;
 use crate::words;
 
@@ -40,57 +43,6 @@ pub(crate) struct MoveArgs {
     reclaim: bool,
 }
 
-/// Arguments of `zone owners`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct OwnersArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
-/// Shows the owner of each zone.
-pub(crate) async fn owners(args: &OwnersArgs, session: &Session) -> Result<(), Failure> {
-    let client = session.client()?;
-    let answer =
-        read(&client, "list the owners of zones", args.stale, async |channel, consistency| {
-            let message =
-                pb::ListRegionGroupsRequest { consistency, group: 0, with_services: false };
-            regions(channel).list_region_groups(client.request(message)).await
-        });
-    let mut answer = answer.await?;
-    if let Some(name) = &client.connection().group {
-        // A region's group knows its number only.
-        let asked = answer.answered_by;
-        for zone in answer.zones.iter_mut().filter(|zone| zone.owner_id == asked) {
-            name.clone_into(&mut zone.owner);
-        }
-    }
-    let mut table = Table::new(["ZONE", "OWNER", "EPOCH", "NOTE"].map(Column::new));
-    for zone in &answer.zones {
-        let (name, owner) = (zone.zone.as_str().into(), zone.owner.as_str().into());
-        table.row([name, owner, Cell::new(zone.epoch), note_on(zone).into()]);
-    }
-    let page = Page::new(json::of(&answer));
-    session.out.page(&if table.is_empty() {
-        page.text("no zones; declare one with `holdfast apply -f FILE`")
-    } else {
-        page.table(table)
-    })
-}
-
-fn note_on(zone: &pb::ZoneOwnership) -> String {
-    if !zone.moving_to.is_empty() {
-        let since = words::moment(zone.moving_since_ms);
-        format!("frozen since {since}, on its way to {}", zone.moving_to)
-    } else if zone.lost {
-        "its data is lost, and its names get SERVFAIL until it is applied again".to_owned()
-    } else if zone.declined.is_empty() {
-        "-".to_owned()
-    } else {
-        format!("the last move was declined: {}", zone.declined)
-    }
-}
-
 /// Asks a group for what its quorum confirms; a move never goes by an old state.
 async fn list(
     client: &Client,
@@ -107,7 +59,7 @@ async fn list(
 /// Moves a zone to another group, and waits until it has arrived.
 pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failure> {
     let (zone, to) = (&args.zone, args.to.as_str());
-    let mover = Mover { client: session.client()?, args };
+    let mover = Mover { client: session.client()?, args, unasked: Cell::new(Some(session)) };
     if args.reclaim {
         if to != GLOBAL_NAME {
             return Err(Failure::usage("--reclaim gives a zone only to the global group")
@@ -133,12 +85,14 @@ pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Resu
     let zone = zone.parse().map_err(|why| Failure::error(format!("zone {zone}: {why}")))?;
     let to = GLOBAL_NAME.parse().expect("the name of the global group is a label");
     let args = MoveArgs { zone, to, dry_run, reclaim: false };
-    Mover { client, args: &args }.carry().await.map(drop)
+    Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
 }
 
 struct Mover<'a> {
     client: Client,
     args: &'a MoveArgs,
+    /// Who is to confirm the first release.
+    unasked: Cell<Option<&'a Session>>,
 }
 
 impl Mover<'_> {
@@ -167,6 +121,7 @@ impl Mover<'_> {
             if next != to {
                 self.check_receiver(next, &there).await?;
             }
+            self.confirm(&owner, &there)?;
             let epoch = self.release(&owner, next, part).await?;
             if self.args.dry_run {
                 return Ok((pb::ZoneOwnership { owner, ..there }, true));
@@ -216,19 +171,25 @@ impl Mover<'_> {
 
     /// Checks that a group can take the zone, before the zone is frozen for it.
     async fn check_receiver(&self, group: &str, ours: &pb::ZoneOwnership) -> Result<(), Failure> {
-        let own: BTreeSet<&String> = ours.services.iter().collect();
-        for other in self.ask(group).await?.zones.iter().filter(|one| one.zone != ours.zone) {
-            if let Some(id) = other.services.iter().find(|id| own.contains(id)) {
-                let problem = format!(
-                    "cannot move zone {}: group {group} has a service {id} already, in zone {}",
-                    ours.zone, other.zone
-                );
-                return Err(
-                    Failure::new(Exit::Blocked, problem).next("give one of them another id")
-                );
-            }
+        let theirs = self.ask(group).await?.zones;
+        clashes::check_services(group, ours, &theirs)?;
+        if ours.tsig_keys.is_empty() {
+            return Ok(());
         }
-        Ok(())
+        let keys = clashes::keys_of(&self.client.in_group(group)).await?;
+        clashes::check_keys(group, ours, &theirs, &keys)
+    }
+
+    /// Asks a person at a terminal. Scripts go on without `--yes`, as they did before there was a question.
+    fn confirm(&self, owner: &str, there: &pb::ZoneOwnership) -> Result<(), Failure> {
+        let MoveArgs { zone, to, dry_run, reclaim } = self.args;
+        let asks = |session: &&Session| session.terminal && !dry_run && !reclaim;
+        let Some(session) = self.unasked.take().filter(asks) else { return Ok(()) };
+        let what = match there.declared {
+            true => words::count(there.services.len(), "service"),
+            false => "not declared".to_owned(),
+        };
+        session.confirm(&format!("move zone {zone} ({what}) from group {owner} to group {to}"))
     }
 
     /// Asks the owner for the release, and returns the epoch of the new owner.

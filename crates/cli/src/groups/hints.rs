@@ -6,7 +6,7 @@ use super::reach::is_of;
 use crate::failure::Failure;
 
 /// Commands that cover one group, and whose output looks as if it covered the cluster.
-const PARTIAL: [&str; 17] = [
+const PARTIAL: [&str; 16] = [
     "audit export",
     "audit search",
     "audit tail",
@@ -15,7 +15,6 @@ const PARTIAL: [&str; 17] = [
     "backup list",
     "backup status",
     "change list",
-    "coverage",
     "dns dump",
     "drill list",
     "drill overdue",
@@ -103,10 +102,10 @@ mod tests {
 
     #[test]
     fn a_command_that_covers_one_group_names_the_others() {
-        assert!(told(None).left_out("coverage").is_some_and(|text| text.contains("(eu, us)")));
-        assert_eq!(told(Some("eu")).left_out("coverage"), None);
+        assert!(told(None).left_out("report").is_some_and(|text| text.contains("(eu, us)")));
+        assert_eq!(told(Some("eu")).left_out("report"), None);
         assert_eq!(told(None).left_out("cluster members"), None);
-        assert_eq!(Told::default().left_out("coverage"), None);
+        assert_eq!(Told::default().left_out("report"), None);
         let program = Cli::command();
         for line in PARTIAL {
             let found = line.split(' ').try_fold(&program, |at, word| at.find_subcommand(word));

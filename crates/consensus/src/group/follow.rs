@@ -17,6 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use holdfast_core::membership::KEEPS_MEMBERS;
 use holdfast_core::{Command, Generation};
 use holdfast_wire::peer::{PeerAddress, RefusalReason, WireError};
 use openraft::EntryPayload;
@@ -25,7 +26,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::former::acquaintances;
 use super::mend::{ask, ask_snapshot};
-use super::recover::KEEPS_MEMBERS;
 use crate::codec::rpc::{EntriesCall, EntriesReply, IdentifyReply};
 use crate::codec::{decode_entry, encode};
 use crate::config::Storage;

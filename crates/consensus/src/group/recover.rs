@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_core::membership::KEEPS_MEMBERS;
 use holdfast_core::{Actor, AgentId, Command, Entry, Generation, RequestId};
 use holdfast_wire::peer::{Message, PeerRefusal, RefusalReason, WireError};
 use openraft::async_runtime::WatchReceiver as _;
@@ -32,9 +33,6 @@ use crate::types::NodeRecord;
 
 /// The time limit for the answer of another member.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// First logic version whose programs follow a recovery that has kept them.
-pub(super) const KEEPS_MEMBERS: u32 = 15;
 
 /// The end of a log. Logs compare as in an election: first by term, then by index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]

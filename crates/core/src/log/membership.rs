@@ -31,6 +31,10 @@ use crate::time::Timestamp;
 
 /// Most members of a group.
 pub(crate) const MAX_MEMBERS: usize = 100;
+/// First logic version in which members that answer outlast a recovery, and follow it.
+pub const KEEPS_MEMBERS: u32 = 15;
+/// Next step of the one refusal that ends by itself: a member lags that is to vote or to lead.
+pub const STILL_CATCHING_UP: &str = "wait until it has caught up, then try again";
 
 /// A member of the group, as Raft's membership describes it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

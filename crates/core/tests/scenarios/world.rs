@@ -1,11 +1,12 @@
 //! The world of one script: a state, a clock with its ticker, observers with their boots, and the invariants.
 
+#[path = "questions.rs"]
+mod questions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_core::answer::{Kind, answer};
 use holdfast_core::audit::Record;
-use holdfast_core::explain::explain;
 use holdfast_core::guidance::SteerRequest;
 use holdfast_core::invariant::{Checker, Witness};
 use holdfast_core::membership::{Member, MembershipChange};
@@ -17,7 +18,6 @@ use holdfast_core::revision::Note;
 use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
 use holdfast_core::spec::SettingsChange;
 use holdfast_core::state::{AnswerChange, CheckState, OpinionLog, Snapshot};
-use holdfast_core::steer::Client;
 use holdfast_core::{
     Actor, ActorKind, AgentId, BootId, Command, Entry, Epoch, GroupId, RequestId, ServiceId, State,
     Timestamp,
@@ -595,61 +595,6 @@ impl World {
             self.apply(Actor::system(), Command::AdvanceTime);
         }
         panic!("the ticker runs in place at {}", trace::moment(self.now));
-    }
-
-    fn ask(&mut self, words: &Words) {
-        let view = self.state.view();
-        let service = || {
-            let id = parse::parse(words.nth(0));
-            view.services.get(&id).unwrap_or_else(|| panic!("there is no service {id}"))
-        };
-        match words.verb.as_str() {
-            "answer" => {
-                let kind = match words.plain.get(1).map_or("A", String::as_str) {
-                    "A" => Kind::A,
-                    "AAAA" => Kind::AAAA,
-                    "SRV" => Kind::SRV,
-                    "CNAME" => Kind::CNAME,
-                    other => panic!("{other:?} is not asked for here"),
-                };
-                let turn = words.number("turn").unwrap_or(0);
-                let turn = u32::try_from(turn).expect("a small number");
-                let client = words.key("client").map(|at| Client::at(parse::parse(at), turn));
-                let client = client.unwrap_or(Client::anybody(turn));
-                let given = answer(&view.answers, &parse::parse(words.nth(0)), kind, &client);
-                self.trace.extend(trace::answer(&given));
-            }
-            "explain" => {
-                let reason = explain(&view, &service().spec.id, self.now).expect("it is there");
-                let deepest = words.key("depth").map_or(usize::MAX, parse::parse);
-                trace::reason(&reason, (0, deepest), &mut self.trace);
-            }
-            "deadline" => self.trace.push(match self.state.next_deadline() {
-                Some(due) => format!("{} {}", trace::moment(due.at), due.reason),
-                None => "none".into(),
-            }),
-            "blocked" => self.trace.push(match &service().blocked {
-                Some(blocked) => {
-                    let until = blocked.until.map_or("people".into(), trace::moment);
-                    let wanted = trace::selection(&blocked.wanted);
-                    format!("{} until {until}, wants {wanted}", blocked.reason.label())
-                }
-                None => "not blocked".into(),
-            }),
-            "endpoints" => {
-                for endpoint in &service().endpoints {
-                    let stale = if endpoint.stale { " stale" } else { "" };
-                    let partial = if endpoint.partial { " partial" } else { "" };
-                    let verdict = endpoint.verdict.label();
-                    self.trace.push(format!("{} {verdict}{stale}{partial}", endpoint.endpoint));
-                }
-            }
-            _ => {
-                let status = service();
-                let serves = trace::selection(&status.selection);
-                self.trace.push(format!("{serves} epoch={}", status.epoch));
-            }
-        }
     }
 
     fn apply_as_person(&mut self, command: Command) {

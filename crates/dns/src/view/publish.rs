@@ -23,8 +23,8 @@ mod lanes;
 mod large;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
@@ -89,6 +89,8 @@ pub struct Published {
     group: GroupId,
     /// True if this agent is not in that group.
     is_foreign: bool,
+    /// The region of that group, once the register has named it.
+    pub(crate) region: Arc<OnceLock<String>>,
     /// The views of the lanes, if this one joins them.
     joined: Option<Joined>,
 }
@@ -234,6 +236,7 @@ struct Shared {
     withheld: AtomicBool,
     /// True if this agent is not in the group.
     foreign: AtomicBool,
+    region: Arc<OnceLock<String>>,
     /// The names, in wire form, that the group may have declared although the view lacks them.
     doubted: ArcSwap<Vec<Vec<u8>>>,
     /// In the global lane, those of all lanes.
@@ -439,6 +442,7 @@ impl Shared {
             overlay: ArcSwap::default(),
             withheld: AtomicBool::new(false),
             foreign: AtomicBool::new(false),
+            region: Arc::default(),
             doubted: ArcSwap::default(),
             unsure: ArcSwapOption::empty(),
             retired: Retired::default(),
@@ -538,6 +542,7 @@ impl Shared {
             freshness: Arc::clone(&self.freshness),
             group: self.group,
             is_foreign: self.foreign.load(Ordering::Relaxed),
+            region: Arc::clone(&self.region),
             joined: None,
         }
     }

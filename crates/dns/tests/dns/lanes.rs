@@ -221,6 +221,9 @@ fn a_region_answers_only_what_it_has_acquired() {
     assert_eq!(server.host("shop.other.test."), Err(ResponseCode::Refused));
     let status = server.ask("_holdfast.eu.test.", RecordType::TXT).answers[0].data.to_string();
     assert!(status.contains(&format!("group={EU} generation=1 index=1 ")), "{status}");
+    server.0.lane(EU).0.name_region("eu");
+    let status = server.ask("_holdfast.eu.test.", RecordType::TXT).answers[0].data.to_string();
+    assert!(status.contains(" source=live region=eu"), "{status}");
     server.0.withhold(true);
     assert_eq!(server.host(SHOP), Err(ResponseCode::ServFail), "a removed agent is silent for all");
 }

@@ -198,7 +198,10 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
     TlsMaterial::from_pem(&cert, key, &grant.authorities, clock::now())
         .map_err(|error| wrong(error.to_string()))?;
     let file = args.dir.join(CONFIG);
-    let text = configuration(args, grant, &invitation, &pair).map_err(wrong)?;
+    let named = pair.lines().next().and_then(|line| line.strip_prefix(ROLES));
+    let roles = named.map(roles).transpose().map_err(wrong)?.unwrap_or_default();
+    check_roles(roles, &args.dns)?;
+    let text = configuration(args, grant, &invitation, roles).map_err(wrong)?;
     let config = AgentConfig::parse(&text, &file).map_err(|error| wrong(error.to_string()))?;
 
     let name = config.node.name.as_str();
@@ -233,6 +236,15 @@ fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, F
     Ok(Page::line(data, text).warnings(warnings))
 }
 
+/// Errors: the command line gives addresses for DNS to an agent that answers none.
+fn check_roles(roles: AgentRoles, dns: &[SocketAddr]) -> Result<(), Failure> {
+    if roles.dns || dns.is_empty() {
+        return Ok(());
+    }
+    let problem = format!("--dns does not fit the token: its agent ({roles}) answers no DNS");
+    Err(Failure::usage(problem).next("run the same command again without --dns"))
+}
+
 /// What the operator must know before the start.
 fn warnings(grant: &JoinGrant, config: &AgentConfig) -> Vec<String> {
     let mut warnings = Vec::new();
@@ -257,7 +269,7 @@ fn configuration(
     args: &Args,
     grant: &JoinGrant,
     invitation: &Invitation,
-    parcel: &str,
+    roles: AgentRoles,
 ) -> Result<String, String> {
     let mut table: Table = grant.settings.parse().map_err(|_| "its settings are no TOML")?;
     let data_dir = std::path::absolute(&args.data_dir).map_err(|error| error.to_string())?;
@@ -274,17 +286,10 @@ fn configuration(
         ("tls", "key", format!("{}.key", member.name).into()),
         ("tls", "ca", "ca.pem".into()),
     ];
-    let named = parcel.lines().next().and_then(|line| line.strip_prefix(ROLES));
-    let roles = named.map(roles).transpose()?.unwrap_or_default();
     if roles != AgentRoles::ALL {
         values.push(("node", "roles", roles.names().into()));
     }
     if !roles.dns {
-        if !args.dns.is_empty() {
-            return Err(format!(
-                "the token is for an agent that is {roles} alone; leave out --dns"
-            ));
-        }
         values.push(("listen", "dns", Value::Array(Vec::new())));
     }
     if !args.dns.is_empty() {
@@ -303,4 +308,19 @@ fn configuration(
             .insert(key.to_owned(), value);
     }
     Ok(table.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dns_for_a_witness_is_a_mistake_of_the_command_line() {
+        let (witness, dns) = (roles("witness").expect("a role"), [([127, 0, 0, 1], 53).into()]);
+        let refused = check_roles(witness, &dns).expect_err("it answers no DNS");
+        assert_eq!(refused.exit(), Failure::usage("").exit());
+        assert!(refused.message().starts_with("--dns does not fit the token"), "{refused}");
+        assert_eq!(check_roles(witness, &[]), Ok(()));
+        assert_eq!(check_roles(AgentRoles::ALL, &dns), Ok(()));
+    }
 }

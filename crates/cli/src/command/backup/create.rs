@@ -71,7 +71,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     let patience = session.options.timeout.unwrap_or(SILENT_AT_MOST);
     let (header, end) = receive(stream, &mut destination, patience).await?;
-    let page = page(&destination.name(), &header, &end);
+    let page = page(&destination.name(), &header, &end, &client);
     destination.finish(session, &page)?;
     Ok(Exit::Success)
 }
@@ -137,11 +137,14 @@ async fn receive(
     }
 }
 
-fn page(name: &str, header: &BackupHeader, end: &pb::BackupEnd) -> Page {
+fn page(name: &str, header: &BackupHeader, end: &pb::BackupEnd, client: &Client) -> Page {
     let sha256: String = end.sha256.iter().map(|byte| format!("{byte:02x}")).collect();
-    let data =
-        json!({ "file": name, "size_bytes": end.size_bytes, "sha256": sha256, "backup": header });
-    let text = format!(
+    let left_out = client.other_groups();
+    let data = json!({
+        "file": name, "size_bytes": end.size_bytes, "sha256": sha256, "backup": header,
+        "groups_left_out": left_out,
+    });
+    let mut text = format!(
         "wrote {name} ({} bytes): cluster {} at index {} from {}, with {}\nSHA-256 {sha256}",
         end.size_bytes,
         header.cluster,
@@ -149,5 +152,8 @@ fn page(name: &str, header: &BackupHeader, end: &pb::BackupEnd) -> Page {
         header.agent,
         records(header.audit_after.length, header.audit_head.length),
     );
+    for group in &left_out {
+        text += &format!("\nit lacks group {group}: holdfast backup create FILE --in {group}");
+    }
     Page::line(data, text).warnings(staleness(header))
 }

@@ -104,8 +104,11 @@ pub(super) async fn promote(args: &MemberArgs, session: &Session) -> Outcome {
     let member = find(&client, &args.member).await?;
     client.renew();
     let message = pb::PromoteMemberRequest { request_id: client.request_id(), id: member.id };
-    let answer = client.call(format!("promote member {}", member.name), async |channel| {
-        cluster(channel).promote_member(client.request(message.clone())).await
+    let answer = client.once_caught_up(async || {
+        let answer = client.call(format!("promote member {}", member.name), async |channel| {
+            cluster(channel).promote_member(client.request(message.clone())).await
+        });
+        answer.await
     });
     let answer = answer.await?.value;
     let page = Page::line(told::of(&answer), format!("{} votes", member.name));
@@ -200,8 +203,11 @@ pub(super) async fn transfer(args: &TransferArgs, session: &Session) -> Outcome 
     };
     client.renew();
     let message = pb::TransferLeadershipRequest { request_id: client.request_id(), to: to.id };
-    let answer = client.call("hand over leadership", async |channel| {
-        cluster(channel).transfer_leadership(client.request(message.clone())).await
+    let answer = client.once_caught_up(async || {
+        let answer = client.call("hand over leadership", async |channel| {
+            cluster(channel).transfer_leadership(client.request(message.clone())).await
+        });
+        answer.await
     });
     let answer = answer.await?.value;
     let text = match answer.leader {

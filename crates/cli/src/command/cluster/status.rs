@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::Generation;
 use holdfast_core::time::spelled;
+use holdfast_core::{Generation, GroupId};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
@@ -71,10 +71,14 @@ fn page(survey: &Survey, now: u64) -> Page {
         "members": survey.members.iter().map(member_data).collect::<Vec<Value>>(),
     });
     let cluster = &survey.cluster;
+    // All members of a region's group are of that region.
+    let group = match listed.first().filter(|_| GroupId(cluster.group).is_regional()) {
+        Some(member) => format!("{} ({})", member.region, cluster.group),
+        None => cluster.group.to_string(),
+    };
     let head = format!(
-        "cluster {}  group {}  generation {}  term {}  logic version {}",
+        "cluster {}  group {group}  generation {}  term {}  logic version {}",
         cluster.cluster,
-        cluster.group,
         Generation(cluster.generation),
         cluster.term,
         cluster.logic_version

@@ -82,6 +82,14 @@ pub(super) enum Judged {
 /// Every service with its gaps, the most important tier first. A service without a tier counts as one in tier 1.
 pub(crate) fn assess(inventory: &Inventory) -> Vec<Assessed<'_>> {
     let declared: BTreeSet<&ServiceId> = inventory.services.iter().map(|(it, _)| &it.id).collect();
+    assess_among(inventory, &declared)
+}
+
+/// As [`assess`], where these services of any group may be depended on.
+pub(super) fn assess_among<'a>(
+    inventory: &'a Inventory,
+    declared: &BTreeSet<&ServiceId>,
+) -> Vec<Assessed<'a>> {
     let mut all = Vec::with_capacity(inventory.services.len());
     for (service, shortfall) in &inventory.services {
         let mut one = Assessed { service, criteria: 0, gaps: Vec::new() };
@@ -94,7 +102,7 @@ pub(crate) fn assess(inventory: &Inventory) -> Vec<Assessed<'_>> {
             (Criterion::Runbook, runbook(service, inventory)),
             (Criterion::Objective, objective(service, inventory)),
             (Criterion::Drill, drill(service, inventory)),
-            (Criterion::Dependencies, dependencies(service, inventory, &declared)),
+            (Criterion::Dependencies, dependencies(service, inventory, declared)),
             (Criterion::Plan, inventory.preparation.plan(service)),
             (Criterion::RecoveryPoint, inventory.preparation.recovery_point(service)),
         ] {
@@ -109,7 +117,7 @@ pub(crate) fn assess(inventory: &Inventory) -> Vec<Assessed<'_>> {
     all
 }
 
-fn rank(service: &Service) -> u8 {
+pub(super) fn rank(service: &Service) -> u8 {
     service.dns.tier.map_or(1, Tier::number)
 }
 

@@ -82,3 +82,21 @@ fn found(
     };
     Err(Failure::error(format!("nothing is declared for {}", scope.title)).next(next))
 }
+
+/// Says in the report itself that it has one group of several: its readers never see a note.
+pub(super) fn within(scope: ReportScope, group: Option<String>) -> ReportScope {
+    let Some(group) = group else { return scope };
+    ReportScope { title: format!("{} (group {group} only)", scope.title), ..scope }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_title_names_the_group_where_there_are_several() {
+        assert_eq!(within(ReportScope::all(), None).title, "all services");
+        let partial = within(ReportScope::all(), Some("global".to_owned()));
+        assert_eq!(partial.title, "all services (group global only)");
+    }
+}

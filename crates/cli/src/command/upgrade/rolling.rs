@@ -162,8 +162,11 @@ impl Rolling<'_> {
         let client = self.session.client()?;
         let message =
             pb::TransferLeadershipRequest { request_id: client.request_id(), to: to.listed.id };
-        let answer = client.call("hand over leadership", async |channel| {
-            cluster(channel).transfer_leadership(client.request(message.clone())).await
+        let answer = client.once_caught_up(async || {
+            let answer = client.call("hand over leadership", async |channel| {
+                cluster(channel).transfer_leadership(client.request(message.clone())).await
+            });
+            answer.await
         });
         answer.await?;
         self.settled().await.map(drop)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use holdfast_core::membership::MembershipChange;
+use holdfast_core::membership::{MembershipChange, STILL_CATCHING_UP};
 use holdfast_core::{Command, Outcome, Rejection};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::PeerAddress;
@@ -66,10 +66,7 @@ impl Group {
             Ok(None) => return Ok(()),
             Ok(Some(lag)) => {
                 let entries = if lag == 1 { "entry" } else { "entries" };
-                (
-                    format!("is {lag} {entries} behind"),
-                    "wait until it has caught up, then try again",
-                )
+                (format!("is {lag} {entries} behind"), STILL_CATCHING_UP)
             }
             Err(Unfit::Silent) => (
                 "does not answer the leader".to_owned(),

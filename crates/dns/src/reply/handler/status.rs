@@ -61,12 +61,13 @@ pub(super) fn deny(
 fn record(query: &LowerQuery, published: &Published) -> Record {
     let answers = published.answers();
     let text = format!(
-        "group={} generation={} index={} age_ms={} source={}",
+        "group={} generation={} index={} age_ms={} source={}{}",
         answers.group,
         answers.generation,
         answers.index,
         published.since().elapsed().as_millis(),
         if published.position().live { "live" } else { "disk" },
+        published.region.get().map_or(String::new(), |region| format!(" region={region}")),
     );
     txt(query, text.as_bytes())
 }

@@ -169,6 +169,11 @@ impl Publisher {
         self.lanes.renew();
     }
 
+    /// Gives the lane the name of its group's region, for the TXT at `_holdfast`.
+    pub fn name_region(&self, region: &str) {
+        self.shared.region.get_or_init(|| region.to_owned());
+    }
+
     /// Says that this agent is not in the lane's group. Updates of its zones are refused here.
     pub fn mark_foreign(&self) {
         self.shared.foreign.store(true, Ordering::Relaxed);

@@ -1,0 +1,78 @@
+//! What a zone would collide with in its new group, found before the zone is frozen.
+
+use std::collections::BTreeSet;
+
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, registry};
+use crate::exit::Exit;
+use crate::failure::Failure;
+
+/// Errors: another zone of the group has a service with the id of one of ours.
+pub(super) fn check_services(
+    group: &str,
+    ours: &pb::ZoneOwnership,
+    theirs: &[pb::ZoneOwnership],
+) -> Result<(), Failure> {
+    let own: BTreeSet<&String> = ours.services.iter().collect();
+    for other in theirs.iter().filter(|one| one.zone != ours.zone) {
+        if let Some(id) = other.services.iter().find(|id| own.contains(id)) {
+            let problem = format!(
+                "cannot move zone {}: group {group} has a service {id} already, in zone {}",
+                ours.zone, other.zone
+            );
+            return Err(Failure::new(Exit::Blocked, problem).next("give one of them another id"));
+        }
+    }
+    Ok(())
+}
+
+/// The names of a group's TSIG keys.
+pub(super) async fn keys_of(client: &Client) -> Result<Vec<String>, Failure> {
+    let message = pb::ListTsigKeysRequest { consistency: pb::Consistency::Linearizable.into() };
+    let answer = client.call_harmless("list TSIG keys", async |channel| {
+        registry(channel).list_tsig_keys(client.request(message)).await
+    });
+    Ok(answer.await?.value.keys.into_iter().map(|key| key.name).collect())
+}
+
+/// Errors: a key of the zone would replace one of the group's `keys`.
+///
+/// The group itself judges a key that one of its zones uses: it takes the same, and declines another.
+pub(super) fn check_keys(
+    group: &str,
+    ours: &pb::ZoneOwnership,
+    theirs: &[pb::ZoneOwnership],
+    keys: &[String],
+) -> Result<(), Failure> {
+    let is_used = |key: &String| theirs.iter().any(|zone| zone.tsig_keys.contains(key));
+    let Some(key) = ours.tsig_keys.iter().find(|key| keys.contains(key) && !is_used(key)) else {
+        return Ok(());
+    };
+    let problem = format!(
+        "cannot move zone {}: its TSIG key {key} would replace the unused key {key} of group {group}",
+        ours.zone
+    );
+    Err(Failure::new(Exit::Blocked, problem).next(format!(
+        "give one of them another name, or remove that one: holdfast tsig remove {key} --in {group}"
+    )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_replaces_no_unused_key() {
+        let using = |zone: &str| pb::ZoneOwnership {
+            zone: zone.to_owned(),
+            tsig_keys: vec!["k1".to_owned()],
+            ..Default::default()
+        };
+        let (ours, keys) = (using("eu.test"), ["k0".to_owned(), "k1".to_owned()]);
+        let refused = check_keys("eu", &ours, &[], &keys).expect_err("it would be replaced");
+        assert!(refused.next_step().is_some_and(|next| next.ends_with("tsig remove k1 --in eu")));
+        assert_eq!(check_keys("eu", &ours, &[], &keys[..1]), Ok(()), "another name");
+        assert_eq!(check_keys("eu", &ours, &[using("two.test")], &keys), Ok(()), "two share it");
+    }
+}
