@@ -61,8 +61,7 @@ use self::aim::Aim;
 use crate::context::{Connection, Security};
 use crate::exit::Exit;
 use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
-use crate::output::{AsOf, note};
-use crate::words;
+use crate::output::AsOf;
 
 /// How long one member may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,10 +71,6 @@ const LEAST_ATTEMPT: Duration = Duration::from_millis(500);
 const HEAD_START: Duration = Duration::from_millis(300);
 /// How many members are asked at the same time, at the most.
 const AT_ONCE: usize = 2;
-/// The pause before all members are asked again.
-const ROUND_PAUSE: Duration = Duration::from_millis(200);
-/// How long a change may take before people are told that it is still tried.
-const SILENT_FOR: Duration = Duration::from_secs(3);
 /// The largest answer that is read.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// How often an idle connection is probed, so that a stream from a member that is gone without a word ends.
@@ -489,48 +484,6 @@ impl Client {
             status.is_none_or(|status| status.source().is_some() && may_have_acted(status));
         let in_clear = matches!(self.connection.security, Security::Plaintext);
         is_lost && in_clear && expects_tls(member).await
-    }
-
-    /// As [`Client::call`], for a change that has a number: asks again until it is known whether it was made, or the time
-    /// is over. Where the cluster answered this command before, it also waits for a leader.
-    pub(crate) async fn settle<T>(
-        &self,
-        what: impl AsRef<str>,
-        attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
-    ) -> Result<Answer<T>, Failure> {
-        let settling = self.settle_in_silence(what.as_ref(), attempt);
-        tokio::pin!(settling);
-        if let Ok(settled) = tokio::time::timeout(SILENT_FOR, &mut settling).await {
-            return settled;
-        }
-        if waiting::SLOW_CHANGES.is_due(Instant::now()) {
-            let (what, left) = (what.as_ref(), words::duration(millis(self.remaining())));
-            note(&format!("no member could {what} yet; trying on for {left}"));
-        }
-        settling.await
-    }
-
-    pub(crate) async fn settle_in_silence<T>(
-        &self,
-        what: &str,
-        attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
-    ) -> Result<Answer<T>, Failure> {
-        let mut open = None;
-        loop {
-            let failure = match self.ask_each(what, &attempt, open.is_some()).await {
-                Err(failure) if failure.exit() == Exit::Unavailable => failure,
-                settled => return settled,
-            };
-            if failure.is_open() {
-                open = Some(failure.clone());
-            }
-            let again = open.is_some() || self.answered.load(Ordering::Relaxed);
-            if !again || self.remaining() <= ROUND_PAUSE {
-                let open = open.map(|open| open.instead(self.repeat_with_number()));
-                return Err(open.unwrap_or(failure));
-            }
-            tokio::time::sleep(ROUND_PAUSE).await;
-        }
     }
 
     pub(crate) fn remaining(&self) -> Duration {

@@ -25,6 +25,21 @@ fn move_under_load(scene: &Scene, to: &str, expected: std::net::Ipv4Addr) -> Res
     Ok(())
 }
 
+/// Checks that commands tell of the zone in group eu as people expect.
+fn check_words(scene: &Scene) -> Result<()> {
+    for (line, expected) in [
+        (&["coverage"][..], "1 service"),
+        (&["history", "service", SHOP], "moved here from group global"),
+        (&["history", "service", SHOP, "--in", "global"], "moved to group eu"),
+        (&["cluster", "status", "--in", "eu"], "group eu (2)"),
+        (&["report", "--period", "this-month", "--in", "eu"], "(group eu only)"),
+    ] {
+        let told = scene.cluster.cli(line)?.ok()?;
+        ensure!(told.contains(expected), "{line:?}: {told}");
+    }
+    Ok(())
+}
+
 fn epoch(scene: &Scene) -> Result<u64> {
     let answer = scene.cluster.cli(&["service", "get", SHOP, "-o", "json"])?.json()?;
     let epoch = answer["service"]["status"]["epoch"].as_u64();
@@ -41,6 +56,7 @@ fn a_zone_moves_to_a_region_fails_over_there_and_moves_back() -> Result<()> {
         ensure!(part.code == 3 && part.stderr.contains("moves as a whole"), "{part:?}");
         let first = epoch(scene)?;
         move_under_load(scene, "eu", scene.eu.address())?;
+        check_words(scene)?;
         scene.eu.kill()?;
         scene.await_failover(&scene.answer_us())?;
         let moves = ["audit", "search", "--kind", "selection.changed", "--in", "eu"];

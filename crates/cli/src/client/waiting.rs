@@ -1,30 +1,40 @@
 //! Waits that outlast one call, and what people are told of them.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use holdfast_core::membership::STILL_CATCHING_UP;
+use holdfast_core::time::millis;
 use tokio::time::Instant;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
 
-use super::Client;
+use super::{Answer, Client};
+use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::note;
 use crate::polling::Polling;
+use crate::words;
 
+/// The pause before all members are asked again.
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+/// How long a change may take before people are told that it is still tried.
+const SILENT_FOR: Duration = Duration::from_secs(3);
 /// How long a member may take to catch up, unless `--timeout` says otherwise.
 const CATCHING_UP: Duration = Duration::from_secs(30);
 /// Least time between two notes about slow changes; one command may send thousands.
 const NOTE_EVERY: Duration = Duration::from_secs(30);
 
 /// The notes of this process about slow changes.
-pub(super) static SLOW_CHANGES: Sparing = Sparing(Mutex::new(None));
+static SLOW_CHANGES: Sparing = Sparing(Mutex::new(None));
 
 /// Lets one of many like notes through.
-pub(super) struct Sparing(Mutex<Option<Instant>>);
+struct Sparing(Mutex<Option<Instant>>);
 
 impl Sparing {
     /// Returns `true` at most once in [`NOTE_EVERY`].
-    pub(super) fn is_due(&self, now: Instant) -> bool {
+    fn is_due(&self, now: Instant) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_due = last.is_none_or(|last| now - last >= NOTE_EVERY);
         if is_due {
@@ -35,6 +45,48 @@ impl Sparing {
 }
 
 impl Client {
+    /// As [`Client::call`], for a change that has a number: asks again until it is known whether it was made, or the time
+    /// is over. Where the cluster answered this command before, it also waits for a leader.
+    pub(crate) async fn settle<T>(
+        &self,
+        what: impl AsRef<str>,
+        attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+    ) -> Result<Answer<T>, Failure> {
+        let settling = self.settle_in_silence(what.as_ref(), attempt);
+        tokio::pin!(settling);
+        if let Ok(settled) = tokio::time::timeout(SILENT_FOR, &mut settling).await {
+            return settled;
+        }
+        if SLOW_CHANGES.is_due(Instant::now()) {
+            let (what, left) = (what.as_ref(), words::duration(millis(self.remaining())));
+            note(&format!("no member could {what} yet; trying on for {left}"));
+        }
+        settling.await
+    }
+
+    pub(crate) async fn settle_in_silence<T>(
+        &self,
+        what: &str,
+        attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
+    ) -> Result<Answer<T>, Failure> {
+        let mut open = None;
+        loop {
+            let failure = match self.ask_each(what, &attempt, open.is_some()).await {
+                Err(failure) if failure.exit() == Exit::Unavailable => failure,
+                settled => return settled,
+            };
+            if failure.is_open() {
+                open = Some(failure.clone());
+            }
+            let again = open.is_some() || self.answered.load(Ordering::Relaxed);
+            if !again || self.remaining() <= ROUND_PAUSE {
+                let open = open.map(|open| open.instead(self.repeat_with_number()));
+                return Err(open.unwrap_or(failure));
+            }
+            tokio::time::sleep(ROUND_PAUSE).await;
+        }
+    }
+
     /// Repeats a change while the leader refuses it because its member still catches up.
     ///
     /// The leader waits only for a part of one attempt, and proposes nothing that it refuses so.

@@ -6,8 +6,8 @@
 use std::time::Duration;
 
 use holdfast_core::Generation;
-use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::membership::KEEPS_MEMBERS;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
