@@ -158,20 +158,15 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     ///
     /// An absent key causes no copy.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.get(key)?;
+        let way = self.root.way_to(key)?;
         let mut node = Arc::make_mut(&mut self.root);
-        loop {
+        for at in way.map(usize::from) {
             match node {
-                Node::Leaf(entries) => {
-                    let at = place_of(entries, key).ok()?;
-                    return Some(&mut entries[at].1);
-                }
-                Node::Branch(children) => {
-                    let at = child_of(children, key);
-                    node = Arc::make_mut(&mut children[at].1);
-                }
+                Node::Leaf(entries) => return Some(&mut entries[at].1),
+                Node::Branch(children) => node = Arc::make_mut(&mut children[at].1),
             }
         }
+        None
     }
 }
 

@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 use core::time::Duration;
 
-use self::service_names::names_of_service;
 pub(crate) use self::service_names::service_sets;
 pub(super) use self::service_names::{HINTS_ONCE, records_of_service};
+use self::service_names::{answers_as, names_of_service};
 pub use self::supposed::dead_aliases;
 use self::zone_names::{answers_at, static_names};
 use super::judge::{Observers, evidence_of, is_heartbeat};
@@ -236,6 +236,14 @@ impl Published {
         for id in core::mem::take(&mut self.services) {
             let state = data.services.get(&id).map(|state| &**state);
             self.count_ttl(data, &id, state);
+            let same_rules = self.view.answers.logic_version == data.logic_version;
+            if let Some((state, status)) = state.zip(services.get_mut(&id))
+                && same_rules
+                && answers_as(status, state)
+            {
+                *status = Arc::new(status_of(data, state));
+                continue;
+            }
             let names = state.map(|state| names_of_service(data, &id, state)).unwrap_or_default();
             let old = self.owned.remove(&id).unwrap_or_default();
             let new = renaming.replace(&self.view.answers, old, names);

@@ -9,6 +9,9 @@ pub(super) const MOST: usize = 32;
 /// Fewest places of a node other than the root.
 pub(super) const LEAST: usize = MOST / 4;
 
+/// Most levels of a tree; one more would take 2 × 8²³ entries.
+const LEVELS: usize = 24;
+
 #[derive(Clone)]
 pub(super) enum Node<K, V> {
     Leaf(Vec<(K, V)>),
@@ -58,6 +61,25 @@ impl<K, V> Node<K, V> {
 }
 
 impl<K: Ord + Clone, V: Clone> Node<K, V> {
+    /// Returns the place in each node from this one down to a key; `None` if the key is absent.
+    pub(super) fn way_to(&self, key: &K) -> Option<[u8; LEVELS]> {
+        let (mut way, mut node) = ([0; LEVELS], self);
+        for place in &mut way {
+            // A node has at most MOST places.
+            match node {
+                Self::Leaf(entries) => {
+                    *place = place_of(entries, key).ok()? as u8;
+                    break;
+                }
+                Self::Branch(children) => {
+                    let at = child_of(children, key);
+                    (*place, node) = (at as u8, &*children[at].1);
+                }
+            }
+        }
+        Some(way)
+    }
+
     pub(super) fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self {
             Self::Leaf(entries) => match place_of(entries, &key) {

@@ -22,7 +22,7 @@ use crate::spec::{Address, Binding, Policy, RecordData, Service, ServiceBinding,
 use crate::state::{ServiceState, Snapshot};
 use crate::steer::{self, Compiled, Latencies, Placed};
 use crate::stored;
-use crate::view::{NameAnswers, Pick, RecordSet};
+use crate::view::{NameAnswers, Pick, RecordSet, ServiceStatus};
 
 /// Most addresses of one family in a hint; more would not fit into a datagram beside the addresses.
 const MAX_HINTS: usize = 16;
@@ -57,6 +57,19 @@ pub(super) fn names_of_service(
     }
     names.sort_by(|(a, _), (b, _)| a.cmp(b));
     names
+}
+
+/// Returns `true` if [`names_of_service`] surely gives what it gave when a status was published.
+///
+/// Most changes of a service are opinions that change no answer.
+pub(super) fn answers_as(status: &ServiceStatus, state: &ServiceState) -> bool {
+    Arc::ptr_eq(&status.spec, &state.spec)
+        && !state.spec.is_exclusive()
+        && !state.spec.policy.asks_for_latency()
+        && status.epoch == state.epoch
+        && status.ttl.served == state.ttl.served
+        && status.selection == state.selection
+        && status.rerouting.routes == state.rerouting.routes
 }
 
 /// Returns the data that a service serves at one of its names, without building the other names.
