@@ -168,6 +168,12 @@ mod tests {
         true
     }
 
+    /// The bytes before a place, and all bytes with another one at that place.
+    fn variants(bytes: &[u8], place: usize) -> Vec<Vec<u8>> {
+        let changed = |other: &u8| [&bytes[..place], &[*other], &bytes[place + 1..]].concat();
+        b"09f \r\n;".iter().map(changed).chain([bytes[..place].to_vec()]).collect()
+    }
+
     #[test]
     fn usual_answers_are_read_and_their_beginnings_are_not_odd() {
         for (text, stays_open) in TIDY {
@@ -205,13 +211,8 @@ mod tests {
         for (text, _) in TIDY {
             let bytes = text.as_bytes();
             assert!(agrees(bytes, &Method::GET).await && agrees(bytes, &Method::HEAD).await);
-            for place in 0..bytes.len() {
-                compared += u32::from(agrees(&bytes[..place], &Method::GET).await);
-                for other in *b"09f \r\n;" {
-                    let mut changed = bytes.to_vec();
-                    changed[place] = other;
-                    compared += u32::from(agrees(&changed, &Method::GET).await);
-                }
+            for variant in (0..bytes.len()).flat_map(|place| variants(bytes, place)) {
+                compared += u32::from(agrees(&variant, &Method::GET).await);
             }
         }
         assert!(compared > 500, "{compared}");
