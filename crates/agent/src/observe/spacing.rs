@@ -44,7 +44,7 @@ mod tests {
             for number in 0..3 * AT_ONCE {
                 let begun = Instant::now();
                 spacing.turn().await;
-                let expected = if number < AT_ONCE { Duration::ZERO } else { GAP };
+                let expected = GAP * u32::from(number >= AT_ONCE);
                 assert_eq!(begun.elapsed(), expected, "message {number}");
             }
             tokio::time::sleep(GAP * AT_ONCE).await;
