@@ -343,14 +343,40 @@ async fn quic_answers_each_query_on_a_stream_of_its_own() {
     let running = started(config(directory.path())).await;
     let (_endpoint, connection) = quic(&running, directory.path()).await;
     // A stream that does not come to its end holds nobody up.
-    let (mut slow, _) = connection.open_bi().await.expect("a stream");
-    slow.write_all(&[0, 40, 0]).await.expect("sends");
+    let (mut slow, mut late) = connection.open_bi().await.expect("a stream");
+    let query = framed(&padded(0));
+    slow.write_all(&query[..3]).await.expect("sends");
     for _ in 0..300 {
         let reply = stream(&connection, &framed(&padded(0))).await.expect("a reply");
         let (length, reply) = reply.split_first_chunk().expect("a length");
         assert_eq!(usize::from(u16::from_be_bytes(*length)), reply.len());
         assert_padded(reply);
     }
+    slow.write_all(&query[3..]).await.expect("sends");
+    slow.finish().expect("it is open");
+    let reply = timeout(PATIENCE, late.read_to_end(70_000)).await.expect("in time");
+    assert_padded(&reply.expect("a reply")[2..]);
+    running.stop().await;
+}
+
+#[tokio::test]
+async fn a_quic_connection_that_only_pings_ends() {
+    let directory = tempfile::tempdir().expect("a directory");
+    issue(directory.path());
+    let tcp = TcpConfig { idle_timeout: Duration::from_millis(500), ..TcpConfig::default() };
+    let running = started(DnsConfig { tcp, ..config(directory.path()) }).await;
+    let tls = QuicClientConfig::try_from(client(directory.path(), b"doq")).expect("TLS 1.3");
+    let mut pinging = quinn::ClientConfig::new(Arc::new(tls));
+    let mut transport = quinn::TransportConfig::default();
+    transport.keep_alive_interval(Some(Duration::from_millis(20)));
+    pinging.transport_config(Arc::new(transport));
+    let endpoint = quinn::Endpoint::client(([127, 0, 0, 1], 0).into()).expect("a socket");
+    let server = address(&running, Transport::Quic);
+    let connecting = endpoint.connect_with(pinging, server, "127.0.0.1").expect("possible");
+    let connection = timeout(PATIENCE, connecting).await.expect("in time").expect("connects");
+    // This moves the deadline past the alarm that is set.
+    stream(&connection, &framed(&padded(0))).await;
+    timeout(PATIENCE, connection.closed()).await.expect("it is closed");
     running.stop().await;
 }
 
