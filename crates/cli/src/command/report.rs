@@ -1,5 +1,6 @@
 //! `holdfast report`: availability, failures and recovery times of a period, from the audit log.
 
+mod moves;
 mod scope;
 mod signature;
 mod verify;
@@ -87,10 +88,12 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         let request = ReportRequest { period, zone: args.time_zone.clone(), until, scope };
         Reporting::new(request).map_err(refused)
     };
+    let mut moved = moves::MovedZones::default();
     let reporting = if let Some(path) = &args.audit {
         let (mut reporting, mut last) = (begin(args.scope.named(), until)?, Timestamp::default());
         records::from_file(path, |record: &Record| {
             last = record.content.at;
+            moved.see(&record.content.event);
             reporting.record(record).map_err(refused)
         })?;
         verify::ends_early(last, &reporting).iter().for_each(|warning| note(warning));
@@ -102,12 +105,16 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         client.begin_again();
         let scope = args.scope.resolved(&mut client).await?;
         let mut reporting = begin(scope::within(scope, client.sole_group()), until)?;
-        let take = |record: &Record| reporting.record(record).map_err(refused);
+        let take = |record: &Record| {
+            moved.see(&record.content.event);
+            reporting.record(record).map_err(refused)
+        };
         records::from_member(&mut client, pb::AuditFilter::default(), take).await?;
         report_age(&client).await;
         reporting
     };
     reporting.end().map_err(refused)?;
+    moved.warnings().iter().for_each(|warning| note(warning));
     if let Some(doubt) = reporting.doubt() {
         note(&format!("warning: {doubt}"));
     }

@@ -107,25 +107,28 @@ impl Group {
     }
 
     /// How many entries the member is behind in the end; `None` once it keeps up, and where it does not say that. Errors:
-    /// in the end it does not answer.
+    /// it never answers. One that is busy with its backlog may miss a question.
     async fn lag_of(&self, peer: &PeerAddress, until: Instant) -> Result<Option<u64>, Unfit> {
         let begun = Instant::now();
         let until = (begun + PATIENCE).min(begun + until.saturating_duration_since(begun) / 2);
+        let mut told = Err(Unfit::Silent);
         loop {
             let goal = self.applied_here();
             let in_time = (Instant::now() + KEEPS_UP).min(until);
-            let applied = loop {
+            loop {
                 match self.applied_by(peer).await {
-                    Ok(applied) if applied.is_none_or(|applied| applied >= goal) => {
-                        return Ok(None);
-                    }
+                    Ok(Some(applied)) if applied < goal => told = Ok(applied),
+                    Ok(_) => return Ok(None),
                     Err(Unfit::NoVoter) => return Err(Unfit::NoVoter),
-                    last if Instant::now() >= in_time => break last,
-                    _ => tokio::time::sleep(IDENTIFY_PAUSE).await,
+                    Err(Unfit::Silent) => {}
                 }
-            };
+                if Instant::now() >= in_time {
+                    break;
+                }
+                tokio::time::sleep(IDENTIFY_PAUSE).await;
+            }
             if Instant::now() >= until {
-                return Ok(applied?.map(|applied| self.applied_here().saturating_sub(applied)));
+                return Ok(Some(self.applied_here().saturating_sub(told?)));
             }
         }
     }

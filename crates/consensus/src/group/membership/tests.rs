@@ -259,6 +259,23 @@ async fn a_member_neither_votes_nor_leads_until_it_has_caught_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_that_lags_and_misses_the_last_question_is_still_catching_up() {
+    let cluster = Cluster::formed(3).await;
+    let leader = cluster.leader().await;
+    let voter = others(&cluster, &[leader])[0];
+    cluster.net.starve(voter);
+    cluster.declare(leader, 11).await;
+    let busy = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        cluster.net.isolate(&[voter]);
+    };
+    let (refused, ()) = tokio::join!(cluster.try_change(leader, 1, lead(voter)), busy);
+    let refused = refused.expect("an answer").result;
+    let Err(Rejection::Membership { next_step, .. }) = refused else { panic!("{refused:?}") };
+    assert_eq!(next_step, holdfast_core::membership::STILL_CATCHING_UP);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_request_that_another_overtook_says_so() {
     let cluster = Cluster::formed(5).await;
     let leader = cluster.leader().await;

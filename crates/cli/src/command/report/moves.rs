@@ -1,0 +1,66 @@
+//! Warns of zones that have moved between groups: the audit log does not name their services.
+//!
+//! So the former group's log goes on as if they stayed as they were, and the new one's lacks their declarations.
+
+use std::collections::BTreeSet;
+
+use holdfast_core::event::Event;
+use holdfast_core::regions::OwnershipStep;
+
+use super::scope::MOST_NAMED;
+use crate::words;
+
+/// The zones that a log saw leave and arrive.
+#[derive(Debug, Default)]
+pub(super) struct MovedZones {
+    left: BTreeSet<String>,
+    arrived: BTreeSet<String>,
+}
+
+impl MovedZones {
+    pub(super) fn see(&mut self, event: &Event) {
+        let Event::Ownership(news) = event else { return };
+        let zones = match news.step {
+            OwnershipStep::ZoneForgotten => &mut self.left,
+            OwnershipStep::ZoneAcquired => &mut self.arrived,
+            _ => return,
+        };
+        zones.insert(news.zone.clone());
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let kinds = [
+            (&self.left, "left this group; their services count as unchanged while they are away"),
+            (
+                &self.arrived,
+                "moved to this group; a service that came along is missing until a change of it is applied",
+            ),
+        ];
+        let told = kinds.into_iter().filter(|(zones, _)| !zones.is_empty()).map(|(zones, what)| {
+            let zones: Vec<String> = zones.iter().cloned().collect();
+            format!("warning: these zones have {what}: {}", words::first(&zones, MOST_NAMED))
+        });
+        told.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::regions::OwnershipNews;
+
+    use super::*;
+
+    #[test]
+    fn only_a_move_that_took_place_is_warned_of() {
+        let event = |step| {
+            let (group, zone, note) = ("eu".to_owned(), "eu.test".to_owned(), String::new());
+            Event::Ownership(Box::new(OwnershipNews { step, group, zone, number: 1, note }))
+        };
+        let mut moved = MovedZones::default();
+        moved.see(&event(OwnershipStep::ZoneReleased));
+        assert!(moved.warnings().is_empty(), "the new group may decline it");
+        moved.see(&event(OwnershipStep::ZoneForgotten));
+        let told = moved.warnings().concat();
+        assert!(told.contains("have left this group") && told.ends_with(": eu.test"), "{told}");
+    }
+}
