@@ -314,7 +314,8 @@ impl AgentFacts {
         let status = self.sources.group.status().borrow().clone();
         let applied = status.applied;
         // Why one that has stopped is behind is told with the quorum.
-        let overdue = self.sources.replicas.lag.overdue().filter(|_| status.halted.is_none());
+        let own = (self.sources.group.generation(), applied);
+        let overdue = self.sources.replicas.lag.overdue(own).filter(|_| status.halted.is_none());
         let detail = match overdue {
             None => format!("applied up to index {applied}"),
             Some((index, waited)) => format!(

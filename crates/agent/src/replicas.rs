@@ -169,10 +169,12 @@ impl Replicas {
     }
 
     async fn compare_once(&self) {
+        let generation = self.group.generation();
         let standings = self.ask().await;
         self.bridge.note_quorum(self.stored_on_quorum(&standings));
         let furthest = standings.values().map(|standing| standing.index).max();
-        self.lag.note(self.group.status().borrow().applied, furthest.unwrap_or(0));
+        let applied = self.group.status().borrow().applied;
+        self.lag.note((generation, applied), furthest.unwrap_or(0));
         let against = |contradicts: &dyn Fn(&ReplicaStatus) -> Option<bool>| -> Vec<AgentId> {
             let against = standings.iter().filter(|(_, told)| contradicts(told) == Some(true));
             against.map(|(peer, _)| *peer).collect()
