@@ -34,7 +34,8 @@ impl Lag {
     pub(crate) fn note(&self, (generation, own): (u64, u64), others: u64) {
         let mut goal = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let open = goal.filter(|goal| goal.is_ahead_of((generation, own)));
-        let next = || (own < others).then(|| Goal { generation, index: others, since: Instant::now() });
+        let next =
+            || (own < others).then(|| Goal { generation, index: others, since: Instant::now() });
         *goal = open.or_else(next);
     }
 

@@ -17,6 +17,7 @@ mod indicators;
 mod lanes;
 mod newcomers;
 mod offline;
+mod owners;
 mod placement;
 mod plans;
 mod records;
@@ -144,6 +145,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let listed = zone::list(&client, true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));
+    findings.extend(owners::judge(&source.apart()).await);
     findings.extend(access::judge(&mut session.client()?).await);
     findings.extend(checks::clocks(&survey, now.0));
     findings.extend(checks::certificates(&survey, now.0));

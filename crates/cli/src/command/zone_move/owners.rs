@@ -66,7 +66,7 @@ fn note_on(zone: &pb::ZoneOwnership, undeclared: &BTreeSet<String>) -> String {
         let since = words::moment(zone.moving_since_ms);
         format!("frozen since {since}, on its way to {}", zone.moving_to)
     } else if zone.lost {
-        "its data is lost, and its names get SERVFAIL until it is applied again".to_owned()
+        "its data is lost, and nothing of it fails over until it is applied again".to_owned()
     } else if undeclared.contains(&zone.zone) {
         format!("not declared; if it is mistyped: holdfast zone move {} --to global", zone.zone)
     } else if zone.declined.is_empty() {
