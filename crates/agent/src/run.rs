@@ -4,6 +4,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,7 +131,19 @@ impl AgentError {
 
 /// Runs an agent until `shutdown`, or until another one has taken its place; `start` says what becomes of one that runs
 /// with this data directory. Errors: why it does not start, or what ended by itself.
-pub async fn run(
+///
+/// The future is boxed, so this crate generates its code. That of an `async fn` is generated where it is awaited, with
+/// that crate's optimisation, and so is all generic code that it reaches.
+#[inline(never)]
+pub fn run(
+    config: AgentConfig,
+    start: Start,
+    shutdown: CancellationToken,
+) -> Pin<Box<dyn Future<Output = Result<(), AgentError>>>> {
+    Box::pin(run_whole(config, start, shutdown))
+}
+
+async fn run_whole(
     config: AgentConfig,
     start: Start,
     shutdown: CancellationToken,
