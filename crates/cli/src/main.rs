@@ -92,6 +92,9 @@ fn main() -> ExitCode {
             return Exit::Usage.into();
         }
     };
+    if line.subcommand_name() != Some("agent") {
+        memory::restore_huge_pages();
+    }
     // Another part of the process may have chosen already; both choose ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();

@@ -7,7 +7,8 @@
 //! | larger | mimalloc | each has a page of its own, which goes back when it is freed |
 //!
 //! Transparent huge pages are off, unless `MIMALLOC_ALLOW_THP` is set. With them, the first byte that
-//! is touched costs 2 MiB, and the kernel fills in again what was given back.
+//! is touched costs 2 MiB, and the kernel fills in again what was given back. Child processes inherit
+//! that setting, so each command but `agent` undoes it.
 //!
 //! Safety: the size alone chooses the source, and callers of [`GlobalAlloc`] name the size that a
 //! block has. So each block returns to the allocator that made it.
@@ -15,8 +16,10 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use mimalloc::MiMalloc;
+use rustix::thread::{disable_transparent_huge_pages, transparent_huge_pages_are_disabled};
 
 /// Larger blocks are medium ones.
 pub(super) const LARGEST_SMALL: usize = 80 << 10;
@@ -28,6 +31,9 @@ unsafe extern "C" {
     safe fn mi_collect(force: bool);
 }
 
+/// Whether this program turned huge pages off, and not who started it.
+static TURNED_OFF: AtomicBool = AtomicBool::new(false);
+
 /// Runs before `main`, because Rust's runtime allocates before it.
 #[used]
 #[unsafe(link_section = ".init_array")]
@@ -36,8 +42,9 @@ static PREPARE: extern "C" fn() = prepare;
 /// Where the system refuses a setting, the program only takes more memory.
 extern "C" fn prepare() {
     // SAFETY: the name ends in a zero, and no other thread exists that could change the environment.
-    if unsafe { libc::getenv(c"MIMALLOC_ALLOW_THP".as_ptr()) }.is_null() {
-        let _ = rustix::thread::disable_transparent_huge_pages(true);
+    let is_chosen = !unsafe { libc::getenv(c"MIMALLOC_ALLOW_THP".as_ptr()) }.is_null();
+    if !is_chosen && transparent_huge_pages_are_disabled() == Ok(false) {
+        TURNED_OFF.store(disable_transparent_huge_pages(true).is_ok(), Ordering::Relaxed);
     }
     // One heap, because `malloc_trim` shortens only the first. It keeps free blocks until a sweep.
     #[cfg(target_env = "gnu")]
@@ -48,6 +55,14 @@ extern "C" fn prepare() {
     ] {
         // SAFETY: it takes two numbers, and no other thread allocates yet.
         unsafe { libc::mallopt(setting, value) };
+    }
+}
+
+/// Allows huge pages again if this program turned them off, as for a database under `guard`.
+pub(crate) fn restore_huge_pages() {
+    if TURNED_OFF.swap(false, Ordering::Relaxed) {
+        // The system has accepted the same call before.
+        let _ = disable_transparent_huge_pages(false);
     }
 }
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-pub(crate) use allocator::Allocator;
+pub(crate) use allocator::{Allocator, restore_huge_pages};
 
 /// The time between two sweeps.
 const SWEEP_EVERY: Duration = Duration::from_secs(2);

@@ -59,8 +59,17 @@ fn freed_blocks_go_back_to_the_system_though_their_neighbours_live() {
 }
 
 #[test]
-fn huge_pages_are_off() {
-    assert_eq!(rustix::thread::transparent_huge_pages_are_disabled(), Ok(true));
+fn huge_pages_are_off_until_they_are_restored() {
+    let are_off = rustix::thread::transparent_huge_pages_are_disabled;
+    assert_eq!(are_off(), Ok(true));
+    let parent = format!("/proc/{}/status", std::os::unix::process::parent_id());
+    let parent_has_none =
+        fs::read_to_string(parent).expect("Linux has it").contains("THP_enabled:\t0");
+    restore_huge_pages();
+    let restored = are_off();
+    // The other tests count pages.
+    rustix::thread::disable_transparent_huge_pages(true).expect("allowed");
+    assert_eq!(restored, Ok(parent_has_none));
 }
 
 fn runtime() -> Runtime {
