@@ -113,15 +113,17 @@ async fn repeat<T>(
 ) -> Result<T, Failure> {
     let (mut polling, mut is_told) = (Polling::within(patience), false);
     loop {
-        match change().await {
-            Err(failure)
-                if failure.next_step() == Some(STILL_CATCHING_UP) && !polling.is_over() =>
-            {
-                if !std::mem::replace(&mut is_told, true) {
-                    note(&format!("{}; waiting until it has caught up", failure.message()));
-                }
-            }
+        let failure = match change().await {
+            Err(failure) if !polling.is_over() => failure,
             came => return came,
+        };
+        // A member that was seen to lag may be too busy with its backlog to answer the leader.
+        let is_busy = is_told && failure.exit() == Exit::Blocked;
+        if !is_busy && failure.next_step() != Some(STILL_CATCHING_UP) {
+            return Err(failure);
+        }
+        if !std::mem::replace(&mut is_told, true) {
+            note(&format!("{}; waiting until it has caught up", failure.message()));
         }
         polling.pause().await;
     }
@@ -142,17 +144,19 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_refusal_of_a_member_that_lags_is_waited_out_and_not_for_ever() {
-        for (next, patience, expected) in [
-            (STILL_CATCHING_UP, CATCHING_UP, (true, 3)),
-            (STILL_CATCHING_UP, Duration::ZERO, (false, 1)),
-            ("start it or mend its network, then try again", CATCHING_UP, (false, 1)),
+        let silent = "start it or mend its network, then try again";
+        for (refusals, patience, expected) in [
+            ([STILL_CATCHING_UP; 2], CATCHING_UP, (true, 3)),
+            ([STILL_CATCHING_UP, silent], CATCHING_UP, (true, 3)),
+            ([STILL_CATCHING_UP; 2], Duration::ZERO, (false, 1)),
+            ([silent; 2], CATCHING_UP, (false, 1)),
         ] {
             let asked = Cell::new(0);
             let came = repeat(patience, async || {
-                asked.set(asked.get() + 1);
-                if asked.get() < 3 { Err(Failure::error("refused").next(next)) } else { Ok(()) }
+                let next = refusals.get(asked.replace(asked.get() + 1));
+                next.map_or(Ok(()), |next| Err(Failure::new(Exit::Blocked, "refused").next(*next)))
             });
-            assert_eq!((came.await.is_ok(), asked.get()), expected, "{next}");
+            assert_eq!((came.await.is_ok(), asked.get()), expected, "{refusals:?}");
         }
     }
 }
