@@ -1,12 +1,15 @@
 //! Closed loop over QUIC: as many connections as over TCP, one question under way on each, a stream for each question.
+//!
+//! A connection that gets no more streams is replaced. Knot 3.4 gives it 1,024 in all.
 
+use std::future::ready;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use quinn::crypto::rustls::QuicClientConfig;
-use quinn::{Connection, Endpoint, NoneTokenStore};
+use quinn::{Connection, Endpoint, NoneTokenStore, RecvStream, SendStream};
 use rustls::ClientConfig;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -18,6 +21,32 @@ use crate::encrypted::NAME;
 /// How long the last answers may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// One connection at a time.
+struct Client {
+    endpoint: Endpoint,
+    connection: Connection,
+}
+
+impl Client {
+    async fn connect(endpoint: Endpoint, server: SocketAddr) -> Result<Self> {
+        let connecting = endpoint.connect(server, NAME)?;
+        let connection = timeout(CONNECT_TIMEOUT, connecting).await.context("no handshake")??;
+        Ok(Self { endpoint, connection })
+    }
+
+    /// Opens a stream, on a new connection if this one has none left.
+    async fn open(&mut self) -> Result<(SendStream, RecvStream)> {
+        tokio::select! {
+            biased;
+            opened = self.connection.open_bi() => return Ok(opened?),
+            () = ready(()) => {}
+        }
+        self.connection.close(0_u32.into(), b"");
+        *self = Self::connect(self.endpoint.clone(), self.connection.remote_address()).await?;
+        Ok(self.connection.open_bi().await?)
+    }
+}
+
 /// Asks these questions, over and over, for this long. Errors: a server that closes a connection or falls silent.
 pub(crate) fn run(
     (server, tls): (SocketAddr, Arc<ClientConfig>),
@@ -28,11 +57,11 @@ pub(crate) fn run(
     // With the token of an earlier connection, the handshake with Knot 3.4 fails.
     config.token_store(Arc::new(NoneTokenStore));
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
-        let endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into())?;
+        let mut endpoint = Endpoint::client((Ipv4Addr::LOCALHOST, 0).into())?;
+        endpoint.set_default_client_config(config);
         let mut connections = Vec::new();
         for _ in 0..CONNECTIONS {
-            let connecting = endpoint.connect_with(config.clone(), server, NAME)?;
-            connections.push(timeout(CONNECT_TIMEOUT, connecting).await.context("no handshake")??);
+            connections.push(Client::connect(endpoint.clone(), server).await?);
         }
         let asked = timeout(span + PATIENCE, ask_all(connections, questions, span)).await;
         // Connections that the server still holds would cost it time while another one is measured.
@@ -43,7 +72,7 @@ pub(crate) fn run(
 }
 
 async fn ask_all(
-    connections: Vec<Connection>,
+    connections: Vec<Client>,
     questions: &Arc<Vec<DnsQuery>>,
     span: Duration,
 ) -> Result<Outcome> {
@@ -63,7 +92,7 @@ async fn ask_all(
 
 /// Asks the share of one connection, with the id 0 (RFC 9250, 4.2.1).
 async fn ask(
-    connection: Connection,
+    mut client: Client,
     questions: Arc<Vec<DnsQuery>>,
     mut next: usize,
     until: Instant,
@@ -72,7 +101,7 @@ async fn ask(
     while Instant::now() < until {
         let question = &questions[next % questions.len()];
         next += CONNECTIONS;
-        let (mut send, mut receive) = connection.open_bi().await?;
+        let (mut send, mut receive) = client.open().await?;
         send.write_all(&question.framed(0)?).await?;
         send.finish()?;
         let reply = receive.read_to_end(REPLY).await?;
