@@ -14,7 +14,6 @@ pub(crate) mod heartbeats;
 pub(crate) mod hub;
 pub(crate) mod reporter;
 pub(crate) mod roster;
-mod spacing;
 
 #[cfg(test)]
 mod tests;

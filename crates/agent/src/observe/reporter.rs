@@ -28,7 +28,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::ballots::BallotSigner;
 use super::hub::{Hub, RELAY_TIMEOUT};
-use super::spacing::Spacing;
 use crate::peers::Peers;
 
 /// How long the leader may take to record a report.
@@ -101,19 +100,17 @@ impl Reporter {
 
     /// Asks all observers to look at each suspect. No leader is needed, so they confirm during an election.
     async fn keep_hinting(&self) {
-        let mut spacing = Spacing::default();
         loop {
             let suspects = self.digest.take_suspects();
             if !suspects.is_empty() {
                 self.hub.ask_everybody(&suspects);
             }
             self.digest.suspected().await;
-            spacing.turn().await;
         }
     }
 
     async fn keep_reporting(&self, cancel: CancellationToken) {
-        let (mut status, mut spacing) = (self.group.status(), Spacing::default());
+        let mut status = self.group.status();
         let mut progress = Progress {
             need_full: true,
             last_full: Instant::now(),
@@ -142,11 +139,7 @@ impl Reporter {
                     Duration::ZERO
                 }
             };
-            let sends_news = leader.is_some() && !progress.need_full;
-            let news = async {
-                self.digest.notified().await;
-                spacing.turn().await;
-            };
+            let news = leader.is_some() && !progress.need_full;
             tokio::select! {
                 biased;
                 () = cancel.cancelled() => return,
@@ -156,7 +149,7 @@ impl Reporter {
                     }
                     progress.pause = RETRY_PAUSE;
                 }
-                () = news, if sends_news => {}
+                () = self.digest.notified(), if news => {}
                 () = tokio::time::sleep(wait) => {}
             }
         }
