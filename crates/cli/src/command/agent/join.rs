@@ -316,7 +316,8 @@ mod tests {
 
     #[test]
     fn dns_for_a_witness_is_a_mistake_of_the_command_line() {
-        let (witness, dns) = (roles("witness").expect("a role"), [([127, 0, 0, 1], 53).into()]);
+        let (witness, dns) =
+            (roles("voter,prober").expect("a role"), [([127, 0, 0, 1], 53).into()]);
         let refused = check_roles(witness, &dns).expect_err("it answers no DNS");
         assert_eq!(refused.exit(), Failure::usage("").exit());
         assert!(refused.message().starts_with("--dns does not fit the token"), "{refused}");
