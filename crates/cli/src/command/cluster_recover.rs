@@ -435,6 +435,8 @@ mod tests {
     fn advice_for_a_region_does_not_recover_the_global_group() {
         let mut survey = survey(&[Some((5, 80)), None, None]);
         survey.cluster.logic_version = KEEPS_MEMBERS;
+        let answer = survey.members[0].answer.as_mut().expect("it answers");
+        answer.node.as_mut().expect("it has one").logic_version = KEEPS_MEMBERS;
         let (survivor, region) = (&survey.members[0], Some("eu"));
         let text = page(&survey, survivor, region).render(Format::Table, false).expect("printable");
         assert!(text.ends_with("recover a1 --force-new-cluster --in eu\n"), "{text}");
