@@ -103,6 +103,24 @@ impl Finding {
     }
 }
 
+/// Judges the overview of all services.
+async fn of_services(source: &crate::client::Client, now_ms: u64) -> Vec<Finding> {
+    let overview = match services::overview(source).await {
+        Ok(overview) => overview,
+        Err(finding) => return vec![finding],
+    };
+    let causes = services::causes(source, &overview.services).await;
+    let mut findings = Vec::from_iter(services::pauses(&overview));
+    let (new, others) = newcomers::apart(source, &overview, now_ms).await;
+    findings.extend(newcomers::finding(&new));
+    if new.is_empty() || !others.is_empty() {
+        findings.extend(services::judge(&others, &causes));
+    }
+    findings.extend(abstentions::judge(&overview));
+    findings.extend(alerts::judge(&overview));
+    findings
+}
+
 /// Looks for what is wrong.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
@@ -123,20 +141,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);
     let source = source.as_ref().unwrap_or(&client);
-    match services::overview(source).await {
-        Ok(overview) => {
-            let causes = services::causes(source, &overview.services).await;
-            findings.extend(services::pauses(&overview));
-            let (new, others) = newcomers::apart(source, &overview, now.0).await;
-            findings.extend(newcomers::finding(&new));
-            if new.is_empty() || !others.is_empty() {
-                findings.extend(services::judge(&others, &causes));
-            }
-            findings.extend(abstentions::judge(&overview));
-            findings.extend(alerts::judge(&overview));
-        }
-        Err(finding) => findings.push(finding),
-    }
+    findings.extend(of_services(source, now.0).await);
     let off = safety::switches_off(&source.apart()).await.into_iter();
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(plans::judge(&source.apart()).await);
