@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 /// The rooms and what each may depend on. An edge that is not here fails; a crate that is not here fails.
 const EDGES: &[(&str, &[&str])] = &[
     ("holdfast-core", &[]),
+    ("holdfast-alloc", &[]),
     ("holdfast-wire", &["holdfast-core"]),
     ("holdfast-consensus", &["holdfast-core", "holdfast-wire"]),
     ("holdfast-audit", &["holdfast-core"]),
@@ -54,6 +55,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "holdfast",
         &[
             "holdfast-agent",
+            "holdfast-alloc",
             "holdfast-audit",
             "holdfast-backup",
             "holdfast-calendar",

@@ -17,7 +17,6 @@ mod failure;
 mod following;
 mod groups;
 mod manifest;
-mod memory;
 mod number;
 mod options;
 mod output;
@@ -48,9 +47,6 @@ use crate::cli::Cli;
 use crate::exit::Exit;
 use crate::options::Options;
 use crate::session::Session;
-
-#[global_allocator]
-static ALLOCATOR: memory::Allocator = memory::Allocator;
 
 /// The least number of threads for tasks: on a small machine two long ones must not hold up an agent's heartbeats.
 const LEAST_THREADS: usize = 4;
@@ -93,12 +89,12 @@ fn main() -> ExitCode {
         }
     };
     if line.subcommand_name() != Some("agent") {
-        memory::restore_huge_pages();
+        holdfast_alloc::restore_huge_pages();
     }
     // Another part of the process may have chosen already; both choose ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.thread_keep_alive(memory::SPARE_THREADS_STAY);
+    runtime.thread_keep_alive(holdfast_alloc::SPARE_THREADS_STAY);
     let runtime = match runtime.worker_threads(threads()).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {

@@ -13,7 +13,6 @@ use tokio_util::sync::CancellationToken;
 use crate::command::check_config;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::memory;
 use crate::output;
 use crate::session::{Outcome, Session};
 
@@ -59,7 +58,7 @@ async fn serve(file: &Path, variables: &check_config::Variables, replace: bool) 
     let unusable = |error| Failure::error(format!("{}: {error}", file.display()));
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
     telemetry::start_metrics().map_err(unusable)?;
-    memory::keep_sweeping();
+    holdfast_alloc::keep_sweeping();
     let shutdown = CancellationToken::new();
     let deaf =
         |error: std::io::Error| Failure::error(format!("cannot listen for signals: {error}"));

@@ -21,17 +21,17 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-pub(crate) use allocator::{Allocator, restore_huge_pages};
+pub use allocator::restore_huge_pages;
 
 /// The time between two sweeps.
 const SWEEP_EVERY: Duration = Duration::from_secs(2);
 /// A sweep holds a worker for so long at most, while the other workers wake.
 const LONGEST_HOLD: Duration = Duration::from_millis(1);
 /// A spare thread of the runtime ends after this time without work, which frees its pages.
-pub(crate) const SPARE_THREADS_STAY: Duration = Duration::from_secs(2);
+pub const SPARE_THREADS_STAY: Duration = Duration::from_secs(2);
 
 /// Begins to sweep for the current runtime, until the process ends.
-pub(crate) fn keep_sweeping() {
+pub fn keep_sweeping() {
     // This thread has parsed the command line, and no sweep reaches it.
     allocator::free_own_pages();
     let runtime = Handle::current();

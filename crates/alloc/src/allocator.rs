@@ -59,7 +59,7 @@ extern "C" fn prepare() {
 }
 
 /// Allows huge pages again if this program turned them off, as for a database under `guard`.
-pub(crate) fn restore_huge_pages() {
+pub fn restore_huge_pages() {
     if TURNED_OFF.swap(false, Ordering::Relaxed) {
         // The system has accepted the same call before.
         let _ = disable_transparent_huge_pages(false);
@@ -83,9 +83,13 @@ pub(super) fn give_back() {
 
 /// Chooses the source of each block by its size.
 #[derive(Debug)]
-pub(crate) struct Allocator;
+struct Allocator;
 
-// Always inlined, because the profile `release` does not optimise this crate.
+/// Each program that uses this crate allocates here.
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;
+
+// Always inlined, because tests do not optimise this crate.
 #[inline(always)]
 fn is_medium(size: usize) -> bool {
     LARGEST_SMALL < size && size <= LARGEST_MEDIUM
