@@ -90,6 +90,30 @@ fn a_regions_group_is_recovered_from_one_agent_and_ends_with_its_data_set_aside_
     })
 }
 
+#[test]
+fn the_old_majority_of_a_region_hears_of_its_recovery_from_other_regions_long() -> Result<()> {
+    regions::scenario(&[("eu", 3, 1), ("us", 1, 1), ("ap", 1, 1)], |scene| {
+        give_cart(scene)?;
+        let lost = [1, 2];
+        lost.iter().try_for_each(|place| scene.cluster.kill9(*place))?;
+        let recover =
+            ["cluster", "recover", "--in", "eu", "--force-new-cluster", "--confirm", CLUSTER];
+        poll::until("the recovery", LIMIT, || scene.cluster.cli_at(0, &recover)?.ok())?;
+        let (survivor, old) = (scene.addresses_of(&[0]), scene.addresses_of(&lost));
+        scene.lab.part(&survivor, &old)?;
+        lost.iter().try_for_each(|place| scene.cluster.start_node(*place))?;
+        for place in lost {
+            poll::until("a lost member that has stopped", 2 * LIMIT, || {
+                let (_, parts) = scene.cluster.readiness(place)?;
+                ensure!(parts.contains("recovered by force"), "{parts}");
+                Ok(())
+            })?;
+        }
+        scene.eu.kill()?;
+        scene.cluster.await_answer(&[0, 3, 4], CART, &scene.answer_us())
+    })
+}
+
 /// Brings lost voters back, which would be a majority of the group that there was, until they refuse questions.
 fn stay_out(scene: &mut Scene, lost: &[usize]) -> Result<()> {
     lost.iter().try_for_each(|place| scene.cluster.start_node(*place))?;
