@@ -109,6 +109,7 @@ fn the_old_majority_of_a_region_hears_of_its_recovery_from_other_regions_long() 
                 Ok(())
             })?;
         }
+        lost.iter().try_for_each(|place| scene.cluster.lose(*place))?;
         scene.eu.kill()?;
         scene.cluster.await_answer(&[0, 3, 4], CART, &scene.answer_us())
     })
