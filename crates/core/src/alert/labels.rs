@@ -8,11 +8,13 @@ use core::fmt::{self, Write as _};
 
 use serde::{Deserialize, Serialize};
 
+use super::packed::PackedTexts;
+
 /// Labels of an alert: names with their values.
 ///
 /// A missing label has the empty text as its value, as in Alertmanager.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Labels(Arc<BTreeMap<String, String>>);
+pub struct Labels(Arc<PackedTexts>);
 
 impl Labels {
     /// Most labels of an alert.
@@ -47,7 +49,7 @@ impl Labels {
         if known.len() > Self::MOST {
             return Err(format!("an alert has at most {} labels", Self::MOST));
         }
-        Ok(Self(Arc::new(known)))
+        Ok(Self(Arc::new(known.into())))
     }
 
     /// Creates labels with the values that are neither empty nor too long.
@@ -55,24 +57,23 @@ impl Labels {
     /// The caller has few labels with short names.
     pub(crate) fn fitting<'a>(labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let fits = |(_, value): &(&str, &str)| (1..=Self::LONGEST_VALUE).contains(&value.len());
-        let fitting = labels.into_iter().filter(fits);
-        Self(Arc::new(fitting.map(|(name, value)| (name.into(), value.into())).collect()))
+        Self(Arc::new(PackedTexts::of(labels.into_iter().filter(fits))))
     }
 
     /// Returns the labels in the order of their names.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+        self.0.iter()
     }
 
     /// Returns the value of a label; empty if it is missing.
     pub fn get(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
+        self.0.iter().find(|(known, _)| *known == name).map_or("", |(_, value)| value)
     }
 
     /// Returns the labels with these names.
     pub fn only(&self, names: &[String]) -> Self {
-        let named = self.0.iter().filter(|(name, _)| names.contains(name));
-        Self(Arc::new(named.map(|(name, value)| (name.clone(), value.clone())).collect()))
+        let named = self.0.iter().filter(|(name, _)| names.iter().any(|one| one == name));
+        Self(Arc::new(PackedTexts::of(named)))
     }
 
     /// Returns the fingerprint by which Alertmanager knows these labels: FNV-1a with 64 bits.

@@ -22,6 +22,7 @@ mod labels;
 mod matcher;
 mod outbox;
 mod outside;
+mod packed;
 pub(crate) mod pairs;
 mod passed;
 mod pattern;
@@ -142,7 +143,7 @@ impl AlertKey {
 
     /// Creates the key of an alert of this family about this subject.
     pub fn new(family: &str, subject: &str) -> Self {
-        Self(format!("{family}/{subject}").into())
+        Self([family, "/", subject].concat().into())
     }
 
     /// Returns the key as text.
@@ -182,7 +183,7 @@ impl AlertKey {
         match self.family().map(AlertFamily::scope) {
             Some(Scope::Service) => {
                 let (service, _) = subject.split_once(':').unwrap_or((subject, ""));
-                format!("service/{service}")
+                ["service/", service].concat()
             }
             Some(Scope::Journey) => format!("journey/{subject}"),
             Some(Scope::Plan) => format!("plan/{subject}"),

@@ -294,7 +294,7 @@ impl OfService<'_> {
     fn holds(&mut self, family: AlertFamily, part: &str, more: &[(&str, &str)]) {
         let spec = &self.service.spec;
         let id = spec.id.to_string();
-        let owner = self.data.owners.get(&format!("service/{id}"));
+        let owner = self.data.owners.get(&["service/", id.as_str()].concat());
         let tier = spec.dns.tier.map(|tier| tier.number().to_string()).unwrap_or_default();
         let labels = [
             ("namespace", spec.id.namespace()),
