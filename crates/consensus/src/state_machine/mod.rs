@@ -6,7 +6,8 @@
 //!
 //! The state lives in memory; after a restart it is the last snapshot plus the log. An answer is given only after the
 //! view that shows its effect is published, so that whoever wrote can read. Watchers of the view are woken after the
-//! answers, because what they do would hold these up. An entry that does not decode stops the group here, loudly: its
+//! answers, because what they do would hold these up. A batch that takes long is also published between its entries,
+//! so that no decision waits for those after it. An entry that does not decode stops the group here, loudly: its
 //! effect is unknown, and guessing would split the replicas. The view stays.
 
 mod snapshot_io;
@@ -37,7 +38,7 @@ use holdfast_core::{
     View,
 };
 use openraft::EntryPayload;
-use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -50,6 +51,8 @@ pub(crate) use snapshot_io::SnapshotIo;
 
 /// An entry of more bytes than this is applied beside the other tasks of its thread.
 const LARGE_ENTRY: usize = 32 * 1024;
+/// The time after which the decisions of a batch are published before its next entry.
+const LONGEST_UNPUBLISHED: Duration = Duration::from_millis(5);
 /// Of how long a part of the group's time one state is marked, in milliseconds.
 const MARK_EVERY_MS: u64 = 20_000;
 
@@ -460,6 +463,23 @@ impl StateMachine {
         });
     }
 
+    /// Publishes a batch, answers those who proposed its entries, and wakes the watchers.
+    fn conclude(&self, batch: Batch, answers: Vec<(ApplyResponder<Types>, Answer)>) {
+        self.publish(batch);
+        for (responder, answer) in answers {
+            responder.send(answer);
+        }
+        self.wake_watchers();
+    }
+
+    /// Returns `true` if a batch that began at this time has decisions that should wait no longer.
+    ///
+    /// Nobody waits for those that the log held at the start, which are derived again.
+    fn is_overdue(&self, batch: &Batch, begun: Instant) -> bool {
+        let is_new = |record: &Record| record.content.index > self.lock().inherited;
+        begun.elapsed() >= LONGEST_UNPUBLISHED && batch.records.last().is_some_and(is_new)
+    }
+
     /// Wakes whoever waits for another view, or for progress.
     fn wake_watchers(&self) {
         self.0.view.send_modify(|_| ());
@@ -588,10 +608,16 @@ impl RaftStateMachine<Types> for StateMachine {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut batch = Batch::default();
+        let (mut batch, mut begun) = (Batch::default(), Instant::now());
         let mut answers = Vec::new();
         let mut result = Ok(());
         while let Some(item) = entries.next().await {
+            if self.is_overdue(&batch, begun) {
+                self.conclude(std::mem::take(&mut batch), std::mem::take(&mut answers));
+                // The tasks that were woken may wait for this very thread.
+                tokio::task::yield_now().await;
+                begun = Instant::now();
+            }
             let applied = item.and_then(|(entry, responder)| {
                 Ok((self.apply_entry(&entry, &mut batch)?, responder))
             });
@@ -605,11 +631,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 }
             }
         }
-        self.publish(batch);
-        for (responder, answer) in answers {
-            responder.send(answer);
-        }
-        self.wake_watchers();
+        self.conclude(batch, answers);
         result
     }
 

@@ -129,6 +129,28 @@ async fn whoever_is_answered_can_read_before_those_who_watch_are_woken() {
     assert_eq!(progress.borrow_and_update().applied, 2);
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_slow_batch_is_published_between_its_entries_unless_the_log_held_them_at_start() {
+    let quick = Duration::ZERO;
+    for (inherited, each, expected) in [
+        (0, LONGEST_UNPUBLISHED, [0, 0, 1, 2]),
+        (0, quick, [0, 0, 0, 0]),
+        (1, LONGEST_UNPUBLISHED, [0, 0, 0, 2]),
+    ] {
+        let (mut machine, _, _) = machine();
+        machine.inherit(inherited);
+        let (views, seen) = (&machine.view(), &Mutex::new(Vec::new()));
+        let entries = futures_util::stream::iter(1..=4).then(|index| async move {
+            seen.lock().expect("nobody panics").push(views.borrow().answers.index);
+            tokio::time::advance(each).await;
+            Ok((normal(1, index, &mutation(index)), None))
+        });
+        machine.apply(Box::pin(entries)).await.expect("applies");
+        assert_eq!(*seen.lock().expect("nobody panics"), expected);
+        assert_eq!(views.borrow().answers.index, 4);
+    }
+}
+
 #[tokio::test]
 async fn a_snapshot_waits_for_the_audit_to_be_durable() {
     let (mut machine, records, _) = machine();
