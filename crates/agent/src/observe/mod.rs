@@ -12,6 +12,7 @@
 pub(crate) mod ballots;
 pub(crate) mod heartbeats;
 pub(crate) mod hub;
+mod portions;
 pub(crate) mod reporter;
 pub(crate) mod roster;
 

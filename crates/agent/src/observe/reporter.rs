@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::ballots::BallotSigner;
 use super::hub::{Hub, RELAY_TIMEOUT};
+use super::portions::Portions;
 use crate::peers::Peers;
 
 /// How long the leader may take to record a report.
@@ -86,6 +87,7 @@ struct Progress {
     /// Whether the opinions of down have been sent with signatures.
     signs: bool,
     pause: Duration,
+    portions: Portions,
 }
 
 impl Reporter {
@@ -118,6 +120,7 @@ impl Reporter {
             reasons: false,
             signs: false,
             pause: RETRY_PAUSE,
+            portions: Portions::new(PAGE),
         };
         loop {
             let leader = status.borrow_and_update().leader;
@@ -237,7 +240,7 @@ impl Reporter {
             let (page, last) = self.digest.page(after.as_ref(), PAGE);
             let through = page.last().map(|observation| observation.target.clone());
             let extent = Extent::Page { after: std::mem::replace(&mut after, through), last };
-            let reply = self.send_report(leader, extent, page).await?;
+            let reply = self.send_report(leader, extent, page, progress).await?;
             if last {
                 return Ok(reply);
             }
@@ -252,10 +255,13 @@ impl Reporter {
         progress: &mut Progress,
     ) -> Result<Option<BulletinReply>, String> {
         let changes = self.digest.take_changes();
-        let news = self.with_redeclared(changes, &self.redeclared(progress));
-        let mut last = None;
-        for page in news.chunks(PAGE) {
-            last = Some(self.send_report(leader, Extent::Changes, page.to_vec()).await?);
+        let mut news = self.with_redeclared(changes, &self.redeclared(progress)).into_iter();
+        let (taken, mut last) = (Instant::now(), None);
+        while !news.as_slice().is_empty() {
+            let may_panic = self.group.view().borrow().settings.panic_percent.is_some();
+            let length = progress.portions.next(news.as_slice(), taken.elapsed(), may_panic);
+            let page = news.by_ref().take(length).collect();
+            last = Some(self.send_report(leader, Extent::Changes, page, progress).await?);
         }
         Ok(last)
     }
@@ -265,6 +271,7 @@ impl Reporter {
         leader: Option<AgentId>,
         extent: Extent,
         mut observations: Vec<Observation>,
+        progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
         if self.group.view().borrow().answers.logic_version < REASONS_SINCE {
             observations.iter_mut().for_each(|observation| observation.abstention = None);
@@ -273,7 +280,10 @@ impl Reporter {
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed) + 1;
         let mut report = Report { agent, boot, sequence, extent, observations, ballot: None };
         report.ballot = self.signer().and_then(|signer| signer.ballot(&report));
-        self.send(leader, self.bulletin(Some(report))).await
+        let sent = Instant::now();
+        let reply = self.send(leader, self.bulletin(Some(report))).await?;
+        progress.portions.note(leader, sent.elapsed());
+        Ok(reply)
     }
 
     fn bulletin(&self, report: Option<Report>) -> Bulletin {
