@@ -27,7 +27,7 @@ use crate::feed::Feed;
 use crate::heir::Heir;
 use crate::intake::IntakeLayer;
 use crate::native::ExplainLayer;
-use crate::server::{ApiConfig, ApiServerError, routes};
+use crate::server::{ApiConfig, routes};
 
 /// How long the answers under way may take when a guest leaves.
 const LEAVING: Duration = Duration::from_secs(5);
@@ -80,7 +80,7 @@ impl fmt::Debug for Guests {
 impl Guests {
     /// Serves a region group through the port of the API that has these guests, until `stop`.
     ///
-    /// Of `config`, only `tls` counts. Errors: the services cannot be put together.
+    /// Of `config`, only `tls` counts.
     #[expect(clippy::too_many_arguments, reason = "those of `serve`, and which group it is")]
     pub fn host<Stop: Future<Output = ()> + Send>(
         &self,
@@ -89,13 +89,13 @@ impl Guests {
         config: ApiConfig,
         deps: Deps,
         stop: Stop,
-    ) -> impl Future<Output = Result<(), ApiServerError>> + Send + use<Stop> {
+    ) -> impl Future<Output = ()> + Send + use<Stop> {
         let (guests, name) = (self.clone(), Arc::<str>::from(name));
         async move {
             let mut stop = pin!(stop);
             let global = tokio::select! {
                 biased;
-                () = &mut stop => return Ok(()),
+                () = &mut stop => return,
                 global = guests.global() => global,
             };
             let (agreement, views) = (Arc::clone(&deps.agreement), deps.agreement.view());
@@ -105,7 +105,7 @@ impl Guests {
             let context = Context { tls: config.tls, ..context };
             let agent = context.deps.facts.identity().name;
             let heir = Arc::new(Heir::new(global, Arc::clone(&agreement), agent));
-            let service = services(&context, Arc::clone(&heir))?;
+            let service = services(&context, Arc::clone(&heir));
             let (idle, at_work) = watch::channel(());
             guests.all().insert(id, Guest { name, agreement, heir, service, at_work });
             let stay = Stay { guests, id, closing };
@@ -121,7 +121,6 @@ impl Guests {
             if tokio::time::timeout(LEAVING, idle.closed()).await.is_err() {
                 tracing::warn!(%id, "a client of the region group does not take its answer");
             }
-            Ok(())
         }
     }
 
@@ -153,11 +152,11 @@ impl Guests {
     }
 }
 
-fn services(context: &Context, heir: Arc<Heir>) -> Result<Services, ApiServerError> {
+fn services(context: &Context, heir: Arc<Heir>) -> Services {
     let Deps { agreement, offline, .. } = &context.deps;
     let access = AccessLayer::new(Arc::clone(agreement), Arc::clone(offline), Some(heir));
-    let bounded = IntakeLayer::default().layer(routes(context)?.prepare());
-    Ok(BoxCloneSyncService::new(access.layer(ExplainLayer.layer(bounded))))
+    let bounded = IntakeLayer::default().layer(routes(context).prepare());
+    BoxCloneSyncService::new(access.layer(ExplainLayer.layer(bounded)))
 }
 
 /// While it lives, the global group's API is served.

@@ -35,6 +35,7 @@ pub mod node;
 pub mod offline;
 mod places;
 mod readers;
+mod reflection;
 mod refusal;
 pub mod restore;
 mod routing;

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::door::{ConnectionLimits, Door, Port};
-use holdfast_wire::pb;
 use holdfast_wire::pb::v1::access_service_server::AccessServiceServer;
 use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
 use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
@@ -49,6 +48,7 @@ use crate::intake::IntakeLayer;
 use crate::joins::Desk;
 use crate::limit::{Limiter, Rate};
 use crate::native::ExplainLayer;
+use crate::reflection::Reflection;
 use crate::routing::RoutingLayer;
 use crate::services;
 use crate::services::restore::LARGEST_PART;
@@ -106,9 +106,6 @@ pub enum ApiServerError {
         "the API would be served in clear text on {0}, which is not loopback; configure tls, or listen on 127.0.0.1"
     )]
     ClearText(SocketAddr),
-    /// The descriptors for reflection are not usable.
-    #[error("the API's own description cannot be read: {0}")]
-    Reflection(#[source] tonic_reflection::server::Error),
     /// The listener has no address.
     #[error("the API's listener is not usable: {0}")]
     Listener(#[source] std::io::Error),
@@ -152,7 +149,7 @@ pub async fn serve(
         limiter,
         agreement: Arc::clone(&agreement),
     };
-    let routes = routes(&context)?;
+    let routes = routes(&context);
     let _open = config.guests.open(Arc::clone(&agreement));
 
     let server = Server::builder()
@@ -188,11 +185,7 @@ pub async fn serve(
     }
 }
 
-pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
-    let reflection = tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(pb::DESCRIPTORS)
-        .build_v1()
-        .map_err(ApiServerError::Reflection)?;
+pub(crate) fn routes(context: &Context) -> Routes {
     macro_rules! capped {
         ($server:ident, $service:expr) => {
             $server::new($service).max_decoding_message_size(MAX_REQUEST_BYTES)
@@ -224,8 +217,8 @@ pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         slos,
         health,
     } = services::Services::new(context);
-    Ok(Routes::new(capped!(HealthServer, health))
-        .add_service(reflection)
+    Routes::new(capped!(HealthServer, health))
+        .add_service(Reflection)
         .add_service(capped!(RegistryServiceServer, registry))
         .add_service(capped!(ResourceServiceServer, resources))
         .add_service(RestoreServiceServer::new(restore).max_decoding_message_size(LARGEST_PART))
@@ -248,5 +241,5 @@ pub(crate) fn routes(context: &Context) -> Result<Routes, ApiServerError> {
         .add_service(capped!(SecretServiceServer, rotation))
         .add_service(capped!(DrillServiceServer, drills))
         .add_service(capped!(IncidentServiceServer, incidents))
-        .add_service(capped!(SloServiceServer, slos)))
+        .add_service(capped!(SloServiceServer, slos))
 }

@@ -177,8 +177,8 @@ impl RegionHost for Host<'_> {
         };
         let (api, deps) = api_of(agent, &facts, parts, &stop);
         let (name, id) = (config.node.region.as_str(), config.cluster.group);
-        let served = self.guests.host(name, id, api, deps, stop.cancelled_owned());
-        served.await.map_err(|error| AgentError::Ended(error.to_string()))
+        self.guests.host(name, id, api, deps, stop.cancelled_owned()).await;
+        Ok(())
     }
 
     async fn rests(&self, config: &AgentConfig, why: &str) {
