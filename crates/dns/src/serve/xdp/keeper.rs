@@ -66,12 +66,12 @@ impl XdpStatus {
 
     fn fails(&self, interface: &str, obstacle: &Obstacle) {
         let (reason, next_step) = obstacle.explained();
-        let why = format!("{reason}; {next_step}");
         let fallback = XdpFallback { interface: interface.to_owned(), reason, next_step };
         let told = self.lock().insert(interface.to_owned(), fallback.clone());
-        if told != Some(fallback) {
+        if told.as_ref() != Some(&fallback) {
             gauge!(metric::XDP_SERVING, "interface" => interface.to_owned()).set(0);
-            tracing::warn!(interface, why, "sockets answer in place of xdp");
+            let why = fallback.reason.as_str();
+            tracing::warn!(interface, why, next_step, "sockets answer in place of xdp");
         }
     }
 
