@@ -6,10 +6,10 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Weak};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt as _, StreamExt as _};
+use futures_util::FutureExt as _;
 use holdfast_core::Timestamp;
 use holdfast_core::round::{ProbeRound, RoundPlan};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
@@ -91,8 +91,8 @@ impl Attempt {
     }
 
     async fn round(&self, first: Start, places: Places<'_>) -> Done {
-        let (mut round, mut open) = (ProbeRound::new(self.plan), FuturesUnordered::new());
-        open.push(self.probe((0, self.plan.timeout), first, places));
+        let (mut round, mut open) = (ProbeRound::new(self.plan), Vec::new());
+        open.push(Box::pin(self.probe((0, self.plan.timeout), first, places)));
         let (mut last_start, mut was_overdue, mut has_room) = (first.at, false, true);
         loop {
             let overdue = self.plan.overdue.filter(|_| !was_overdue).map(|after| first.at + after);
@@ -102,7 +102,7 @@ impl Attempt {
             let joins = joins.map(|after| soonest.max(first.at + after));
             tokio::select! {
                 biased;
-                Some((place, sample, start)) = open.next() => {
+                (place, sample, start) = next_of(&mut open) => {
                     if let Some(samples) = round.end(place, sample, start) {
                         return Done { id: self.id, samples, last_start, was_overdue };
                     }
@@ -120,7 +120,7 @@ impl Attempt {
                     if let Some((which, places)) = joined {
                         let start = self.start();
                         last_start = start.at;
-                        open.push(self.probe(which, start, places));
+                        open.push(Box::pin(self.probe(which, start, places)));
                     }
                 }
             }
@@ -158,6 +158,24 @@ impl Attempt {
         self.means.meters.finished(kind, &sample);
         (place, sample, start)
     }
+}
+
+/// Waits for the next of a few futures to end, and takes it out.
+///
+/// `FuturesUnordered` wakes its task again after it has polled all. That wakes another thread for each probe.
+async fn next_of<F: Future + Unpin>(open: &mut Vec<F>) -> F::Output {
+    let next = |cx: &mut Context<'_>| {
+        let ended = |(place, one): (usize, &mut F)| match one.poll_unpin(cx) {
+            Poll::Ready(output) => Some((place, output)),
+            Poll::Pending => None,
+        };
+        let Some((place, output)) = open.iter_mut().enumerate().find_map(ended) else {
+            return Poll::Pending;
+        };
+        drop(open.remove(place));
+        Poll::Ready(output)
+    };
+    std::future::poll_fn(next).await
 }
 
 /// Waits for a moment, and then for as long again as this machine was late for it.

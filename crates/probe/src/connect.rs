@@ -18,7 +18,9 @@ use holdfast_core::spec::Address;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpStream;
 
+use crate::batch::give_way;
 use crate::names::Missing;
+use crate::plain::Plain;
 use crate::prober::Course;
 use crate::race::first_of;
 use crate::tls::alerts::refuses_client;
@@ -88,7 +90,7 @@ impl Course<'_> {
         &mut self,
         (host, port): (&Address, u16),
         request: &[u8],
-    ) -> Step<(TcpStream, usize)> {
+    ) -> Step<(Plain, usize)> {
         let addresses = self.resolve(host, port).await?;
         let (address, stream, sent) = match addresses[..] {
             [address] => {
@@ -102,7 +104,7 @@ impl Course<'_> {
             }
             _ => {
                 let (address, stream) = Box::pin(self.tcp(&addresses)).await?;
-                (address, stream, 0)
+                (address, stream.into(), 0)
             }
         };
         self.prefer(host, address);
@@ -169,18 +171,19 @@ async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
 }
 
 /// Connects, and sends as much of a request as the kernel takes at once.
-async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(TcpStream, usize)> {
+async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(Plain, usize)> {
     let prepare = |socket: &Socket| {
         // A kernel without the option only sends one packet more.
         let _ = socket.set_tcp_quickack(false);
         if request.len() > ONE_SEGMENT { socket.set_tcp_nodelay(true) } else { Ok(()) }
     };
     let mut begun = begin(address, prepare).map_err(|error| refused_here(&error, address))?;
-    // Within one machine the handshake is over by now.
+    give_way().await;
+    // With a near endpoint the handshake is over by now.
     let connected = match begun.write(request) {
-        Ok(sent) => TcpStream::from_std(begun).map(|stream| (stream, sent)),
+        Ok(sent) => Ok((Plain::unwatched(begun), sent)),
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-            established(begun).await.map(|stream| (stream, 0))
+            established(begun).await.map(|stream| (stream.into(), 0))
         }
         Err(error) => Err(error),
     };
@@ -258,10 +261,10 @@ fn local(error: &io::Error) -> Option<Stop> {
     is_resource(error).then(|| abstained(AbstentionKind::Resources, error.to_string()))
 }
 
-/// EPERM (a local firewall), EAGAIN of a connection, ENOMEM, ENFILE, EMFILE, ENOBUFS, no local port.
+/// EPERM (a local firewall), EAGAIN of a connection, ENOMEM, ENFILE, EMFILE, ENOSPC (of epoll), ENOBUFS, no local port.
 fn is_resource(error: &io::Error) -> bool {
     use io::ErrorKind as K;
-    const OURS: [i32; 5] = [1, 12, 23, 24, 105];
+    const OURS: [i32; 6] = [1, 12, 23, 24, 28, 105];
     matches!(error.kind(), K::AddrNotAvailable | K::AddrInUse | K::OutOfMemory | K::WouldBlock)
         || error.raw_os_error().is_some_and(|code| OURS.contains(&code))
 }
@@ -283,7 +286,7 @@ mod tests {
 
     #[test]
     fn errors_of_this_node_are_abstentions() {
-        for code in [24, 23, 105, 12, 99, 98, 1] {
+        for code in [24, 23, 28, 105, 12, 99, 98, 1] {
             let stop = broken(Phase::Connect, &os(code));
             assert_eq!(abstention(&stop), Some(AbstentionKind::Resources), "errno {code}");
         }

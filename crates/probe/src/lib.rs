@@ -17,6 +17,7 @@
 //! - Decisions about health are taken in the core, and never here.
 
 mod attempt;
+mod batch;
 mod board;
 mod connect;
 mod digest;
@@ -29,6 +30,7 @@ pub mod lookup;
 mod metrics;
 mod names;
 mod pace;
+mod plain;
 mod policy;
 mod possible;
 mod prober;

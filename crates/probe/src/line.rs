@@ -16,10 +16,12 @@ use hyper::Method;
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::task::coop::unconstrained;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use crate::exchange::{Answer, Heard, Upto, read_again};
+use crate::plain::Plain;
 use crate::tidy::{self, Reading, Tidy};
 use crate::trace::{Awaited, Step, Trace};
 
@@ -31,12 +33,12 @@ const ROOM: usize = 1024;
 /// A connection with what has been read of its answer.
 #[derive(Debug)]
 pub(crate) struct Line {
-    stream: Either<TcpStream, Box<TlsStream<TcpStream>>>,
+    stream: Either<Plain, Box<TlsStream<TcpStream>>>,
     bytes: Vec<u8>,
 }
 
 impl Line {
-    pub(crate) fn plain(stream: TcpStream) -> Self {
+    pub(crate) fn plain(stream: Plain) -> Self {
         Self { stream: Either::Left(stream), bytes: Vec::new() }
     }
 
@@ -116,10 +118,19 @@ impl Line {
         Ok((Box::pin(read_again(trace, heard, method, upto)).await?, None))
     }
 
+    /// Has the runtime note what comes until the next probe, which [`Self::is_idle`] relies on.
+    pub(crate) fn watch(&mut self) -> io::Result<()> {
+        match &mut self.stream {
+            Either::Left(plain) => plain.watched().map(drop),
+            Either::Right(_) => Ok(()),
+        }
+    }
+
     /// Reads the rest of the last answer without waiting, and tells whether a request may follow.
     pub(crate) fn is_idle(&mut self) -> bool {
         let lacks_body = !self.bytes.is_empty();
-        while let Some(read) = self.fill().now_or_never() {
+        // A task that has used up its budget would be told that nothing has come.
+        while let Some(read) = unconstrained(self.fill()).now_or_never() {
             if !lacks_body || !matches!(read, Ok(1..)) || self.bytes.len() >= LONGEST {
                 return false;
             }
@@ -142,10 +153,10 @@ impl Line {
     /// Acknowledges at once what has come. A server may hold the rest back until then (RFC 896).
     fn acknowledge(&self) {
         let socket = match &self.stream {
-            Either::Left(plain) => plain,
-            Either::Right(secure) => secure.get_ref().0,
+            Either::Left(plain) => plain.socket(),
+            Either::Right(secure) => Some(SockRef::from(secure.get_ref().0)),
         };
         // Without it the rest comes 40 ms later.
-        let _ = SockRef::from(socket).set_tcp_quickack(true);
+        let _ = socket.map(|socket| socket.set_tcp_quickack(true));
     }
 }

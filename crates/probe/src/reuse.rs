@@ -86,7 +86,10 @@ impl Spares {
     }
 
     /// Keeps a connection for the next probe of a target, if there is room.
-    pub(crate) fn keep(self: &Arc<Self>, target: &Target, spare: Spare) {
+    pub(crate) fn keep(self: &Arc<Self>, target: &Target, mut spare: Spare) {
+        if spare.line.watch().is_err() {
+            return;
+        }
         let mut state = self.lock();
         if state.spares.len() >= self.most {
             if !std::mem::replace(&mut state.has_warned, true) {
@@ -123,9 +126,11 @@ async fn sweep(spares: Weak<Spares>) {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{CheckName, EndpointName, ServiceId};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     use tokio::net::{TcpListener, TcpStream};
 
     use super::*;
+    use crate::plain::Plain;
 
     fn target(endpoint: &str) -> Target {
         Target {
@@ -137,8 +142,28 @@ mod tests {
 
     async fn spare(listener: &TcpListener) -> Spare {
         let address = listener.local_addr().expect("bound");
-        let line = Line::plain(TcpStream::connect(address).await.expect("it listens"));
+        let line = Line::plain(TcpStream::connect(address).await.expect("it listens").into());
         Spare { line, origin: Origin { address, at: Instant::now(), terms: None } }
+    }
+
+    #[tokio::test]
+    async fn what_comes_on_a_connection_that_no_probe_waited_for_is_noticed() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("bound");
+        let stream = TcpStream::connect(address).await.expect("it listens");
+        let (mut server, _) = listener.accept().await.expect("one has come");
+        server.set_nodelay(true).expect("supported");
+        server.write_all(b"a").await.expect("it is open");
+        stream.peek(&mut [0]).await.expect("it arrives");
+        let mut plain = Plain::unwatched(stream.into_std().expect("it is open"));
+        plain.read_u8().await.expect("it has arrived");
+        let origin = Origin { address, at: Instant::now(), terms: None };
+        let spares = Arc::new(Spares::at_most(1));
+        spares.keep(&target("a"), Spare { line: Line::plain(plain), origin });
+        server.write_all(b"more").await.expect("it is open");
+        // Another connection makes the runtime look at all its sockets.
+        spare(&listener).await;
+        assert!(spares.take(&target("a"), None).is_none());
     }
 
     #[tokio::test]

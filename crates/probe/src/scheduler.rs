@@ -10,7 +10,8 @@
 //! number of open connections by `max_concurrency`. Time is tokio's; nothing here reads a clock of its own, so a
 //! paused runtime drives it deterministically.
 //!
-//! Waking up costs more than a probe does. So while many rounds are due together, they begin in batches [`GATHER`] apart.
+//! Waking up costs more than a probe does. So while many rounds are due together, they begin [`GATHER`] apart, and
+//! the light ones share a task (`batch`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -29,6 +30,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use crate::attempt::{Attempt, Done, Means};
+use crate::batch::Batches;
 use crate::board::{Board, Change, Services, SlotId};
 use crate::digest::Digest;
 use crate::metrics;
@@ -120,6 +122,7 @@ pub struct Scheduler {
     /// When to look for the sentinels again, while something is in doubt.
     next_look: Option<Instant>,
     running: JoinSet<Done>,
+    batches: Batches<Done>,
     /// No round begins before this.
     gathers_until: Instant,
     hosts: BTreeMap<Address, Arc<Semaphore>>,
@@ -159,6 +162,7 @@ impl Scheduler {
             passed_in_silence: None,
             next_look: None,
             running: JoinSet::new(),
+            batches: Batches::new(),
             gathers_until: Instant::now(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
@@ -203,7 +207,9 @@ impl Scheduler {
             tokio::select! {
                 biased;
                 () = cancel.cancelled() => break,
-                Some(done) = self.running.join_next() => self.finish(done),
+                // Panics are caught inside; a task is cancelled only when the scheduler ends.
+                Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
+                ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
                 changed = view.changed(), if watched => {
                     watched = changed.is_ok();
                     let latest = view.borrow_and_update().clone();
@@ -216,6 +222,7 @@ impl Scheduler {
             }
         }
         self.running.shutdown().await;
+        self.batches.shutdown().await;
     }
 
     fn reconcile(&mut self, view: &View) {
@@ -247,7 +254,7 @@ impl Scheduler {
     }
 
     fn start_due(&mut self, means: &Arc<Means>) {
-        let (now, mut begun) = (Instant::now(), 0);
+        let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
         while let Some((id, slot)) = self.board.take_due(now) {
             let spec = slot.spec.clone();
             let new_gate = || Arc::new(Semaphore::new(self.config.per_host.max(1)));
@@ -257,8 +264,19 @@ impl Scheduler {
             let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
             let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());
             let attempt = Attempt { id, spec, plan, due, patience, host, declared, means };
-            self.running.spawn(attempt.run());
+            if slot.is_light() {
+                light.push(attempt);
+            } else {
+                self.running.spawn(attempt.run());
+            }
             begun += 1;
+        }
+        if light.len() >= CROWD {
+            self.batches.begin(light.into_iter().map(Attempt::run));
+        } else {
+            for attempt in light {
+                self.running.spawn(attempt.run());
+            }
         }
         if begun >= CROWD {
             self.gathers_until = now + GATHER;
@@ -273,14 +291,12 @@ impl Scheduler {
         }
     }
 
-    fn finish(&mut self, done: Result<Done, tokio::task::JoinError>) {
-        // Panics are caught inside; a task is cancelled only when the scheduler ends.
-        let Ok(done) = done else { return };
+    fn finish(&mut self, done: &Done) {
         let Some(slot) = self.board.slot_mut(done.id) else { return };
         let now = Instant::now();
         let proven = slot.is_proven();
         let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.observation());
-        let recorded = slot.record(&done, now);
+        let recorded = slot.record(done, now);
         // Whether a down is in doubt can change while its observation stays.
         let is_known = !slot.down && before == Some(slot.observation());
         let proven = proven != slot.is_proven();

@@ -13,6 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
+use crate::batch;
 use crate::prober::ProbeSpec;
 use crate::rhythm::{Rhythm, Turn};
 use crate::sentinels::SentinelSilence;
@@ -145,6 +146,11 @@ impl Slot {
 
     pub(crate) fn plan(&self) -> RoundPlan {
         self.sampler.plan()
+    }
+
+    /// Tells whether its rounds may run in a batch, which adds a little to their latency.
+    pub(crate) fn is_light(&self) -> bool {
+        !self.steers && self.thresholds.is_empty() && batch::is_light(&self.spec.check)
     }
 
     /// Begins a burst of probes, unless one is under way.

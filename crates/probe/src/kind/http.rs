@@ -23,6 +23,7 @@ use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use tokio::time::Instant;
 use url::{Host, Position, Url};
 
+use crate::batch::give_way;
 use crate::connect::broken;
 use crate::encoding::decoded;
 use crate::exchange::{Answer, Stream, Upto, exchange};
@@ -185,6 +186,7 @@ impl Hop {
         };
         let sent = line.send(course.trace, &request[sent..]).await;
         sent.map_err(|error| broken(Phase::FirstByte, &error))?;
+        give_way().await;
         let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
         let origin = course.trace.address.map(|address| Origin { address, at, terms });
         Ok((answer, line.zip(origin).map(|(line, origin)| Spare { line, origin })))

@@ -1,6 +1,7 @@
 //! The scheduler over a scripted world, on tokio's paused clock: time passes only when everything waits, so every
 //! moment below is exact.
 
+mod crowd;
 mod cut_off;
 mod overdue;
 
