@@ -4,10 +4,12 @@
 //! They appear in DNS answers (`<endpoint>.<service name>`), metric labels and file names. Numbers
 //! come from the log. Copies of a name share its text, because a publication copies maps of names.
 
-use alloc::format;
+use alloc::boxed::Box;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
+use core::cmp::Ordering;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 use core::str::FromStr;
 
 use serde::{Deserialize, Serialize, Serializer};
@@ -163,9 +165,77 @@ impl fmt::Display for RequestId {
 }
 
 /// Id of a service, `namespace/name`, both DNS labels; the namespace is `default` if absent.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+///
+/// Ids are ordered as their texts are. Many large maps have them as keys, so an id carries the
+/// beginning of its text, and most comparisons read no other memory.
+#[derive(Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub struct ServiceId(Arc<str>);
+pub struct ServiceId {
+    head: u64,
+    /// Boxed, so that head and pointer take the room of an `Arc<str>`.
+    text: Arc<Box<str>>,
+}
+
+/// Characters in the head of a service's id.
+const HEAD_CHARACTERS: usize = 10;
+/// Bits of each of them.
+const CHARACTER_BITS: u32 = 6;
+
+/// Returns a number that orders the texts of ids as far as it differs.
+///
+/// It has the text's side of the default namespace, and the first characters. Within that
+/// namespace they are those of the name. Zeros follow the end of the text.
+fn head_of(text: &str) -> u64 {
+    const DEFAULT: &str = "default/";
+    let (side, rest) = match text.strip_prefix(DEFAULT) {
+        Some(name) => (1, name),
+        None if text < DEFAULT => (0, text),
+        None => (2, text),
+    };
+    let code = |byte: u8| match byte {
+        b'a'..=b'z' => byte - b'a' + 14,
+        // `-`, `/` and the digits.
+        _ => byte - b'-' + 1,
+    };
+    let codes = rest.bytes().map(code).chain(core::iter::repeat(0)).take(HEAD_CHARACTERS);
+    codes.fold(side, |head, code| (head << CHARACTER_BITS) | u64::from(code))
+}
+
+impl Ord for ServiceId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        let ends_in_head = self.head.trailing_zeros() >= CHARACTER_BITS;
+        match self.head.cmp(&other.head) {
+            Ordering::Equal if !ends_in_head && !Arc::ptr_eq(&self.text, &other.text) => {
+                self.text.cmp(&other.text)
+            }
+            order => order,
+        }
+    }
+}
+impl PartialOrd for ServiceId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+impl PartialEq for ServiceId {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+impl Eq for ServiceId {}
+impl Hash for ServiceId {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.text.hash(hasher);
+    }
+}
+impl fmt::Debug for ServiceId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ServiceId").field(&self.text).finish()
+    }
+}
 
 impl ServiceId {
     /// Namespace of services that name none.
@@ -176,22 +246,23 @@ impl ServiceId {
         let (namespace, name) = text.split_once('/').unwrap_or((Self::DEFAULT_NAMESPACE, text));
         check_label("namespace", namespace)?;
         check_label("service name", name)?;
-        Ok(Self(format!("{namespace}/{name}").into()))
+        let text = [namespace, "/", name].concat();
+        Ok(Self { head: head_of(&text), text: Arc::new(text.into_boxed_str()) })
     }
 
     /// Returns the part before the slash.
     pub fn namespace(&self) -> &str {
-        self.0.split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
+        self.text.split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
     }
 
     /// Returns the part after the slash.
     pub fn name(&self) -> &str {
-        self.0.split_once('/').map_or(&*self.0, |(_, name)| name)
+        self.text.split_once('/').map_or(&**self.text, |(_, name)| name)
     }
 
     /// Returns the id as people write it, without the default namespace.
     fn shown(&self) -> &str {
-        if self.namespace() == Self::DEFAULT_NAMESPACE { self.name() } else { &self.0 }
+        if self.namespace() == Self::DEFAULT_NAMESPACE { self.name() } else { &self.text }
     }
 }
 
@@ -236,6 +307,22 @@ mod tests {
         for bad in ["", "-a", "a-", "A", "a.b", "a_b", &"x".repeat(64)] {
             assert!(PoolName::new(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn services_are_ordered_as_their_texts_are() {
+        let spaces = ["0", "a", "defaul", "default", "default-a", "default0", "defaults", "z"];
+        let short = ["0", "9", "a", "a-a", "a0", "aa", "z", "zzzzzzzzz", "zzzzzzzzzz"];
+        let long = ["abcdefghi", "abcdefghi-a", "abcdefghij", "abcdefghij0", "abcdefghijk"];
+        let names = || short.iter().chain(&long);
+        let texts = || {
+            spaces.iter().flat_map(|space| names().map(move |name| [*space, "/", *name].concat()))
+        };
+        let id = |text: &str| ServiceId::new(text).expect("valid");
+        for (a, b) in texts().flat_map(|a| texts().map(move |b| (a.clone(), b))) {
+            assert_eq!(id(&a).cmp(&id(&b)), a.cmp(&b), "{a} and {b}");
+        }
+        assert_eq!(alloc::format!("{:?}", id("shop")), "ServiceId(\"default/shop\")");
     }
 
     #[test]

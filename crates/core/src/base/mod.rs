@@ -11,5 +11,6 @@ pub mod sealed;
 pub mod seam;
 pub mod shared_map;
 pub mod signs;
+pub mod small_map;
 pub mod stored;
 pub mod time;

@@ -49,6 +49,7 @@ use crate::sample::{Abstention, Failure};
 use crate::selection::{Automatic, Blocked, Departures};
 use crate::shared_map::SharedMap;
 use crate::signing::Signing;
+use crate::small_map::SmallMap;
 use crate::spec::{Record, Service, Settings, Zone};
 use crate::time::{Timestamp, for_certain};
 use crate::tsig::TsigKey;
@@ -350,7 +351,7 @@ pub struct EndpointState {
     /// Time of the verdict's last change.
     pub since: Timestamp,
     /// Checks by name.
-    pub checks: BTreeMap<CheckName, CheckState>,
+    pub checks: SmallMap<CheckName, CheckState>,
     /// Time of the first probe that showed the verdict, if one did.
     pub probed_at: Option<Timestamp>,
 }
@@ -365,7 +366,7 @@ pub struct CheckState {
     /// Verdict that follows from the opinions; the last one if too few are fresh.
     pub verdict: Verdict,
     /// Opinions by observer; a heartbeat check has none.
-    pub opinions: BTreeMap<AgentId, OpinionState>,
+    pub opinions: SmallMap<AgentId, OpinionState>,
 }
 
 /// Opinion of one observer on a check.

@@ -476,7 +476,7 @@ fn check((name, state): (&holdfast_core::CheckName, &CheckState)) -> pb::CheckSt
 fn from_check(
     proto: pb::CheckState,
 ) -> Result<(holdfast_core::CheckName, CheckState), DecodeError> {
-    let opinions: BTreeMap<AgentId, OpinionState> = each("opinions", proto.opinions, from_opinion)?;
+    let opinions = each("opinions", proto.opinions, from_opinion)?;
     let verdict = enumerated("verdict", proto.verdict)?;
     let state = CheckState { fingerprint: proto.fingerprint, verdict, opinions };
     Ok((parse("check", &proto.check)?, state))

@@ -141,7 +141,7 @@ impl Group {
         let Some(stored) = self.stored().filter(|_| !self.is_recounting) else { return };
         let mut observations = Vec::new();
         for (endpoint, state) in &stored.endpoints {
-            let Some((check, known)) = state.checks.first_key_value() else { continue };
+            let Some((check, known)) = state.checks.iter().next() else { continue };
             let state = opinion(endpoint);
             if state == known.opinions.get(&OBSERVER).map(|one| one.state).unwrap_or_default() {
                 continue;

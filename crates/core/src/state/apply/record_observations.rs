@@ -163,18 +163,26 @@ impl State {
             let checks =
                 endpoints.flat_map(|(name, e)| e.checks.iter().map(move |(c, s)| (name, c, s)));
             for (endpoint, check, state) in checks {
-                if state.opinions.get(&agent).is_some_and(|o| which((id, endpoint, check), o)) {
+                let opinion = state.opinions.get(&agent);
+                if let Some(opinion) = opinion.filter(|o| which((id, endpoint, check), o)) {
                     let (service, endpoint, check) = (id.clone(), endpoint.clone(), check.clone());
-                    voided.push(Target { service, endpoint, check });
+                    voided.push((Target { service, endpoint, check }, opinion.state));
                 }
             }
         }
-        for target in voided {
-            let removed = self.change_check(&target, |check| check.opinions.remove(&agent));
-            if let Some(removed) = removed.flatten() {
-                self.note_opinion(&target, Some(agent), (removed.state, ObserverState::Unknown));
-                work.touch(&target.service, Touch::Observed);
-            }
+        for of_service in voided.chunk_by(|(a, _), (b, _)| a.service == b.service) {
+            let id = &of_service[0].0.service;
+            self.change_service(id, |service, _| {
+                for (target, _) in of_service {
+                    let endpoint = service.endpoints.get_mut(&target.endpoint);
+                    let check = endpoint.and_then(|it| it.checks.get_mut(&target.check));
+                    drop(check.and_then(|check| check.opinions.remove(&agent)));
+                }
+            });
+            work.touch(id, Touch::Observed);
+        }
+        for (target, before) in voided {
+            self.note_opinion(&target, Some(agent), (before, ObserverState::Unknown));
         }
     }
 }

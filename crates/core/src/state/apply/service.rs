@@ -17,6 +17,7 @@ use crate::observation::fingerprint;
 use crate::reroute::Rerouting;
 use crate::revision::{Declaration, DeclarationKey};
 use crate::selection::Automatic;
+use crate::small_map::SmallMap;
 use crate::spec::{Check, Endpoint, Service};
 use crate::state::index::have_same_names;
 use crate::state::{CheckState, EndpointState, ServiceState, State, Touch, Work};
@@ -196,7 +197,7 @@ fn fit_endpoint(
     at: Timestamp,
 ) -> EndpointState {
     let mut learnt = learnt.unwrap_or(EndpointState { since: at, ..EndpointState::default() });
-    let mut checks = BTreeMap::new();
+    let mut checks = SmallMap::default();
     for (check, fingerprint) in spec.checks.iter().zip(marks) {
         let state =
             learnt.checks.remove(&check.name).filter(|state| state.fingerprint == fingerprint);
