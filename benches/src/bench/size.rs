@@ -57,6 +57,9 @@ pub(crate) struct Args {
     /// How many records the large zone has.
     #[arg(long, default_value_t = 100_000)]
     records: usize,
+    /// In the end, kill a follower, and measure what its silence costs.
+    #[arg(long)]
+    silence: bool,
 }
 
 /// Measures.
@@ -90,6 +93,9 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     report.number("agent_peak_mib", peaks.into_iter().fold(0.0, f64::max));
 
     declare_zone(args, setup, &stage.cluster, &mut report).await?;
+    if args.silence {
+        silence(args, &mut stage.cluster, endpoints, &mut report).await?;
+    }
     let elections = self::term(&stage.cluster).await? - term;
     report.goal("changes of leader", Bound::AtMost(0.0), elections as f64);
     Ok(report)
@@ -142,6 +148,28 @@ async fn declare_zone(
     }
     report.headline("one_record_ms", Series::of(times).median());
     report.number("one_record_cpu_ms", Series::of(costs).median());
+    Ok(())
+}
+
+/// Kills a follower, whose opinions on all services become void. The other agents must stay heard, also under writers.
+async fn silence(
+    args: &Args,
+    cluster: &mut Cluster,
+    endpoints: [SocketAddr; 2],
+    report: &mut Report,
+) -> Result<()> {
+    const SILENCED: &str = "observer.silenced";
+    // Writers ask the first agent that answers.
+    let follower = if cluster.leader().await? == 2 { 1 } else { 2 };
+    let before = cluster.api.audit_length().await?;
+    let killed = Instant::now();
+    cluster.kill(follower);
+    cluster.api.await_record(SILENCED, before, |_| true).await?;
+    report.number("kill_to_silenced_ms", ms(killed.elapsed()));
+    let written = writers::write(&cluster.api, endpoints, args.writing).await?;
+    report.number("six_writers_per_second_after_it", written);
+    let silenced = cluster.api.records(SILENCED, before).await?.len();
+    report.goal("observers taken for silent", Bound::AtMost(1.0), silenced as f64);
     Ok(())
 }
 

@@ -2,14 +2,14 @@
 //! notices who has fallen silent.
 //!
 //! Nothing here decides about health. A bulletin with news is proposed as it is; a suspicion is broadcast; silence of
-//! an observer, by the leader's own monotonic clock, is proposed as an opinion of this term, which a later leader's
-//! word outranks.
+//! an observer, as [`Silence`] counts it, is proposed as an opinion of this term, which a later leader's word
+//! outranks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_consensus::Group;
+use holdfast_consensus::{Group, ProposeError};
 use holdfast_core::observation::{Extent, Report, Target};
 use holdfast_core::{Actor, ActorKind, AgentId, BootId, Command, Rejection};
 use holdfast_wire::agent::{Bulletin, BulletinReply, encode_confirm};
@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::silence::Silence;
 use crate::peers::Peers;
 use crate::probing::Probing;
 
@@ -25,6 +26,8 @@ use crate::probing::Probing;
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the leader may take for a bulletin that another member brings.
 pub(super) const RELAY_TIMEOUT: Duration = Duration::from_millis(700);
+/// The least time between two looks for silent observers, unless the group changes.
+const SHORTEST_WAIT: Duration = Duration::from_millis(10);
 /// Targets in one request to confirm.
 const CONFIRM_TARGETS: usize = 4096;
 
@@ -36,6 +39,7 @@ pub(crate) struct Hub {
     peers: Peers,
     confirm: Arc<Probing>,
     silent_after: Duration,
+    silence: Silence,
     heard: Mutex<Heard>,
     heard_again: Notify,
     asking: Asking,
@@ -49,10 +53,6 @@ struct Heard {
     term: u64,
     since: Option<Instant>,
     last: BTreeMap<AgentId, (BootId, Contact)>,
-    /// Observers that the log has as heard, each with its boot and the time from which its silence counts.
-    ///
-    /// The log has a report before this agent notes the contact. So an observer that returns counts from here.
-    recorded: BTreeMap<AgentId, (BootId, Instant)>,
 }
 
 /// How long an agent has been in contact with the leader.
@@ -79,7 +79,19 @@ impl Hub {
     ) -> Self {
         let (heard, heard_again) = (Mutex::default(), Notify::new());
         let (asking, calls) = (Arc::default(), Mutex::default());
-        Self { agent, group, peers, confirm, silent_after, heard, heard_again, asking, calls }
+        let silence = Silence::new(silent_after);
+        Self {
+            agent,
+            group,
+            peers,
+            confirm,
+            silent_after,
+            silence,
+            heard,
+            heard_again,
+            asking,
+            calls,
+        }
     }
 
     /// Notes that a member has connected to this agent.
@@ -107,7 +119,7 @@ impl Hub {
         let mut recorded = 0;
         if let Some(report) = bulletin.report {
             let sequence = report.sequence;
-            self.record(agent, report).await?;
+            self.record((agent, boot), report).await?;
             recorded = sequence;
         }
         self.note_heard(term, agent, boot);
@@ -132,7 +144,11 @@ impl Hub {
         BulletinReply::decode(&reply).map_err(|error| busy(error.to_string()))
     }
 
-    async fn record(&self, agent: AgentId, report: Report) -> Result<(), PeerRefusal> {
+    async fn record(
+        &self,
+        (agent, boot): (AgentId, BootId),
+        report: Report,
+    ) -> Result<(), PeerRefusal> {
         let name = self.group.view().borrow().agents.get(&agent).map(|a| a.name.to_string());
         let Some(name) = name else {
             return Err(PeerRefusal::new(
@@ -141,13 +157,20 @@ impl Hub {
             ));
         };
         let actor = Actor::new(ActorKind::Agent, name);
+        let waiting = self.silence.wait_for_log(agent, boot);
         let outcome = self.group.propose(None, actor, Command::RecordObservations(report)).await;
         match outcome.map(|outcome| outcome.result) {
             Ok(Ok(_) | Err(Rejection::Superseded(_))) => Ok(()),
             Ok(Err(rejection)) => {
+                waiting.refuse();
                 Err(PeerRefusal::new(RefusalReason::Malformed, rejection.to_string()))
             }
-            Err(error) => Err(PeerRefusal::new(RefusalReason::Busy, error.to_string())),
+            Err(error) => {
+                if matches!(error, ProposeError::Invalid(_) | ProposeError::Gated { .. }) {
+                    waiting.refuse();
+                }
+                Err(PeerRefusal::new(RefusalReason::Busy, error.to_string()))
+            }
         }
     }
 
@@ -171,6 +194,7 @@ impl Hub {
         heard.enter(term);
         heard.note(agent, boot, Instant::now(), self.silent_after / 2);
         drop(heard);
+        self.silence.hear(agent, boot);
         self.heard_again.notify_one();
     }
 
@@ -219,7 +243,7 @@ impl Hub {
         }
     }
 
-    /// Silences whoever is due; returns how long until the next one can be.
+    /// Silences whoever is due; returns how long until the next look.
     async fn next_silence(&self) -> Duration {
         let Ok(term) = self.leading() else { return self.silent_after };
         let agents: Vec<(AgentId, BootId)> = {
@@ -227,35 +251,18 @@ impl Hub {
             let view = view.borrow();
             view.agents.values().filter_map(|agent| Some((agent.id, agent.heard?))).collect()
         };
-        let mut wait = self.silent_after;
-        self.lock().recorded.retain(|known, _| agents.iter().any(|(agent, _)| agent == known));
-        for (agent, boot) in agents {
-            let quiet = self.quiet_for(term, agent, boot);
-            if quiet < self.silent_after {
-                wait = wait.min(self.silent_after - quiet);
-                continue;
-            }
-            tracing::warn!(%agent, ?quiet, "an observer is no longer heard: its opinions become unknown");
-            let command = Command::SilenceObserver { term, agent, boot };
-            match self.group.propose(None, Actor::system(), command).await {
-                // If the log has it as heard again at the next look, it has returned.
-                Ok(_) => {
-                    self.lock().recorded.remove(&agent);
-                }
-                Err(error) => {
-                    tracing::debug!(%agent, %error, "the silence of an observer could not be recorded");
-                }
+        let (silent, wait) = self.silence.look(term, &agents);
+        // One at a time: the entry can take long, and the others may be heard meanwhile.
+        let Some((agent, boot)) = silent else { return wait.max(SHORTEST_WAIT) };
+        tracing::warn!(%agent, "an observer is no longer heard: its opinions become unknown");
+        let command = Command::SilenceObserver { term, agent, boot };
+        match self.group.propose(None, Actor::system(), command).await {
+            Ok(_) => self.silence.forget(agent),
+            Err(error) => {
+                tracing::debug!(%agent, %error, "the silence of an observer could not be recorded");
             }
         }
-        wait.max(Duration::from_millis(10))
-    }
-
-    /// For how long an observer has not been heard under the boot whose opinions count; a new leader begins to count
-    /// when its term does.
-    fn quiet_for(&self, term: u64, agent: AgentId, boot: BootId) -> Duration {
-        let mut heard = self.lock();
-        heard.enter(term);
-        heard.quiet_for(agent, boot, Instant::now(), self.silent_after)
+        SHORTEST_WAIT
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Heard> {
@@ -284,26 +291,6 @@ impl Heard {
             contact.since = now;
         }
         contact.at = now;
-    }
-
-    /// For how long an observer has been silent that the log has as heard under this boot.
-    ///
-    /// If the log has had it so only since the last look, an old contact or none does not count.
-    fn quiet_for(
-        &mut self,
-        agent: AgentId,
-        boot: BootId,
-        now: Instant,
-        silent_after: Duration,
-    ) -> Duration {
-        let last = self.last.get(&agent).filter(|(known, _)| *known == boot);
-        let last = last.map(|(_, contact)| contact.at);
-        let recent = last.filter(|at| now - *at < silent_after).unwrap_or(now);
-        let recorded = self.recorded.entry(agent).or_insert((boot, recent));
-        if recorded.0 != boot {
-            *recorded = (boot, recent);
-        }
-        now - last.map_or(recorded.1, |at| at.max(recorded.1))
     }
 
     /// The contact with an agent; the leader hears itself.
@@ -378,30 +365,6 @@ mod tests {
             (0..=CONFIRM_TARGETS).map(|number| target(&format!("f{number}"))).collect();
         gather(&asking, member, &many);
         assert_eq!(gathered(&asking, member).map(|all| all.len()), Some(CONFIRM_TARGETS));
-    }
-
-    /// The leader looks after the log has the report, and before the contact is noted.
-    #[tokio::test(start_paused = true)]
-    async fn an_observer_that_returns_is_not_silent_before_its_contact_is_noted() {
-        let (agent, second) = (AgentId(2), Duration::from_secs(1));
-        for boot in [BootId(7), BootId(8)] {
-            let mut heard = Heard::default();
-            heard.enter(1);
-            let begun = Instant::now();
-            heard.note(agent, BootId(7), begun, PAUSE);
-            let mut quiet =
-                |boot, at: Duration| heard.quiet_for(agent, boot, begun + at, 3 * second);
-            assert_eq!(quiet(BootId(7), second), second);
-            assert_eq!(quiet(BootId(7), 3 * second), 3 * second, "it is silent");
-            heard.recorded.remove(&agent);
-
-            let mut quiet = |at: Duration| heard.quiet_for(agent, boot, begun + at, 3 * second);
-            assert_eq!(quiet(60 * second), Duration::ZERO, "its report is in the log");
-            assert_eq!(quiet(61 * second), second);
-            heard.note(agent, boot, begun + 62 * second, PAUSE);
-            let quiet = heard.quiet_for(agent, boot, begun + 63 * second, 3 * second);
-            assert_eq!(quiet, second, "the contact counts");
-        }
     }
 
     #[tokio::test(start_paused = true)]

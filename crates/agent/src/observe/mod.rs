@@ -15,6 +15,7 @@ pub(crate) mod hub;
 mod portions;
 pub(crate) mod reporter;
 pub(crate) mod roster;
+mod silence;
 
 #[cfg(test)]
 mod tests;

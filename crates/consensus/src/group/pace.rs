@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! ask each member every 2 s ─▶ the shortest of its last 10 round trips ─▶ the slowest member ─▶ a step
-//!        ─another step than the one in force─▶ the file `timers` ─▶ the group starts again
+//!        ─a slower step─▶ a burst of 100 more, none of them faster ─▶ the file `timers` ─▶ the group starts again
 //! ```
 //!
 //! Raft takes its timers at its start, so a change costs a restart of the group on this member. It is
-//! therefore rare: there are four steps, and load cannot raise the shortest of ten round trips unless it
-//! delays all of them. Slower timers come at once, because a group whose heartbeats are answered too late
-//! keeps no leader. Faster ones come after ten minutes with twice the room, while every member answers.
+//! therefore rare, and there are four steps. Distance delays every answer, and load lets some through. So
+//! one fast answer in the burst refutes slower timers, and no answer waits for entries to be applied.
+//! Otherwise slower timers come at once, because a group whose heartbeats are answered too late keeps no
+//! leader. Faster ones come after ten minutes with twice the room, while every member answers.
 //! Voters change one after the other. Each member decides for itself, so this needs no quorum.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -37,6 +38,9 @@ const FOR_LEARNERS: Duration = STEPS[1];
 const EVERY: Duration = Duration::from_secs(2);
 /// The round trips of which the shortest counts.
 const SAMPLES: usize = 10;
+/// How often a slow member is asked before slower timers come, and the time between two of these questions.
+const BURST: u32 = 100;
+const BURST_EVERY: Duration = ms(20);
 /// A round trip is forgotten after this time.
 const FRESH: Duration = Duration::from_mins(1);
 /// How long faster timers must have been enough.
@@ -194,7 +198,11 @@ impl Group {
             });
             if let Some((step, since)) = wanted {
                 let wait = if step < now { CALM } else { Duration::ZERO } + turn_at(step) * rank;
-                if since.elapsed() >= wait && (step > now || answers.iter().all(Option::is_some)) {
+                let all_answer = answers.iter().all(Option::is_some);
+                if since.elapsed() >= wait
+                    && (step < now && all_answer
+                        || step > now && self.stays_slow(&others, step).await)
+                {
                     self.change_pace(step).await;
                 }
             }
@@ -211,7 +219,40 @@ impl Group {
         (members, u32::try_from(rank).unwrap_or(0))
     }
 
+    /// Asks the slow members many times. Returns `true` if they answer, and still need this step.
+    async fn stays_slow(&self, others: &[MemberStatus], step: Duration) -> bool {
+        let (known, now) = (self.0.samples.fastest(SAMPLES), self.0.config.timings.heartbeat);
+        let is_slow = |one: &&MemberStatus| {
+            known.get(&one.id).is_some_and(|sample| step_for(sample.took, one.voter) > now)
+        };
+        let slow: Vec<&MemberStatus> = others.iter().filter(is_slow).collect();
+        let bursts: Vec<_> = slow.into_iter().map(|member| self.burst(member)).collect();
+        let answered = join_all(bursts).await;
+        answered.contains(&true) && self.better_heartbeat(others) == Some(step)
+    }
+
+    /// Keeps the fastest answer of a burst, and returns `true` if enough answers came.
+    async fn burst(&self, member: &MemberStatus) -> bool {
+        let begun = Instant::now();
+        let ask = |number: u32| async move {
+            sleep_until(begun + BURST_EVERY * number).await;
+            self.sample(member).await
+        };
+        let answers = join_all((0..BURST).map(ask)).await;
+        let answers: Vec<Sample> = answers.into_iter().flatten().collect();
+        if let Some(fastest) = answers.iter().min_by_key(|one| one.took) {
+            self.0.samples.add(member.id, *fastest);
+        }
+        answers.len() >= SAMPLES
+    }
+
     async fn measure(&self, member: &MemberStatus) -> Option<()> {
+        let sample = self.sample(member).await?;
+        self.0.samples.add(member.id, sample);
+        Some(())
+    }
+
+    async fn sample(&self, member: &MemberStatus) -> Option<Sample> {
         let (link, sent) = (&self.0.link, Instant::now());
         let peer = PeerAddress { id: member.id, address: member.address.clone() };
         let answer = link.ask(&peer, IDENTIFY, Bytes::new(), EVERY).await.ok()?;
@@ -220,8 +261,7 @@ impl Group {
         let own = link.clocks.own().before(took / 2).0;
         let ahead_ms =
             shown.and_then(|shown| (i128::from(own) - i128::from(shown)).try_into().ok());
-        self.0.samples.add(member.id, Sample { at: Instant::now(), took, ahead_ms });
-        Some(())
+        Some(Sample { at: Instant::now(), took, ahead_ms })
     }
 
     fn better_heartbeat(&self, others: &[MemberStatus]) -> Option<Duration> {

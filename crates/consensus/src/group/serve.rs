@@ -306,7 +306,9 @@ impl Group {
         let promise = promise.map(|promise| PromiseRecord::new(message.from, promise));
         let reply = IdentifyReply::new(self.0.link.directory, yours, promise);
         let mut reply = reply.running(self.0.boot, twin);
-        reply.former = self.0.machine.is_former(message.from);
+        // Members measure round trips by this answer, so theirs must not wait for what is being applied.
+        let is_member = self.0.machine.view().borrow().members.contains(&message.from);
+        reply.former = !is_member && self.0.machine.is_former(message.from);
         reply.applied = Some(self.0.machine.progress().borrow().applied);
         reply.has_entered = has_entered;
         reply.declines_vote = !self.0.config.may_vote;

@@ -86,6 +86,35 @@ async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
     assert_eq!(live(&mut cluster, ms(60_000)).await, (3, [250; 3]));
 }
 
+#[tokio::test(start_paused = true)]
+async fn load_that_lets_some_answers_through_changes_no_timers() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.leader().await;
+    cluster.stop(1).await;
+    let config = GroupConfig { shortest_heartbeat: Some(STEPS[0]), ..cluster.config(1) };
+    cluster.try_start(config).await.expect("it starts");
+    cluster.leader().await;
+    let group = cluster.group(1).clone();
+    group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");
+    let (others, _) = group.partners();
+    let slow = Sample { at: Instant::now(), took: ms(43), ahead_ms: None };
+    for (lifts, is_distance) in [(true, false), (false, true)] {
+        cluster.net.delay(ms(43));
+        for member in &others {
+            (0..SAMPLES).for_each(|_| group.0.samples.add(member.id, slow));
+        }
+        assert_eq!(group.better_heartbeat(&others), Some(ms(250)));
+        let load = async {
+            tokio::time::sleep(ms(1200)).await;
+            cluster.net.delay(if lifts { Duration::ZERO } else { ms(43) });
+            tokio::time::sleep(ms(30)).await;
+            cluster.net.delay(ms(43));
+        };
+        let (stays, ()) = tokio::join!(group.stays_slow(&others, ms(250)), load);
+        assert_eq!(stays, is_distance);
+    }
+}
+
 #[test]
 fn no_two_voters_and_no_two_agents_of_a_region_change_at_once() {
     let member = |(id, (region, voter)): (u64, (&str, bool))| MemberStatus {
