@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_core::answer::{Answer, AnswerData, Code, Kind, answer, zone_of};
 use holdfast_core::spec::{NameServer, RecordData, Soa, Zone};
 use holdfast_core::steer::{Client, Shares};
-use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
 use holdfast_core::{DnsName, Epoch, ServiceId};
 use proptest::prelude::*;
 
@@ -51,26 +51,14 @@ fn zone(apex: &str) -> (DnsName, Arc<ZoneAnswers>) {
 }
 
 fn at(sets: Vec<RecordSet>) -> Arc<NameAnswers> {
-    Arc::new(NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: sets.into(),
-        lease: None,
-    })
+    Arc::new(NameAnswers::of_zone(sets.into()))
 }
 
 fn view() -> Answers {
     let cname = |target: &str| at(vec![all(&[RecordData::Cname(name(target))])]);
     let srv =
         |target: &str| RecordData::Srv { priority: 0, weight: 1, port: 443, target: name(target) };
-    let closed = NameAnswers {
-        service: Some(ServiceId::new("closed").expect("valid")),
-        epoch: Epoch(3),
-        refused: true,
-        sets: vec![all(&[a(99)])].into(),
-        lease: None,
-    };
+    let closed = NameAnswers::new(NameTerms { service: Some(ServiceId::new("closed").expect("valid")), epoch: Epoch(3), refused: true, ..NameTerms::default() }, vec![all(&[a(99)])].into());
     let names = [
         ("ns1.example.test", at(vec![all(&[a(53)]), all(&[aaaa(53)])])),
         ("shop.example.test", at(vec![set(Pick::Rotate(2), &[(a(1), 1), (a(2), 1), (a(3), 1)])])),
@@ -79,7 +67,7 @@ fn view() -> Answers {
         ("bare.example.test", at(vec![])),
         ("hollow.example.test", at(vec![all(&[])])),
         ("closed.example.test", Arc::new(closed)),
-        ("txt.deep.below.example.test", at(vec![all(&[RecordData::Txt(vec!["hi".into()])])])),
+        ("txt.deep.below.example.test", at(vec![all(&[RecordData::Txt([b"hi".to_vec()].into())])])),
         ("www.example.test", cname("shop.example.test")),
         ("alias.example.test", cname("www.example.test")),
         ("out.example.test", cname("www.elsewhere.test")),
@@ -93,7 +81,7 @@ fn view() -> Answers {
             at(vec![all(&[srv("ns1.example.test"), srv("closed.example.test")])]),
         ),
         ("*.wild.example.test", at(vec![all(&[a(42)])])),
-        ("known.wild.example.test", at(vec![all(&[RecordData::Txt(vec!["known".into()])])])),
+        ("known.wild.example.test", at(vec![all(&[RecordData::Txt([b"known".to_vec()].into())])])),
         ("shop.other.test", at(vec![all(&[a(7)])])),
         ("host.sub.example.test", at(vec![all(&[a(8)])])),
     ];

@@ -141,7 +141,7 @@ fn zone(apex: &DnsName, denial: Option<Denial>) -> Zone {
     };
     let texts = (0..40).map(|number| {
         let text = format!("{number:0100}").into_bytes();
-        ("g", RecordData::Txt(vec![text]))
+        ("g", RecordData::Txt([text].into()))
     });
     let many = texts.chain(addresses("n", 60)).chain(addresses("ns.far", 99));
     let record =

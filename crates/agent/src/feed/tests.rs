@@ -9,7 +9,7 @@ use holdfast_api::node::DnsProgress;
 use holdfast_core::regions::Ownership;
 use holdfast_core::spec::RecordData;
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet};
-use holdfast_core::{DnsName, Epoch, Timestamp};
+use holdfast_core::{DnsName, Timestamp};
 use holdfast_wire::feed::{LaneApplied, LaneChanges};
 use tokio::time::{Instant, sleep};
 
@@ -69,15 +69,9 @@ type SharedNames = holdfast_core::SharedMap<DnsName, Arc<NameAnswers>>;
 
 /// Answers at an index, with one text of so many strings.
 fn answers(index: u64, strings: usize) -> Answers {
-    let records = vec![(RecordData::Txt(vec![vec![b'x'; 255]; strings]), 1)];
+    let records = vec![(RecordData::Txt(vec![vec![b'x'; 255]; strings].into()), 1)];
     let sets = vec![RecordSet { ttl: Duration::from_secs(5), pick: Pick::All, records }];
-    let here = NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: sets.into(),
-        lease: None,
-    };
+    let here = NameAnswers::of_zone(sets.into());
     let names = [("shop.eu.test".parse().expect("a name"), Arc::new(here))].into();
     Answers { group: EU, generation: 1, index, at: Timestamp(index), names, ..Answers::default() }
 }

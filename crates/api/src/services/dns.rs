@@ -159,7 +159,7 @@ fn check_shown(name: &DnsName, kind: Kind) -> Result<(), Refusal> {
 /// Adds the records of an apex that its keys make, which stand in no declaration (RFC 4034, 7344).
 fn add_key_records(zone: &ZoneAnswers, (name, kind): (&DnsName, Kind), answer: &mut Answer) {
     let signing = &zone.signing;
-    let other = |data| RecordData::Other { kind, data };
+    let other = |data: Vec<u8>| RecordData::Other { kind, data: data.into() };
     let data: Vec<RecordData> = match kind {
         _ if *name != zone.zone.name => return,
         DNSKEY => signing.keys.iter().map(|key| other(key.dnskey())).collect(),

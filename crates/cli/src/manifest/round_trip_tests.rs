@@ -385,8 +385,8 @@ fn data() -> impl Strategy<Value = RecordData> {
             port,
             target
         }),
-        vec(octets(), 1..4).prop_map(RecordData::Txt),
-        vec(text().prop_map(String::into_bytes), 1..3).prop_map(RecordData::Txt),
+        vec(octets(), 1..4).prop_map(|texts| RecordData::Txt(texts.into())),
+        vec(text().prop_map(String::into_bytes), 1..3).prop_map(|texts| RecordData::Txt(texts.into())),
         (any::<u8>(), octets()).prop_map(|(flags, value)| RecordData::Caa {
             flags,
             tag: "issue".to_owned().into(),

@@ -282,7 +282,7 @@ fn a_zone_arrives() {
         &zone.records[4].data,
         RecordData::Srv { priority: 10, weight: 5, port: 443, .. }
     ));
-    assert_eq!(zone.records[5].data, RecordData::Txt(vec!["one".into(), "two".into()]));
+    assert_eq!(zone.records[5].data, RecordData::Txt([b"one".to_vec(), b"two".to_vec()].into()));
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl RecordForm {
                 if text.contains('\n') {
                     return Err("the text has several lines, and DNS has none; write one line, or a list of texts".into());
                 }
-                RecordData::Txt(cut(unescaped(text.as_bytes())?))
+                RecordData::Txt(cut(unescaped(text.as_bytes())?).into())
             }
             Texts::One(text) if kind == Kind::TXT => {
                 let read = parse_data(kind, &text, Some(apex));

@@ -5,8 +5,10 @@
 //! ([`SharedMap::differences`]). DNS serves the part [`Answers`]. An agent keeps it on disk, to
 //! answer after a restart without quorum.
 
+mod name_answers;
 mod sets;
 
+pub use self::name_answers::{NameAnswers, NameTerms};
 pub use self::sets::RecordSets;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -158,21 +160,6 @@ pub struct RecordSet {
     pub pick: Pick,
     /// Records with their weights; all of one type, at least one.
     pub records: Vec<(RecordData, u32)>,
-}
-
-/// All data of one name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NameAnswers {
-    /// Service that decides the data; `None` for static records.
-    pub service: Option<ServiceId>,
-    /// Epoch of the service's answer.
-    pub epoch: Epoch,
-    /// `true` if queries get SERVFAIL, because the service is fail-closed or has no writer.
-    pub refused: bool,
-    /// Record sets, one per type.
-    pub sets: RecordSets,
-    /// Lease without which an agent answers SERVFAIL; present for an exclusive service.
-    pub lease: Option<Duration>,
 }
 
 /// State of one check of an endpoint.

@@ -91,7 +91,7 @@ pub enum RecordData {
         target: DnsName,
     },
     /// Texts of up to 255 bytes each.
-    Txt(Vec<Vec<u8>>),
+    Txt(Box<[Vec<u8>]>),
     /// A name server; below the apex, it makes a delegation.
     Ns(DnsName),
     /// A mail exchange.
@@ -108,7 +108,7 @@ pub enum RecordData {
         /// Property, such as `issue`.
         tag: Box<String>,
         /// Value of the property.
-        value: Box<[u8]>,
+        value: Box<Vec<u8>>,
     },
     /// Target name; in reverse DNS, the name of an address.
     Ptr(DnsName),
@@ -129,14 +129,14 @@ pub enum RecordData {
         /// Algorithm of the digest.
         digest_type: u8,
         /// The digest.
-        digest: Vec<u8>,
+        digest: Box<[u8]>,
     },
     /// Data of a type without a variant of its own, in wire format (RFC 3597).
     Other {
         /// Type of the record.
         kind: Kind,
         /// Data in wire format, without compressed names.
-        data: Vec<u8>,
+        data: Box<[u8]>,
     },
 }
 

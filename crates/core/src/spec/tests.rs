@@ -302,17 +302,17 @@ fn zones() {
         ("example.test", cname()),
         ("www.example.test", cname()),
         ("ns1.example.test", cname()),
-        ("t.example.test", RecordData::Txt(Vec::new())),
-        ("t.example.test", RecordData::Txt(vec![vec![b'x'; 256]])),
+        ("t.example.test", RecordData::Txt([].into())),
+        ("t.example.test", RecordData::Txt([vec![b'x'; 256]].into())),
         ("example.test", RecordData::Ns(name("ns.example.net"))),
         ("*.example.test", RecordData::Ns(name("ns.example.net"))),
         ("sub.example.test", RecordData::Ns(name("ns.sub.example.test"))),
         ("www.example.test", RecordData::Ns(name("ns.example.net"))),
         ("www.example.test", RecordData::Alias(name("shop.example.test"))),
-        ("mx.example.test", RecordData::Other { kind: Kind::MX, data: vec![0] }),
-        ("any.example.test", RecordData::Other { kind: Kind::ANY, data: vec![0] }),
-        ("sig.example.test", RecordData::Other { kind: Kind(46), data: vec![0] }),
-        ("big.example.test", RecordData::Other { kind: Kind(52), data: vec![0; 9000] }),
+        ("mx.example.test", RecordData::Other { kind: Kind::MX, data: [0].into() }),
+        ("any.example.test", RecordData::Other { kind: Kind::ANY, data: [0].into() }),
+        ("sig.example.test", RecordData::Other { kind: Kind(46), data: [0].into() }),
+        ("big.example.test", RecordData::Other { kind: Kind(52), data: vec![0; 9000].into() }),
     ] {
         let bad = record(owner, data);
         let field = alloc::format!("records[{owner}]");

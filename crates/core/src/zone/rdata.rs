@@ -149,24 +149,24 @@ pub fn record_data(kind: Kind, mut data: Reader<'_>) -> Result<RecordData, Unrea
             port: data.u16()?,
             target: data.name()?,
         },
-        Kind::TXT => RecordData::Txt(texts(&mut data)?),
+        Kind::TXT => RecordData::Txt(texts(&mut data)?.into()),
         Kind::CAA => {
             let flags = data.u8()?;
             let length = data.u8()?;
             let tag = String::from_utf8(data.take(length.into())?.to_vec());
             let tag = tag.map_err(|_| Unread::Malformed)?;
-            RecordData::Caa { flags, tag: tag.into(), value: data.rest().into() }
+            RecordData::Caa { flags, tag: tag.into(), value: data.rest().to_vec().into() }
         }
         Kind::DS => RecordData::Ds {
             key_tag: data.u16()?,
             algorithm: data.u8()?,
             digest_type: data.u8()?,
-            digest: data.rest().to_vec(),
+            digest: data.rest().into(),
         },
         Kind::SVCB => RecordData::Svcb(binding(&mut data)?.into()),
         Kind::HTTPS => RecordData::Https(binding(&mut data)?.into()),
         Kind(number) if OBSOLETE.contains(&number) => return Err(Unread::Unheld),
-        kind => RecordData::Other { kind, data: data.rest().to_vec() },
+        kind => RecordData::Other { kind, data: data.rest().into() },
     };
     if data.is_empty() { Ok(read) } else { Err(Unread::Malformed) }
 }

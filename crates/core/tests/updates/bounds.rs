@@ -50,7 +50,7 @@ fn a_name_has_a_bounded_number_of_records_of_updates() {
 fn a_zone_has_a_bounded_number_of_bytes() {
     let mut group = Group::new(open());
     let record = |n: usize, last: u8| {
-        let data = RecordData::Other { kind: Kind(1000), data: vec![last; 8000] };
+        let data = RecordData::Other { kind: Kind(1000), data: vec![last; 8000].into() };
         Record { name: name(&format!("h{n}")), ttl: Duration::from_secs(60), data }
     };
     // 24 KB at each name.

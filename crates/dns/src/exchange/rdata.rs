@@ -41,7 +41,7 @@ pub(crate) fn read_data(kind: Kind, mut data: Reader<'_>) -> Result<RecordData, 
         whole.extend(full_name(&mut data)?);
     }
     match data.is_empty() {
-        true => Ok(RecordData::Other { kind, data: whole }),
+        true => Ok(RecordData::Other { kind, data: whole.into() }),
         false => Err(Unread::Malformed),
     }
 }
@@ -73,7 +73,7 @@ mod tests {
         ] {
             let message = [&before[..], data].concat();
             let read = read_data(Kind(kind), Reader::new(&message, before.len()));
-            assert_eq!(read, Ok(RecordData::Other { kind: Kind(kind), data: whole.to_vec() }));
+            assert_eq!(read, Ok(RecordData::Other { kind: Kind(kind), data: whole.to_vec().into() }));
             for wrong in [&message[..message.len() - 1], &[&message[..], b"\0"].concat()] {
                 let read = read_data(Kind(kind), Reader::new(wrong, before.len()));
                 assert_eq!(read, Err(Unread::Malformed), "{kind}");

@@ -6,6 +6,8 @@
 //!
 //! What it deliberately does not decide: which records an answer holds (`holdfast_core::steer::choose`).
 
+mod host;
+
 use std::hint::black_box;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,6 +20,7 @@ use holdfast_core::steer::{self, Client};
 use holdfast_core::view::{Answers, NameAnswers, RecordSet, ZoneAnswers};
 use smallvec::SmallVec;
 
+pub(crate) use self::host::Host;
 use crate::limits::HEADER;
 use crate::names::labels;
 use crate::record::{encoder_behind, seconds, uncompressed, wire_record};
@@ -121,6 +124,8 @@ pub(crate) struct Node<'a> {
 /// The data of a name.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Body<'a> {
+    /// One address, or one of each family, which all clients get.
+    Host(Host<'a>),
     /// A few whole records, set by set, which all clients get. None at a name without data.
     Packed(&'a [u8]),
     /// Data that need more than that.
@@ -155,6 +160,9 @@ pub(crate) enum Plan<'a> {
 pub(crate) enum Records<'a> {
     /// The bytes of so many records.
     All(&'a [u8], usize),
+    /// The TTL and the address of one record.
+    V4(&'a [u8; 4], &'a [u8; 4]),
+    V6(&'a [u8; 4], &'a [u8; 16]),
     Of(&'a Flat, &'a NameAnswers),
 }
 
@@ -172,6 +180,8 @@ impl Records<'_> {
                 out.extend_from_slice(bytes);
                 (count, 0)
             }
+            Self::V4(ttl, address) => (host::push(Kind::A, ttl, address, out), 0),
+            Self::V6(ttl, address) => (host::push(Kind::AAAA, ttl, address, out), 0),
             Self::Of(flat, here) => flat.push(here, client, out),
         }
     }
@@ -184,7 +194,9 @@ impl<'a> Node<'a> {
         (name, zone): (&DnsName, usize),
         keep: impl FnOnce(Node<'_>) -> R,
     ) -> R {
-        let data = answers.names.get(name).map(|here| Data::compile(Arc::clone(here)));
+        let here = answers.names.get(name);
+        let host = here.and_then(|here| host::bytes_of(here));
+        let data = here.filter(|_| host.is_none()).map(|here| Data::compile(Arc::clone(here)));
         let within = answer::zone_of(answers, name);
         let shade =
             within.is_some_and(|within| answer::cut_above(answers, within, (name, name)).is_some());
@@ -194,6 +206,7 @@ impl<'a> Node<'a> {
         let listed = data.filter(|_| packed.is_none()).map(Arc::new);
         let packed = Body::Packed(packed.as_deref().unwrap_or_default());
         let body = listed.as_ref().map_or(packed, Body::Listed);
+        let body = host.as_deref().map_or(body, |bytes| Body::Host(Host(bytes)));
         keep(Node { zone, body, apex, shade, covers: shade || renames })
     }
 
@@ -222,6 +235,7 @@ impl<'a> Node<'a> {
             return Plan::Handler;
         }
         match self.body {
+            Body::Host(host) => host.plan(kind),
             Body::Packed(records) => plan_packed(records, kind),
             Body::Listed(data) => data.plan(kind),
         }

@@ -292,20 +292,14 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<(String, Answers), LkgError> {
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::view::NameAnswers;
+    use holdfast_core::view::{NameAnswers, NameTerms};
     use holdfast_core::{DnsName, Epoch};
 
     use super::*;
 
     fn written() -> Vec<u8> {
         let name = DnsName::new("shop.example.test").expect("valid");
-        let here = NameAnswers {
-            service: None,
-            epoch: Epoch(2),
-            refused: true,
-            sets: vec![].into(),
-            lease: None,
-        };
+        let here = NameAnswers::new(NameTerms { epoch: Epoch(2), refused: true, ..NameTerms::default() }, vec![].into());
         let names = [(name, Arc::new(here))].into();
         encode("prod", &Answers { generation: 1, index: 7, names, ..Answers::default() })
             .expect("encodes")

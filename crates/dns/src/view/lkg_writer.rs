@@ -297,7 +297,7 @@ mod tests {
     use std::fs;
     use std::path::PathBuf;
 
-    use holdfast_core::view::{Answers, NameAnswers};
+    use holdfast_core::view::{Answers, NameAnswers, NameTerms};
     use holdfast_core::{DnsName, Epoch, GroupId};
 
     use super::*;
@@ -375,8 +375,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn many_names_are_written_more_seldom_unless_somebody_waits() {
         let bench = bench_with(Duration::from_millis(1));
-        let (service, epoch, sets) = (None, Epoch(1), Vec::new().into());
-        let here = Arc::new(NameAnswers { service, epoch, refused: false, sets, lease: None });
+        let here = Arc::new(NameAnswers::of_zone(Vec::new().into()));
         let name = |n| (DnsName::new(&format!("n{n}.test")).expect("valid"), Arc::clone(&here));
         let first = Answers { names: (0..2_000).map(name).collect(), ..Answers::default() };
         let mut waited = Vec::new();
@@ -401,13 +400,7 @@ mod tests {
         for index in 2..=20 {
             let name = DnsName::new("shop.example.test").expect("valid");
             let epoch = Epoch(index);
-            let here = NameAnswers {
-                service: None,
-                epoch,
-                refused: false,
-                sets: vec![].into(),
-                lease: None,
-            };
+            let here = NameAnswers::new(NameTerms { epoch, ..NameTerms::default() }, vec![].into());
             let names = [(name, Arc::new(here))].into_iter().collect();
             let failover = Answers { index, names, ..Answers::default() };
             bench.publisher.publish(Arc::new(failover));

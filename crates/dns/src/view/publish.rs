@@ -44,7 +44,7 @@ use crate::freshness::Freshness;
 use crate::history::History;
 use crate::leases::Leases;
 use crate::metric::{self, Counters, QueryCounters};
-use crate::retired::Retired;
+use crate::retired::{LOOK_EVERY, Retired};
 use crate::table::Table;
 
 /// The position of a view in the group's history. Later ones compare greater.
@@ -333,8 +333,24 @@ impl Publisher {
 
     /// Publishes each new view until `shutdown`, or until the sender is dropped.
     ///
-    /// If views arrive faster than they can be published, only the newest is.
-    pub async fn follow(self, mut views: watch::Receiver<Arc<View>>, shutdown: CancellationToken) {
+    /// If views arrive faster than they can be published, only the newest is. Between them, it frees the
+    /// replaced views of all lanes.
+    pub async fn follow(self, views: watch::Receiver<Arc<View>>, shutdown: CancellationToken) {
+        let publishing = self.publish_each(views, &shutdown);
+        let freeing = async {
+            while !shutdown.is_cancelled() {
+                tokio::time::sleep(LOOK_EVERY).await;
+                self.lanes.free_unread();
+            }
+        };
+        tokio::select! {
+            biased;
+            () = publishing => {}
+            () = freeing => {}
+        }
+    }
+
+    async fn publish_each(&self, mut views: watch::Receiver<Arc<View>>, shutdown: &CancellationToken) {
         let mut published: Arc<Answers> = Arc::default();
         loop {
             let view = Arc::clone(&views.borrow_and_update());

@@ -2,16 +2,19 @@
 //!
 //! A thread that answers holds a view for one batch. Were it the last to hold it, it would free the whole view between
 //! two queries, and two publications within one batch are enough for that. So the publisher keeps each view it
-//! replaced, and frees at a later publication those that it alone holds.
+//! replaced, and frees those that it alone holds: at the next publication, or when it looks, every [`LOOK_EVERY`].
 //!
-//! Invariant: while at most [`MAX_RETIRED`] views are held by readers, none of them frees one. The newest is kept in
-//! any case. What is not decided here: when a view is replaced.
+//! Invariant: while at most [`MAX_RETIRED`] views are held by readers, none of them frees one.
+//! What is not decided here: when a view is replaced.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 /// The most views that are kept: each reader holds one, so this is more than there are threads of UDP (64).
 pub(crate) const MAX_RETIRED: usize = 256;
+/// How often unread views are freed without a publication. After a large change, one holds a whole second table.
+pub(crate) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// The views that were replaced, the oldest first.
 #[derive(Debug)]
@@ -26,13 +29,22 @@ impl<T> Default for Retired<T> {
 impl<T> Retired<T> {
     /// Keeps a view that no reader can find from here on, and frees in this thread those that no reader holds.
     pub(crate) fn keep(&self, view: Arc<T>) {
+        self.turn_over(Some(view));
+    }
+
+    /// Frees in this thread the views that no reader holds.
+    pub(crate) fn free_unread(&self) {
+        self.turn_over(None);
+    }
+
+    fn turn_over(&self, view: Option<Arc<T>>) {
         // Freed when the lock is let go: another publisher need not wait for that.
         let mut freed = Vec::new();
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unread;
         (unread, *kept) = kept.drain(..).partition(|view| Arc::strong_count(view) == 1);
         freed.extend(unread);
-        kept.push_back(view);
+        kept.extend(view);
         if kept.len() > MAX_RETIRED {
             freed.extend(kept.pop_front());
         }

@@ -8,7 +8,7 @@ use hickory_proto::rr::{RData, Record, RecordType};
 use holdfast_core::presentation::parse_data;
 use holdfast_core::spec::{Kind, NameServer, RecordData};
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, Epoch};
+use holdfast_core::{DnsName};
 use holdfast_dns::{Peer, Responder};
 
 use crate::fixture::{a, decode, exchange, name, query, responder_with, sets, tcp, udp, zone};
@@ -81,7 +81,7 @@ fn view() -> Answers {
         let ttl = std::time::Duration::from_secs(30);
         let set = |records| RecordSet { ttl, pick: Pick::All, records };
         let sets = sets.into_values().map(set).collect();
-        Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
+        Arc::new(NameAnswers::of_zone(sets))
     };
     let other = |apex: &str| {
         let mut other = ZoneAnswers::clone(&zone());
@@ -333,13 +333,7 @@ fn a_name_that_a_dname_makes_too_long_is_said_to_be() {
         pick: Pick::All,
         records: vec![(RecordData::Dname(name(&target)), 1)],
     };
-    let here = NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: vec![set].into(),
-        lease: None,
-    };
+    let here = NameAnswers::of_zone(vec![set].into());
     view.names.insert(name("old.example.test"), Arc::new(here));
     let mut responder = responder_with(holdfast_dns::ReplySettings::default(), Some(view));
     let long = format!("{0}.{0}.old.example.test.", "x".repeat(63));
@@ -373,13 +367,7 @@ fn glue_that_does_not_fit_is_truncation_and_other_addresses_are_left_out() {
         let records = (0..count).map(|last| (a(last), 1)).collect();
         let ttl = std::time::Duration::from_secs(30);
         let set = RecordSet { ttl, pick: Pick::All, records };
-        let here = NameAnswers {
-            service: None,
-            epoch: Epoch(0),
-            refused: false,
-            sets: vec![set].into(),
-            lease: None,
-        };
+        let here = NameAnswers::of_zone(vec![set].into());
         (name(owner), Arc::new(here))
     };
     let ask = |owner: &str, kind: u16, (glue, host): (&str, u8), peer: Peer| {

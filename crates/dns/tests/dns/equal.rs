@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
 use holdfast_core::spec::{Binding, Kind, NameServer, RecordData, SvcParams};
-use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{Epoch, SharedMap};
+use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
+use holdfast_core::{SharedMap};
 use holdfast_dns::{ChaosConfig, Peer, Publisher, ReplySettings, Responder, channel};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -213,7 +213,7 @@ fn set() -> impl Strategy<Value = RecordSet> {
                 "A" => a(place as u8),
                 "AAAA" => v6(place as u16),
                 "CNAME" => RecordData::Cname(target.clone()),
-                "TXT" => RecordData::Txt(vec![format!("text {place}").into()]),
+                "TXT" => RecordData::Txt([format!("text {place}").into_bytes()].into()),
                 "MX" => RecordData::Mx { preference: place as u16, exchange: target.clone() },
                 "NS" => RecordData::Ns(target.clone()),
                 "DNAME" => RecordData::Dname(target.clone()),
@@ -222,14 +222,14 @@ fn set() -> impl Strategy<Value = RecordSet> {
                     key_tag: place as u16,
                     algorithm: 13,
                     digest_type: 2,
-                    digest: vec![1; 32],
+                    digest: [1; 32].into(),
                 },
                 "HTTPS" => RecordData::Https(Box::new(Binding {
                     priority: 1,
                     target: target.clone(),
                     params: SvcParams::default(),
                 })),
-                "TYPE52" => RecordData::Other { kind: Kind(52), data: vec![place as u8; 9] },
+                "TYPE52" => RecordData::Other { kind: Kind(52), data: [place as u8; 9].into() },
                 _ => RecordData::Srv { priority: 0, weight: 1, port: 1, target: target.clone() },
             };
             let single = matches!(kind, "CNAME" | "DNAME" | "ALIAS");
@@ -242,13 +242,7 @@ fn set() -> impl Strategy<Value = RecordSet> {
 
 fn here() -> impl Strategy<Value = Arc<NameAnswers>> {
     (prop::bool::weighted(0.1), prop::collection::vec(set(), 0..4)).prop_map(|(refused, sets)| {
-        Arc::new(NameAnswers {
-            service: None,
-            epoch: Epoch(0),
-            refused,
-            sets: sets.into(),
-            lease: None,
-        })
+        Arc::new(NameAnswers::new(NameTerms { refused, ..NameTerms::default() }, sets.into()))
     })
 }
 

@@ -10,7 +10,7 @@ use holdfast_core::seam::Clock;
 use holdfast_core::spec::{NameServer, RecordData, Soa, Zone};
 use holdfast_core::steer::Shares;
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, Epoch, GroupId, SharedMap, Timestamp};
+use holdfast_core::{DnsName, GroupId, SharedMap, Timestamp};
 use holdfast_dns::{CookieSecret, Cookies, Peer, ReplySettings, Responder, Transport, channel};
 
 pub(crate) fn name(text: &str) -> DnsName {
@@ -36,11 +36,11 @@ pub(crate) fn sets(pick: Pick, sets: &[Vec<RecordData>]) -> Arc<NameAnswers> {
         records: records.iter().map(|data| (data.clone(), 1)).collect(),
     };
     let sets = sets.iter().map(weigh).collect();
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused: false, sets, lease: None })
+    Arc::new(NameAnswers::of_zone(sets))
 }
 
 fn text(length: usize) -> RecordData {
-    RecordData::Txt(vec![vec![b'x'; length]])
+    RecordData::Txt([vec![b'x'; length]].into())
 }
 
 /// A view of the zone example.test at a log index.
@@ -68,7 +68,7 @@ pub(crate) fn view(index: u64) -> Answers {
         (name("*.wild.example.test"), sets(Pick::All, &[vec![a(42)]])),
         (
             name("at.index.example.test"),
-            sets(Pick::All, &[vec![RecordData::Txt(vec![index.to_string().into()])]]),
+            sets(Pick::All, &[vec![RecordData::Txt([index.to_string().into_bytes()].into())]]),
         ),
     ]);
     for number in 0..8 {

@@ -8,7 +8,7 @@ use hickory_proto::rr::{RData, RecordType};
 use holdfast_core::regions::ZoneOwner;
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::{RecordData, Zone};
-use holdfast_core::view::{Answers, NameAnswers, Pick, ZoneAnswers};
+use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, ZoneAnswers};
 use holdfast_core::{GroupId, Timestamp};
 use holdfast_dns::{
     AnswersSource, DnsConfig, LastKnownGood, Position, Publisher, Responder, channel, lkg,
@@ -52,7 +52,8 @@ impl Of {
     fn leased(mut self, owner: &str) -> Self {
         let here = NameAnswers::clone(self.0.names.get(&name(owner)).expect("it is there"));
         let lease = Some(Duration::from_secs(10));
-        self.0.names.insert(name(owner), Arc::new(NameAnswers { lease, ..here }));
+        let terms = NameTerms { lease, ..NameTerms::clone(&here) };
+        self.0.names.insert(name(owner), Arc::new(NameAnswers::new(terms, here.sets)));
         self
     }
 
@@ -259,7 +260,7 @@ fn an_exclusive_name_needs_the_lease_of_its_own_group_on_every_way() {
 
 #[test]
 fn a_child_zone_of_another_group_lies_in_its_parent_as_in_one_lane() {
-    let ds = RecordData::Ds { key_tag: 1, algorithm: 13, digest_type: 2, digest: vec![7; 32] };
+    let ds = RecordData::Ds { key_tag: 1, algorithm: 13, digest_type: 2, digest: [7; 32].into() };
     let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).record("eu.in.hf.test", ds);
     let child = Of::group(EU, 1).zone("eu.in.hf.test", 2).owner("eu.in.hf.test", EU, 1);
     let mut one = Server::of(&[parent.clone().zone("eu.in.hf.test", 2)]);

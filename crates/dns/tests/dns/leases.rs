@@ -9,7 +9,7 @@ use hickory_proto::rr::RecordType;
 use holdfast_core::Timestamp;
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::RecordData;
-use holdfast_core::view::{Answers, NameAnswers, Pick};
+use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick};
 use holdfast_dns::{Position, Publisher, Responder, channel};
 
 use crate::fixture::{a, decode, exchange, name, query, sets, udp, view};
@@ -32,7 +32,8 @@ impl Clock for Hand {
 fn leased(index: u64) -> Answers {
     let (mut view, shop) = (view(index), name("shop.example.test"));
     let lease = Some(Duration::from_secs(10));
-    let here = NameAnswers { lease, ..NameAnswers::clone(&sets(Pick::All, &[vec![a(1)]])) };
+    let terms = NameTerms { lease, ..NameTerms::default() };
+    let here = NameAnswers::new(terms, sets(Pick::All, &[vec![a(1)]]).sets.clone());
     let mx = RecordData::Mx { preference: 1, exchange: shop.clone() };
     let flat = sets(Pick::All, &[vec![RecordData::Alias(shop.clone())], vec![mx]]);
     view.names.extend([(shop, Arc::new(here)), (name("flat.example.test"), flat)]);

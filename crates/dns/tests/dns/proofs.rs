@@ -117,7 +117,7 @@ fn nested(denial: Denial, child: &[ZoneKey], listed: bool) -> Answers {
             key_tag: key.tag(),
             algorithm: key.algorithm.number(),
             digest_type: 2,
-            digest: Ds::of(&apex, key).digest,
+            digest: Ds::of(&apex, key).digest.into(),
         });
         answers.names.insert(apex.clone(), sets(Pick::All, &[ds.collect()]));
     }

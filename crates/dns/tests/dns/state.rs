@@ -79,7 +79,7 @@ fn zone(denial: Denial) -> Zone {
     }];
     let mut zone = Zone::new(name("example.test"), soa, servers, 300 * SECOND);
     zone.dnssec = Some(Dnssec { denial, ..Dnssec::default() });
-    let ds = RecordData::Ds { key_tag: 7, algorithm: 13, digest_type: 2, digest: vec![7; 32] };
+    let ds = RecordData::Ds { key_tag: 7, algorithm: 13, digest_type: 2, digest: [7; 32].into() };
     let records = [
         ("example.test", RecordData::Alias(name("shop.example.test"))),
         ("www.example.test", RecordData::Cname(name("shop.example.test"))),

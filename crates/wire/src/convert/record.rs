@@ -45,10 +45,10 @@ impl Convert for RecordData {
                 key_tag: (*key_tag).into(),
                 algorithm: (*algorithm).into(),
                 digest_type: (*digest_type).into(),
-                digest: digest.clone(),
+                digest: digest.to_vec(),
             }),
             Self::Other { kind, data } => {
-                Data::Other(pb::OtherData { r#type: kind.0.into(), data: data.clone() })
+                Data::Other(pb::OtherData { r#type: kind.0.into(), data: data.to_vec() })
             }
         };
         pb::RecordData { data: Some(data) }
@@ -93,10 +93,10 @@ impl Convert for RecordData {
                 key_tag: narrow("ds.key_tag", ds.key_tag)?,
                 algorithm: narrow("ds.algorithm", ds.algorithm)?,
                 digest_type: narrow("ds.digest_type", ds.digest_type)?,
-                digest: ds.digest,
+                digest: ds.digest.into(),
             },
             Data::Other(other) => {
-                Self::Other { kind: Kind(narrow("other.type", other.r#type)?), data: other.data }
+                Self::Other { kind: Kind(narrow("other.type", other.r#type)?), data: other.data.into() }
             }
         })
     }

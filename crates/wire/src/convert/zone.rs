@@ -31,7 +31,7 @@ impl Convert for Zone {
             soa: required("soa", proto.soa)?,
             name_servers: from_list("name_servers", proto.name_servers)?,
             ttl: from_ms(proto.ttl_ms),
-            records: from_list("records", proto.records)?,
+            records: records_of(proto.records)?,
             client_subnet: proto.client_subnet,
             transfer: optional("transfer", proto.transfer)?.unwrap_or_default(),
             updates: from_list("updates", proto.updates)?,
@@ -84,6 +84,21 @@ impl Convert for NameServer {
             addresses: addresses.collect::<Result<_, _>>()?,
         })
     }
+}
+
+/// Reads the records of a zone. Neighbours share their name at once: copies that are freed later
+/// would leave holes between the names that stay.
+fn records_of(protos: Vec<pb::Record>) -> Result<Vec<Record>, DecodeError> {
+    let mut records: Vec<Record> = Vec::with_capacity(protos.len());
+    for (place, proto) in protos.into_iter().enumerate() {
+        let read = Record::from_proto(proto);
+        let mut record = read.map_err(|e| e.within(&format!("records[{place}]")))?;
+        if let Some(last) = records.last().filter(|last| last.name == record.name) {
+            record.name = last.name.clone();
+        }
+        records.push(record);
+    }
+    Ok(records)
 }
 
 impl Convert for Record {

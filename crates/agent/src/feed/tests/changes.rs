@@ -2,6 +2,9 @@
 
 use std::ops::Range;
 
+use holdfast_core::Epoch;
+use holdfast_core::view::NameTerms;
+
 use super::*;
 use crate::feed::changes::{MOST_EARLIER, REMEMBERED};
 
@@ -18,7 +21,8 @@ fn name(number: usize) -> DnsName {
 fn changed(before: &Answers, numbers: Range<usize>) -> Answers {
     let index = before.index + 1;
     let text = answers(index, 4).names.values().next().cloned().expect("one name");
-    let here = Arc::new(NameAnswers { epoch: Epoch(index), ..NameAnswers::clone(&text) });
+    let terms = NameTerms { epoch: Epoch(index), ..NameTerms::default() };
+    let here = Arc::new(NameAnswers::new(terms, text.sets.clone()));
     let mut next = Answers { index, ..before.clone() };
     next.names.extend(numbers.map(|number| (name(number), here.clone())));
     next

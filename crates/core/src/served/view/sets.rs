@@ -1,7 +1,8 @@
 //! The record sets of one name, in little memory.
 //!
-//! Most names are hosts: they have one address, or one of each family. These addresses lie in the
-//! value itself, and their sets are made when somebody asks for them. All other sets are listed.
+//! Most names are hosts: they have one address, or one of each family with one TTL. These addresses
+//! lie in the value itself, and their sets are made when somebody asks for them. All other sets are
+//! listed.
 //!
 //! Invariant: the form follows from the sets. So equal sets are equal values, and both forms are
 //! stored as the list of their sets.
@@ -28,57 +29,76 @@ enum Form {
     Listed(Box<[RecordSet]>),
 }
 
-/// One or two sets, each of one address with the weight 1.
+/// One or two sets with one TTL, each of one address with the weight 1.
 #[derive(Clone, PartialEq, Eq)]
 struct Host {
-    /// Families of the sets in their order.
-    families: [Option<Family>; 2],
-    /// TTL of each set in seconds.
-    ttls: [u32; 2],
+    families: Families,
+    /// TTL in seconds, the lowest byte first.
+    ttl: [u8; 3],
     v4: Ipv4Addr,
     v6: Ipv6Addr,
 }
 
+/// Families of a host's sets in their order.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Family {
+enum Families {
     V4,
     V6,
+    V4First,
+    V6First,
+}
+
+impl Families {
+    fn kinds(self) -> &'static [Kind] {
+        match self {
+            Self::V4 => &[Kind::A],
+            Self::V6 => &[Kind::AAAA],
+            Self::V4First => &[Kind::A, Kind::AAAA],
+            Self::V6First => &[Kind::AAAA, Kind::A],
+        }
+    }
 }
 
 impl Host {
     /// Packs sets; `None` if anything of them would be lost.
     fn of(sets: &[RecordSet]) -> Option<Self> {
-        if !(1..=2).contains(&sets.len()) {
-            return None;
-        }
-        let (v4, v6) = (Ipv4Addr::UNSPECIFIED, Ipv6Addr::UNSPECIFIED);
-        let mut host = Self { families: [None; 2], ttls: [0; 2], v4, v6 };
-        for (place, RecordSet { ttl, pick, records }) in sets.iter().enumerate() {
-            if *pick != Pick::All || ttl.subsec_nanos() != 0 {
-                return None;
-            }
-            host.ttls[place] = u32::try_from(ttl.as_secs()).ok()?;
-            host.families[place] = Some(match records.as_slice() {
-                [(RecordData::A(address), 1)] => {
-                    host.v4 = *address;
-                    Family::V4
-                }
-                [(RecordData::Aaaa(address), 1)] => {
-                    host.v6 = *address;
-                    Family::V6
-                }
-                _ => return None,
-            });
-        }
-        (host.families[0] != host.families[1]).then_some(host)
+        use RecordData::{A, Aaaa};
+        let (first, second) = match sets {
+            [only] => (only, None),
+            [first, second] if first.ttl == second.ttl => (first, Some(sole_record(second)?)),
+            _ => return None,
+        };
+        let (families, v4, v6) = match (sole_record(first)?, second) {
+            (A(v4), None) => (Families::V4, *v4, Ipv6Addr::UNSPECIFIED),
+            (Aaaa(v6), None) => (Families::V6, Ipv4Addr::UNSPECIFIED, *v6),
+            (A(v4), Some(Aaaa(v6))) => (Families::V4First, *v4, *v6),
+            (Aaaa(v6), Some(A(v4))) => (Families::V6First, *v4, *v6),
+            _ => return None,
+        };
+        let [low, middle, high, ..] = first.ttl.as_secs().to_le_bytes();
+        let host = Self { families, ttl: [low, middle, high], v4, v6 };
+        (Duration::from_secs(host.seconds().into()) == first.ttl).then_some(host)
+    }
+
+    fn seconds(&self) -> u32 {
+        let [low, middle, high] = self.ttl;
+        u32::from_le_bytes([low, middle, high, 0])
     }
 
     /// Returns the TTL and the record of each set.
     fn records(&self) -> impl Iterator<Item = (u32, RecordData)> {
-        self.families.into_iter().flatten().zip(self.ttls).map(move |(family, ttl)| match family {
-            Family::V4 => (ttl, RecordData::A(self.v4)),
-            Family::V6 => (ttl, RecordData::Aaaa(self.v6)),
+        self.families.kinds().iter().map(move |kind| match *kind {
+            Kind::A => (self.seconds(), RecordData::A(self.v4)),
+            _ => (self.seconds(), RecordData::Aaaa(self.v6)),
         })
+    }
+}
+
+/// Returns the record of a set that has one, without a choice or a weight.
+fn sole_record(set: &RecordSet) -> Option<&RecordData> {
+    match set.records.as_slice() {
+        [(data, 1)] if set.pick == Pick::All => Some(data),
+        _ => None,
     }
 }
 
@@ -123,15 +143,19 @@ impl RecordSets {
 
     /// Returns the types of the sets in their order.
     pub fn kinds(&self) -> impl Iterator<Item = Kind> {
-        let families = match &self.0 {
-            Form::Host(host) => host.families,
-            Form::Listed(_) => [None; 2],
+        let of_host: &[Kind] = match &self.0 {
+            Form::Host(host) => host.families.kinds(),
+            Form::Listed(_) => &[],
         };
-        let of_host = families.into_iter().flatten().map(|family| match family {
-            Family::V4 => Kind::A,
-            Family::V6 => Kind::AAAA,
-        });
-        of_host.chain(self.listed().iter().filter_map(kind_of))
+        of_host.iter().copied().chain(self.listed().iter().filter_map(kind_of))
+    }
+
+    /// Returns the TTL and the addresses of a host; `None` if the sets are listed.
+    pub fn of_host(&self) -> Option<(Duration, Option<Ipv4Addr>, Option<Ipv6Addr>)> {
+        let Form::Host(host) = &self.0 else { return None };
+        let v4 = (host.families != Families::V6).then_some(host.v4);
+        let v6 = (host.families != Families::V4).then_some(host.v6);
+        Some((Duration::from_secs(host.seconds().into()), v4, v6))
     }
 
     /// Changes the sets as a list.
@@ -192,15 +216,16 @@ mod tests {
 
     /// Mostly the set of a host, and else one that differs from it in one way.
     fn set() -> impl Strategy<Value = RecordSet> {
-        (any::<bool>(), 1..u8::MAX, 0..12_u8).prop_map(|(is_v4, byte, odd)| {
+        (any::<bool>(), 1..u8::MAX, 0..20_u8).prop_map(|(is_v4, byte, odd)| {
             let data = match is_v4 {
                 true => RecordData::A([byte; 4].into()),
                 false => RecordData::Aaaa([byte; 16].into()),
             };
-            let mut set = set_of_one((byte.into(), data));
+            let mut set = set_of_one((86_400, data));
             match odd {
                 0 => set.ttl += Duration::from_millis(1),
-                1 => set.ttl += Duration::from_secs(1 << 32),
+                1 => set.ttl += Duration::from_secs(1 << 24),
+                6 => set.ttl += Duration::from_secs(1),
                 2 => set.pick = Pick::Rotate(1),
                 3 => set.records[0].1 = 2,
                 4 => set.records.extend_from_within(..),
@@ -234,7 +259,7 @@ mod tests {
         let host = [RecordData::Aaaa(Ipv6Addr::LOCALHOST), RecordData::A(Ipv4Addr::LOCALHOST)];
         let sets: RecordSets = host.into_iter().map(|data| set_of_one((60, data))).collect();
         assert!(sets.listed().is_empty());
-        assert!(size_of::<NameAnswers>() <= 80, "{}", size_of::<NameAnswers>());
-        assert!(size_of::<Record>() <= 64, "{}", size_of::<Record>());
+        assert!(size_of::<NameAnswers>() <= 32, "{}", size_of::<NameAnswers>());
+        assert!(size_of::<Record>() <= 56, "{}", size_of::<Record>());
     }
 }

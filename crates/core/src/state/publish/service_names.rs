@@ -22,7 +22,7 @@ use crate::spec::{Address, Binding, Policy, RecordData, Service, ServiceBinding,
 use crate::state::{ServiceState, Snapshot};
 use crate::steer::{self, Compiled, Latencies, Placed};
 use crate::stored;
-use crate::view::{NameAnswers, Pick, RecordSet, ServiceStatus};
+use crate::view::{NameAnswers, NameTerms, Pick, RecordSet, RecordSets, ServiceStatus};
 
 /// Most addresses of one family in a hint; more would not fit into a datagram beside the addresses.
 const MAX_HINTS: usize = 16;
@@ -37,23 +37,21 @@ pub(super) fn names_of_service(
     state: &ServiceState,
 ) -> Vec<(DnsName, NameAnswers)> {
     let spec = &state.spec;
-    let answers = |sets: Vec<RecordSet>, refused| NameAnswers {
-        service: Some(id.clone()),
-        epoch: state.epoch,
-        refused,
-        sets: sets.into(),
-        lease: None,
-    };
+    let terms = NameTerms { service: Some(id.clone()), epoch: state.epoch, ..NameTerms::default() };
     let (served, lease) = answered(data, state);
     let has_no_writer = served.is_empty() && !state.selection.served.is_empty();
-    let own = answers(own_sets(data, state), state.selection.refused || has_no_writer);
-    let own = NameAnswers { lease, ..own };
+    let refused = state.selection.refused || has_no_writer;
+    let open = NameAnswers::new(terms.clone(), RecordSets::default());
+    let own = match (refused, lease) {
+        (false, None) => open.with_sets(own_sets(data, state).into()),
+        _ => NameAnswers::new(NameTerms { refused, lease, ..terms }, own_sets(data, state).into()),
+    };
     let mut names = Vec::from([(spec.dns.name.clone(), own)]);
     for (_, endpoint) in spec.endpoints() {
         let name = spec.dns.name.child(endpoint.name.as_str()).expect("checked by validate");
         let record = (address_data(&endpoint.address), 1);
         let set = RecordSet { ttl: state.ttl.served, pick: Pick::All, records: [record].into() };
-        names.push((name, answers(Vec::from([set]), false)));
+        names.push((name, open.with_sets(Vec::from([set]).into())));
     }
     names.sort_by(|(a, _), (b, _)| a.cmp(b));
     names
@@ -208,7 +206,7 @@ fn sets_under(
     }
     let mut texts: Vec<(RecordData, u32)> = Vec::new();
     for text in &spec.dns.txt {
-        let record = (RecordData::Txt(Vec::from([text.as_bytes().into()])), 1);
+        let record = (RecordData::Txt([text.as_bytes().to_vec()].into()), 1);
         if !texts.contains(&record) {
             texts.push(record);
         }

@@ -8,7 +8,6 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use crate::id::Epoch;
 use crate::name::DnsName;
 use crate::spec::{RecordData, Zone};
 use crate::state::ZoneState;
@@ -34,12 +33,8 @@ pub(super) fn static_names(
     names
         .into_iter()
         .filter(|(name, _)| !of_service(name))
-        .map(|(name, sets)| (name, of_zone(sets)))
+        .map(|(name, sets)| (name, NameAnswers::of_zone(sets.into())))
         .collect()
-}
-
-fn of_zone(sets: Vec<RecordSet>) -> NameAnswers {
-    NameAnswers { service: None, epoch: Epoch(0), refused: false, sets: sets.into(), lease: None }
 }
 
 /// Returns the record sets of a declared zone at one name.
@@ -57,7 +52,7 @@ pub(super) fn answers_at(
     for data in server_addresses(zone, &name) {
         add(&mut sets, zone.ttl, data);
     }
-    (!sets.is_empty()).then(|| (name, of_zone(sets)))
+    (!sets.is_empty()).then(|| (name, NameAnswers::of_zone(sets.into())))
 }
 
 /// Adds a record to the set of its type; the set's TTL is the smallest of its records (RFC 2181,

@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn what_nobody_would_be_answered_with_is_left_out() {
         let a = RecordData::A([192, 0, 2, 1].into());
-        let text = RecordData::Txt(Vec::from([b"x".to_vec()]));
+        let text = RecordData::Txt([b"x".to_vec()].into());
         let ns = |server: &str| RecordData::Ns(name(server));
         let dname = RecordData::Dname(name("other.test"));
         let ds = RecordData::Ds { key_tag: 1, algorithm: 13, digest_type: 2, digest: [1].into() };

@@ -27,7 +27,7 @@ fn ns(owner: &str, server: &str) -> Record {
 }
 
 fn other(owner: &str, kind: u16) -> Record {
-    let data = RecordData::Other { kind: Kind(kind), data: vec![1, 2, 3, 4] };
+    let data = RecordData::Other { kind: Kind(kind), data: [1, 2, 3, 4].into() };
     Record { name: name(owner), ttl: 60 * SECOND, data }
 }
 

@@ -90,7 +90,7 @@ fn generic_bytes(words: &[Word]) -> Result<Vec<u8>, String> {
 fn generic(kind: Kind, words: &[Word]) -> Result<RecordData, String> {
     let data = generic_bytes(words)?;
     match record_data(kind, Reader::new(&data, 0)) {
-        Err(Unread::Unheld) => Ok(RecordData::Other { kind, data }),
+        Err(Unread::Unheld) => Ok(RecordData::Other { kind, data: data.into() }),
         Err(Unread::Malformed) => Err(not_of(kind)),
         Ok(data) => Ok(data),
     }
@@ -155,7 +155,7 @@ impl Fields<'_> {
                 port: self.number("port")?,
                 target: self.name("target")?,
             },
-            Kind::TXT => RecordData::Txt(self.texts()?),
+            Kind::TXT => RecordData::Txt(self.texts()?.into()),
             Kind::CAA => RecordData::Caa {
                 flags: self.number("number of flags")?,
                 tag: String::from_utf8_lossy(&self.word("tag")?.raw).to_ascii_lowercase().into(),
@@ -165,11 +165,11 @@ impl Fields<'_> {
                 key_tag: self.number("key tag")?,
                 algorithm: self.number("algorithm")?,
                 digest_type: self.number("digest type")?,
-                digest: self.hex()?,
+                digest: self.hex()?.into(),
             },
             Kind::SVCB => RecordData::Svcb(self.binding()?.into()),
             Kind::HTTPS => RecordData::Https(self.binding()?.into()),
-            kind => RecordData::Other { kind, data: self.laid_out(kind)? },
+            kind => RecordData::Other { kind, data: self.laid_out(kind)?.into() },
         })
     }
 

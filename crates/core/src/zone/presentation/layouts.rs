@@ -145,7 +145,7 @@ impl Fields<'_> {
             b'L' => data.extend(place::parse(&self.left()?)?),
             _ => {
                 let texts = self.texts()?;
-                RecordData::Txt(texts.clone()).validate()?;
+                RecordData::Txt(texts.clone().into()).validate()?;
                 texts.iter().try_for_each(|text| put_text(text, data))?;
             }
         }

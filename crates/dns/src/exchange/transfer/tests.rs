@@ -12,7 +12,7 @@ use holdfast_core::spec::{NameServer, NotifyTarget, RecordData, Soa, Transfer, Z
 use holdfast_core::steer::{Client, Shares};
 use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, Epoch};
+use holdfast_core::{DnsName};
 use holdfast_seal::{Sealer, SealingKeys};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio::net::UdpSocket;
@@ -64,13 +64,7 @@ fn set(pick: Pick, records: &[RecordData]) -> RecordSet {
 }
 
 fn here(sets: Vec<RecordSet>) -> Arc<NameAnswers> {
-    Arc::new(NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: sets.into(),
-        lease: None,
-    })
+    Arc::new(NameAnswers::of_zone(sets.into()))
 }
 
 /// A view in which shop.example.test has one address, and `crowd` names are beside it.

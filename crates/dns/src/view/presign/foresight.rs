@@ -9,7 +9,7 @@ use holdfast_core::prospects::Prospects;
 use holdfast_core::steer;
 use holdfast_core::ttl::{calm_ttl, short_ttl};
 use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ServiceStatus};
-use holdfast_core::{DnsName, Epoch, ServiceId};
+use holdfast_core::{DnsName, ServiceId};
 
 use super::Presigner;
 use super::agenda::Job;
@@ -112,13 +112,7 @@ pub(super) fn negative_ttls(newest: &Published) -> BTreeMap<DnsName, Vec<Duratio
 
 /// A view with nothing but these sets at a name.
 pub(super) fn with_sets(answers: &Answers, name: &DnsName, sets: Vec<RecordSet>) -> Answers {
-    let here = NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: sets.into(),
-        lease: None,
-    };
+    let here = NameAnswers::of_zone(sets.into());
     let mut world = answers.clone();
     world.names.insert(name.clone(), Arc::new(here));
     world

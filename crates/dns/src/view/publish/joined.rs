@@ -108,7 +108,7 @@ impl Joined {
         else {
             return own;
         };
-        let empty = || NameAnswers { sets: RecordSets::default(), ..NameAnswers::clone(above) };
+        let empty = || above.with_sets(RecordSets::default());
         let mut both = own.map_or_else(empty, Arc::unwrap_or_clone);
         both.sets.change(|sets| sets.push(ds.clone()));
         Some(Arc::new(both))

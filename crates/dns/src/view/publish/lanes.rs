@@ -119,6 +119,13 @@ impl Lanes {
         if self.is_joined() { self.joined.load_full() } else { own }
     }
 
+    /// Frees the replaced views that nobody reads.
+    pub(super) fn free_unread(&self) {
+        // The global lane comes first: its joined views hold those of the others.
+        let all: Vec<Arc<Shared>> = self.all.borrow().values().cloned().collect();
+        all.iter().for_each(|lane| lane.retired.free_unread());
+    }
+
     pub(super) fn is_withheld(&self) -> bool {
         self.global.withheld.load(Ordering::Relaxed)
     }

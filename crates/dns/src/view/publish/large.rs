@@ -23,6 +23,7 @@ pub(super) fn takes_long(before: &Answers, now: &Answers) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_core::view::NameTerms;
     use holdfast_core::{DnsName, Epoch, ServiceId};
 
     use super::*;
@@ -31,13 +32,7 @@ mod tests {
     fn only_a_few_names_of_services_take_no_time() {
         let name = |place: usize| DnsName::new(&format!("s{place}.test")).expect("a name");
         let here = |service: Option<ServiceId>, epoch: u64| {
-            Arc::new(NameAnswers {
-                service,
-                epoch: Epoch(epoch),
-                refused: false,
-                sets: Vec::new().into(),
-                lease: None,
-            })
+            Arc::new(NameAnswers::new(NameTerms { service, epoch: Epoch(epoch), ..NameTerms::default() }, Vec::new().into()))
         };
         let services = |count: usize, epoch: u64| {
             let shop = here(ServiceId::new("shop").ok(), epoch);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_core::spec::{RecordData, Soa, Zone};
 use holdfast_core::view::{NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, Epoch};
+use holdfast_core::{DnsName};
 
 use super::*;
 use crate::{Peer, ReplySettings, Responder, Transport};
@@ -21,13 +21,7 @@ fn view(index: u64) -> Arc<Answers> {
     let record = RecordData::A(Ipv4Addr::new(192, 0, 2, 1));
     let set =
         RecordSet { ttl: second, pick: Pick::All, records: [(record, 1)].into_iter().collect() };
-    let answers = NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused: false,
-        sets: [set].into_iter().collect(),
-        lease: None,
-    };
+    let answers = NameAnswers::of_zone([set].into_iter().collect());
     Arc::new(Answers {
         generation: 1,
         index,
@@ -101,6 +95,23 @@ async fn a_group_that_has_applied_nothing_has_nothing_to_say() {
     assert_eq!(code, 2, "SERVFAIL");
     drop(views);
     following.await.expect("it ends with its sender");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_view_is_freed_without_a_publication_and_never_by_its_reader() {
+    let (publisher, source) = channel();
+    let (_views, watched) = watch::channel(Arc::new(View::default()));
+    let following = tokio::spawn(publisher.clone().follow(watched, CancellationToken::new()));
+    publisher.publish(view(1));
+    let read = source.current().expect("a view");
+    let replaced = Arc::downgrade(&read);
+    publisher.publish(view(2));
+    tokio::time::sleep(LOOK_EVERY * 2).await;
+    drop(read);
+    assert_eq!(replaced.strong_count(), 1, "freed by its reader");
+    tokio::time::sleep(LOOK_EVERY * 2).await;
+    assert_eq!(replaced.strong_count(), 0, "kept though nobody reads it");
+    following.abort();
 }
 
 #[test]

@@ -3,7 +3,7 @@
 //! ```text
 //! slot: hash, offset ─▶ │ length of name │ flags │ length of body │ zone │ name │ body │
 //!
-//! body: the records as they are sent, or the number of a `Data` in the list beside the bytes
+//! body: a host's addresses, records as they are sent, or the number of a `Data` beside the bytes
 //! ```
 //!
 //! So a name with a few plain records needs no allocation, and copying a shard copies two blocks.
@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 
-use crate::compiled::{Body, Data, Node};
+use crate::compiled::{Body, Data, Host, Node};
 
 /// The bytes of an entry before its name.
 const HEAD: usize = 8;
@@ -26,6 +26,8 @@ const SHADE: u8 = 2;
 const COVERS: u8 = 4;
 /// The body is a number in `listed`.
 const LISTED: u8 = 8;
+/// The body is that of a [`Host`].
+const HOST: u8 = 16;
 
 #[derive(Debug, Clone, Copy)]
 struct Slot {
@@ -78,7 +80,10 @@ impl<'a> Entry<'a> {
             Some(number) => {
                 Body::Listed(self.listed[number].as_ref().expect("kept with its entry"))
             }
-            None => Body::Packed(&self.bytes[HEAD + usize::from(self.bytes[0])..self.length()]),
+            None => {
+                let body = &self.bytes[HEAD + usize::from(self.bytes[0])..self.length()];
+                if self.bytes[1] & HOST != 0 { Body::Host(Host(body)) } else { Body::Packed(body) }
+            }
         };
         let [apex, shade, covers] = [APEX, SHADE, COVERS].map(|flag| self.bytes[1] & flag != 0);
         Node { zone: number_at(self.bytes, 4), body, apex, shade, covers }
@@ -198,6 +203,7 @@ impl Shard {
 fn written(name: &[u8], node: Node<'_>, number: usize) -> Vec<u8> {
     let number = narrow(number).to_ne_bytes();
     let (body, form) = match node.body {
+        Body::Host(Host(bytes)) => (bytes, HOST),
         Body::Packed(records) => (records, 0),
         Body::Listed(_) => (&number[..], LISTED),
     };

@@ -2,9 +2,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode::{self, NXDomain, NoError, Refused, ServFail};
-use holdfast_core::Epoch;
 use holdfast_core::spec::{RecordData, Soa, Zone as Declared};
-use holdfast_core::view::{NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_core::view::{NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
 
 use super::*;
 use crate::peer::{Peer, Transport};
@@ -19,13 +18,7 @@ fn data(last: u8, refused: bool) -> Arc<NameAnswers> {
     let address = RecordData::A(Ipv4Addr::new(192, 0, 2, last));
     let set =
         RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: vec![(address, 1)] };
-    Arc::new(NameAnswers {
-        service: None,
-        epoch: Epoch(0),
-        refused,
-        sets: vec![set].into(),
-        lease: None,
-    })
+    Arc::new(NameAnswers::new(NameTerms { refused, ..NameTerms::default() }, vec![set].into()))
 }
 
 fn zone(apex: &str) -> Arc<ZoneAnswers> {
@@ -140,13 +133,7 @@ fn a_dname_in_the_place_of_name_servers_at_an_apex_renews_what_is_below() {
         let mut view = view();
         let set =
             RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: vec![(data, 1)] };
-        let here = NameAnswers {
-            service: None,
-            epoch: Epoch(0),
-            refused: false,
-            sets: vec![set].into(),
-            lease: None,
-        };
+        let here = NameAnswers::of_zone(vec![set].into());
         view.names.insert(name("example.test"), Arc::new(here));
         view
     };
@@ -182,7 +169,7 @@ fn addresses(count: u8, refused: bool) -> Arc<NameAnswers> {
     let set =
         RecordSet { ttl: Duration::from_secs(30), pick: Pick::All, records: records.collect() };
     let sets = std::iter::once(set).collect();
-    Arc::new(NameAnswers { service: None, epoch: Epoch(0), refused, sets, lease: None })
+    Arc::new(NameAnswers::new(NameTerms { refused, ..NameTerms::default() }, sets))
 }
 
 #[test]
@@ -217,8 +204,8 @@ fn a_shard_whose_entries_grow_shrink_and_go_is_as_a_new_one_and_as_small() {
 }
 
 #[test]
-fn a_name_with_an_address_takes_less_than_a_hundred_bytes() {
+fn a_name_with_an_address_takes_less_than_seventy_bytes() {
     let table = Table::of(None, &view());
     let bytes: usize = table.shards.iter().map(|shard| shard.allocated()).sum();
-    assert!(bytes / table.len() < 100, "{bytes} bytes");
+    assert!(bytes / table.len() < 70, "{bytes} bytes");
 }

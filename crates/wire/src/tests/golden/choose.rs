@@ -12,7 +12,7 @@ use holdfast_core::decision::Served;
 use holdfast_core::spec::*;
 use holdfast_core::state::{Snapshot, ZoneState};
 use holdfast_core::steer::{Latencies, Ring, Shares, Steering};
-use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
 use holdfast_core::{
     AgentId, EndpointName, Entry, Epoch, GroupId, PoolName, RegionName, ServiceId, State,
     Timestamp, stored,
@@ -131,13 +131,7 @@ fn answers() -> impl Strategy<Value = (String, Answers)> {
     let here = (any::<bool>(), any::<u64>(), any::<bool>(), vec(set, 0..3));
     let here = here.prop_map(|(service, epoch, refused, sets)| {
         let service = service.then(|| ServiceId::new("eu/shop").expect("an id"));
-        Arc::new(NameAnswers {
-            service,
-            epoch: Epoch(epoch),
-            refused,
-            sets: sets.into(),
-            lease: None,
-        })
+        Arc::new(NameAnswers::new(NameTerms { service, epoch: Epoch(epoch), refused, ..NameTerms::default() }, sets.into()))
     });
     let zone = (value::zone(), value::signing(), any::<u32>());
     let zone = zone.prop_map(|(zone, signing, serial)| {

@@ -10,7 +10,7 @@ pub(in crate::tests) fn record_data() -> impl Strategy<Value = RecordData> {
         (any::<u16>(), any::<u16>(), any::<u16>(), dns_name()).prop_map(
             |(priority, weight, port, target)| RecordData::Srv { priority, weight, port, target }
         ),
-        vec(bytes(), 0..3).prop_map(RecordData::Txt),
+        vec(bytes(), 0..3).prop_map(|texts| RecordData::Txt(texts.into())),
         host().prop_map(RecordData::Ns),
         (any::<u16>(), host())
             .prop_map(|(preference, exchange)| RecordData::Mx { preference, exchange }),
@@ -29,11 +29,11 @@ pub(in crate::tests) fn record_data() -> impl Strategy<Value = RecordData> {
                 key_tag,
                 algorithm,
                 digest_type,
-                digest
+                digest: digest.into()
             }
         ),
         (any::<u16>(), bytes())
-            .prop_map(|(kind, data)| RecordData::Other { kind: Kind(kind), data }),
+            .prop_map(|(kind, data)| RecordData::Other { kind: Kind(kind), data: data.into() }),
     ]
 }
 

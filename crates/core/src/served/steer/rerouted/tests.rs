@@ -86,8 +86,7 @@ fn the_policy_chooses_within_a_route() {
 fn a_secondary_gets_no_record_of_a_route() {
     let routed = rerouted(set(&[1], false), set(&[2], false));
     let (name, sets) = (named("shop.example.test"), vec![routed].into());
-    let epoch = crate::id::Epoch(1);
-    let here = crate::view::NameAnswers { service: None, epoch, refused: false, sets, lease: None };
+    let here = crate::view::NameAnswers::of_zone(sets);
     let copied = crate::answer::all_records(&crate::view::Answers::default(), &name, &here);
     let usual = crate::answer::AnswerData::Record(RecordData::A([192, 0, 2, 1].into()));
     assert_eq!(copied.into_iter().map(|record| record.data).collect::<Vec<_>>(), [usual]);

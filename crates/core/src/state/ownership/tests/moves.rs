@@ -156,7 +156,7 @@ fn a_zone_stays_while_something_is_tied_to_it() {
     exclusive.failover.failback = crate::spec::Failback::Manual;
     exclusive.failover.exclusive = Some(crate::spec::Exclusive::default());
     assert!(refused(declare(exclusive)).contains("is exclusive"));
-    let data = RecordData::Txt(alloc::vec![alloc::vec![b'x'; 250]; 8]);
+    let data = RecordData::Txt(alloc::vec![alloc::vec![b'x'; 250]; 8].into());
     let record = |n: u32| Record {
         name: named(&format!("r{n}.example.test")),
         ttl: HOUR,
