@@ -58,7 +58,15 @@ fn view() -> Answers {
     let cname = |target: &str| at(vec![all(&[RecordData::Cname(name(target))])]);
     let srv =
         |target: &str| RecordData::Srv { priority: 0, weight: 1, port: 443, target: name(target) };
-    let closed = NameAnswers::new(NameTerms { service: Some(ServiceId::new("closed").expect("valid")), epoch: Epoch(3), refused: true, ..NameTerms::default() }, vec![all(&[a(99)])].into());
+    let closed = NameAnswers::new(
+        NameTerms {
+            service: Some(ServiceId::new("closed").expect("valid")),
+            epoch: Epoch(3),
+            refused: true,
+            ..NameTerms::default()
+        },
+        vec![all(&[a(99)])].into(),
+    );
     let names = [
         ("ns1.example.test", at(vec![all(&[a(53)]), all(&[aaaa(53)])])),
         ("shop.example.test", at(vec![set(Pick::Rotate(2), &[(a(1), 1), (a(2), 1), (a(3), 1)])])),

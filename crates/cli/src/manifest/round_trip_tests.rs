@@ -386,7 +386,8 @@ fn data() -> impl Strategy<Value = RecordData> {
             target
         }),
         vec(octets(), 1..4).prop_map(|texts| RecordData::Txt(texts.into())),
-        vec(text().prop_map(String::into_bytes), 1..3).prop_map(|texts| RecordData::Txt(texts.into())),
+        vec(text().prop_map(String::into_bytes), 1..3)
+            .prop_map(|texts| RecordData::Txt(texts.into())),
         (any::<u8>(), octets()).prop_map(|(flags, value)| RecordData::Caa {
             flags,
             tag: "issue".to_owned().into(),

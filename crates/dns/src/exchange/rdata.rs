@@ -73,7 +73,10 @@ mod tests {
         ] {
             let message = [&before[..], data].concat();
             let read = read_data(Kind(kind), Reader::new(&message, before.len()));
-            assert_eq!(read, Ok(RecordData::Other { kind: Kind(kind), data: whole.to_vec().into() }));
+            assert_eq!(
+                read,
+                Ok(RecordData::Other { kind: Kind(kind), data: whole.to_vec().into() })
+            );
             for wrong in [&message[..message.len() - 1], &[&message[..], b"\0"].concat()] {
                 let read = read_data(Kind(kind), Reader::new(wrong, before.len()));
                 assert_eq!(read, Err(Unread::Malformed), "{kind}");

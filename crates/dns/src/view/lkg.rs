@@ -299,7 +299,10 @@ mod tests {
 
     fn written() -> Vec<u8> {
         let name = DnsName::new("shop.example.test").expect("valid");
-        let here = NameAnswers::new(NameTerms { epoch: Epoch(2), refused: true, ..NameTerms::default() }, vec![].into());
+        let here = NameAnswers::new(
+            NameTerms { epoch: Epoch(2), refused: true, ..NameTerms::default() },
+            vec![].into(),
+        );
         let names = [(name, Arc::new(here))].into();
         encode("prod", &Answers { generation: 1, index: 7, names, ..Answers::default() })
             .expect("encodes")

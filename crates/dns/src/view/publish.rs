@@ -350,7 +350,11 @@ impl Publisher {
         }
     }
 
-    async fn publish_each(&self, mut views: watch::Receiver<Arc<View>>, shutdown: &CancellationToken) {
+    async fn publish_each(
+        &self,
+        mut views: watch::Receiver<Arc<View>>,
+        shutdown: &CancellationToken,
+    ) {
         let mut published: Arc<Answers> = Arc::default();
         loop {
             let view = Arc::clone(&views.borrow_and_update());

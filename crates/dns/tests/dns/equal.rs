@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
+use holdfast_core::SharedMap;
 use holdfast_core::spec::{Binding, Kind, NameServer, RecordData, SvcParams};
 use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{SharedMap};
 use holdfast_dns::{ChaosConfig, Peer, Publisher, ReplySettings, Responder, channel};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};

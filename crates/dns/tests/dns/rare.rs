@@ -78,7 +78,9 @@ async fn capitals_in_names_within_data_do_not_spoil_signatures() {
         ("KX", 36, [b"\0\x0a", &host[..]].concat()),
         ("A6", 38, [b"\x40\0\0\0\0\0\0\0\x01", &host[..]].concat()),
     ];
-    let records = data.clone().map(|(_, kind, data)| RecordData::Other { kind: Kind(kind), data: data.into() });
+    let records = data
+        .clone()
+        .map(|(_, kind, data)| RecordData::Other { kind: Kind(kind), data: data.into() });
     let stage = Stage::new(with(Denial::Compact, &[("r.example.test", &records)]), &key()).await;
     for (kind, ..) in data {
         stage.check(&[("r.example.test", kind, "r.example.test")]).await;
@@ -93,7 +95,8 @@ const FULL: u16 = 65_280;
 /// The same, and a set that fills a message to the last hundred bytes.
 fn full(answers: &Answers) -> Answers {
     let mut answers = answers.clone();
-    let record = |number: u8| RecordData::Other { kind: Kind(FULL), data: vec![number; 4_080].into() };
+    let record =
+        |number: u8| RecordData::Other { kind: Kind(FULL), data: vec![number; 4_080].into() };
     let records: Vec<_> = (0..16).map(record).collect();
     answers.names.insert(name("full.example.test"), sets(Pick::All, &[records]));
     answers

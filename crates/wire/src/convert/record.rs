@@ -95,9 +95,10 @@ impl Convert for RecordData {
                 digest_type: narrow("ds.digest_type", ds.digest_type)?,
                 digest: ds.digest.into(),
             },
-            Data::Other(other) => {
-                Self::Other { kind: Kind(narrow("other.type", other.r#type)?), data: other.data.into() }
-            }
+            Data::Other(other) => Self::Other {
+                kind: Kind(narrow("other.type", other.r#type)?),
+                data: other.data.into(),
+            },
         })
     }
 }

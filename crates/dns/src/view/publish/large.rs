@@ -32,7 +32,10 @@ mod tests {
     fn only_a_few_names_of_services_take_no_time() {
         let name = |place: usize| DnsName::new(&format!("s{place}.test")).expect("a name");
         let here = |service: Option<ServiceId>, epoch: u64| {
-            Arc::new(NameAnswers::new(NameTerms { service, epoch: Epoch(epoch), ..NameTerms::default() }, Vec::new().into()))
+            Arc::new(NameAnswers::new(
+                NameTerms { service, epoch: Epoch(epoch), ..NameTerms::default() },
+                Vec::new().into(),
+            ))
         };
         let services = |count: usize, epoch: u64| {
             let shop = here(ServiceId::new("shop").ok(), epoch);

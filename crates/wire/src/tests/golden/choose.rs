@@ -131,7 +131,10 @@ fn answers() -> impl Strategy<Value = (String, Answers)> {
     let here = (any::<bool>(), any::<u64>(), any::<bool>(), vec(set, 0..3));
     let here = here.prop_map(|(service, epoch, refused, sets)| {
         let service = service.then(|| ServiceId::new("eu/shop").expect("an id"));
-        Arc::new(NameAnswers::new(NameTerms { service, epoch: Epoch(epoch), refused, ..NameTerms::default() }, sets.into()))
+        Arc::new(NameAnswers::new(
+            NameTerms { service, epoch: Epoch(epoch), refused, ..NameTerms::default() },
+            sets.into(),
+        ))
     });
     let zone = (value::zone(), value::signing(), any::<u32>());
     let zone = zone.prop_map(|(zone, signing, serial)| {
