@@ -28,6 +28,7 @@ mod bench;
 mod cluster;
 mod encrypted;
 mod load;
+mod others;
 mod peer;
 mod port;
 mod process;

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// `USER_HZ` is 100 on all of Linux.
-const TICK_US: f64 = 10_000.0;
+pub(crate) const TICK_US: f64 = 10_000.0;
 
 /// A running child.
 #[derive(Debug)]
@@ -190,43 +190,6 @@ pub(crate) fn require(programs: &[&str]) -> Result<()> {
     bail!("{} not installed; install with: sudo benches/install", missing.join(", "))
 }
 
-/// Looks at how much of the machine others take: whatever is neither this process nor its children.
-#[derive(Debug)]
-pub(crate) struct Others {
-    began: Instant,
-    busy_us: f64,
-    ours_us: f64,
-    /// This process, and the kernel's threads that work for it.
-    ours: Vec<u32>,
-}
-
-impl Others {
-    /// From this moment on. These threads of the kernel are no others.
-    pub(crate) fn watch(threads: &[u32]) -> Self {
-        let ours = [&[std::process::id()], threads].concat();
-        let ours_us = ours.iter().copied().map(cpu_us).sum();
-        Self { began: Instant::now(), busy_us: busy_us(), ours_us, ours }
-    }
-
-    /// The processors that others have used since, on average; children that have ended count as others.
-    pub(crate) fn processors(&self) -> f64 {
-        let ours_us: f64 = self.ours.iter().copied().map(cpu_us).sum();
-        let others = busy_us() - self.busy_us - (ours_us - self.ours_us);
-        (others / 1e6 / self.began.elapsed().as_secs_f64()).max(0.0)
-    }
-}
-
-/// What all processors have spent on processes so far, interrupts left out: those of datagrams on loopback fall on
-/// whoever sends.
-fn busy_us() -> f64 {
-    let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-    let line = stat.lines().next().unwrap_or_default();
-    let fields: Vec<f64> =
-        line.split_whitespace().skip(1).filter_map(|field| field.parse().ok()).collect();
-    // user, nice, system, and steal.
-    [0, 1, 2, 7].iter().filter_map(|place| fields.get(*place)).sum::<f64>() * TICK_US
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -254,7 +217,6 @@ mod tests {
         let family = proportional_bytes(process.id()).expect("it runs");
         assert!(family > proportional_bytes(child).expect("it runs"));
         assert!(cpu_us(process.id()) > cpu_us(child));
-        assert!(busy_us() > 0.0 && Others::watch(&[]).processors().is_finite());
     }
 
     #[test]

@@ -40,8 +40,9 @@ use self::server::Field;
 use self::swap::Swap;
 use crate::Setup;
 use crate::load::{DnsQuery, dnsperf, on_cpu, paced};
+use crate::others::Others;
 use crate::peer::DnsPeer;
-use crate::process::{Others, proportional_bytes, require};
+use crate::process::{proportional_bytes, require};
 use crate::report::Report;
 
 /// Where the servers run.
