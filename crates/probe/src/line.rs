@@ -61,11 +61,6 @@ impl Line {
         }
     }
 
-    /// Waits for the first bytes of the answer; `false` if the connection ends without one.
-    pub(crate) async fn answers(&mut self) -> bool {
-        self.fill().await.is_ok_and(|count| count > 0)
-    }
-
     /// Reads the answer. Returns the line too if it may carry another request.
     pub(crate) async fn answer(
         mut self,

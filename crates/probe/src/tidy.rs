@@ -71,7 +71,8 @@ fn tidy(head: &Response<'_, '_>, rest: &[u8], method: &Method) -> Option<Tidy> {
         } else if is("content-length") || is("transfer-encoding") {
             return None;
         } else if is("connection") {
-            closes |= !value.eq_ignore_ascii_case(b"keep-alive");
+            let mut options = value.split(|byte| *byte == b',');
+            closes |= options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"close"));
         } else if is("location") {
             headers.append(LOCATION, HeaderValue::from_bytes(value).ok()?);
         } else if is("content-encoding") {
@@ -134,7 +135,9 @@ mod tests {
     use crate::trace::Trace;
 
     /// Whole answers, each with whether its connection stays open.
-    const TIDY: [(&str, bool); 9] = [
+    const TIDY: [(&str, bool); 11] = [
+        ("HTTP/1.1 204 \r\nConnection: Upgrade, Keep-Alive\r\n\r\n", true),
+        ("HTTP/1.1 204 \r\nConnection: Upgrade, Close\r\n\r\n", false),
         ("HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nok\n", true),
         ("HTTP/1.1 503 \r\nConnection: Keep-Alive\r\nContent-Length: 0\r\n\r\n", true),
         ("HTTP/1.1 204 None\r\n\r\n", true),

@@ -5,7 +5,8 @@
 //! of the endpoint stays at the endpoint, as with `curl --connect-to`: DNS may lead to another one.
 //!
 //! A check that reuses connections asks its first hop over that of the last probe. Servers close idle connections at
-//! any time, so the end of such a connection is no failure: the probe asks again over a new one.
+//! any time, and some say more than their answer. So if such a connection brings no head of an answer, that is no
+//! failure: the probe asks again over a new one.
 
 use std::io::Write as _;
 
@@ -32,7 +33,7 @@ use crate::line::Line;
 use crate::prober::{Course, ProbeSpec};
 use crate::reuse::{LIFETIME, Origin, Spare};
 use crate::tls::{Alpn, Peer, usual_names};
-use crate::trace::{Step, abstained, failed};
+use crate::trace::{Step, Stop, abstained, failed};
 
 pub(crate) async fn probe(course: &mut Course<'_>, spec: &ProbeSpec, check: &HttpCheck) -> Step {
     let first = Hop::first(&spec.endpoint, check, Some(course.service));
@@ -192,7 +193,7 @@ impl Hop {
         Ok((answer, line.zip(origin).map(|(line, origin)| Spare { line, origin })))
     }
 
-    /// Asks over a spare connection; `None` if it leads to another address, or the server has given it up.
+    /// Asks over a spare connection; `None` if it leads to another address, or brings no head of an answer.
     async fn fetch_again(
         &self,
         course: &mut Course<'_>,
@@ -204,10 +205,14 @@ impl Hop {
             return Ok(None);
         }
         course.trace.address = Some(origin.address);
-        if line.send(course.trace, request).await.is_err() || !line.answers().await {
+        if line.send(course.trace, request).await.is_err() {
             return Ok(None);
         }
-        let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
+        let (answer, line) = match line.answer(course.trace, &self.method, upto).await {
+            Err(Stop::Fail(why)) if why.phase != Phase::FirstByte => return Err(Stop::Fail(why)),
+            Err(_) => return Ok(None),
+            Ok(answered) => answered,
+        };
         // Some servers say this as they close an idle connection (RFC 9110, 15.5.9).
         let is_farewell = answer.status == StatusCode::REQUEST_TIMEOUT;
         Ok((!is_farewell).then(|| (answer, line.map(|line| Spare { line, origin }))))

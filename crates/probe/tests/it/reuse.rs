@@ -67,6 +67,22 @@ async fn answering(answers: &'static [&'static str]) -> SocketAddr {
     .await
 }
 
+/// Answers once, and closes after these words at the next request.
+async fn closing_after(mut stream: TcpStream, words: &'static str) {
+    asked(&mut stream).await;
+    let _ = stream.write_all(OK.as_bytes()).await;
+    servers::close(stream, words.as_bytes()).await;
+}
+
+#[tokio::test]
+async fn a_body_that_breaks_off_on_an_old_connection_counts() {
+    let at = servers::raw(|stream| closing_after(stream, &OK[..OK.len() - 1])).await;
+    let expect_body = Some(BodyExpectation::Matches("^ok$".into()));
+    let (prober, check) = (prober(), HttpCheck { expect_body, ..reusing() });
+    assert_eq!(seen(&prober, at, &check).await, OPENED);
+    assert_eq!(seen(&prober, at, &check).await, (Some(FailureKind::Reset), false));
+}
+
 #[tokio::test]
 async fn only_a_check_that_says_so_reuses_its_connection() {
     let at = answering(&[OK, CHUNKED, OK]).await;
@@ -97,6 +113,9 @@ async fn a_connection_that_the_server_gives_up_is_no_failure() {
         ("closes at the next request", answering(&[OK]).await),
         ("resets at the next request", resetting.await),
         ("says 408", answering(&[OK, FAREWELL]).await),
+        ("says the rest of its last answer late", answering(&[OK, "ok\r\n"]).await),
+        ("closes after a line end", servers::raw(|stream| closing_after(stream, "\r\n")).await),
+        ("closes within a head", servers::raw(|stream| closing_after(stream, "HTTP/1.1 2")).await),
     ] {
         let prober = prober();
         for _ in 0..3 {
