@@ -230,7 +230,8 @@ impl AgentFacts {
         let served = answers.served();
         // A removed agent has answers, and keeps them to itself.
         let is_withheld = served.is_none() && answers.current().is_some();
-        if is_withheld || self.sources.group.is_dismissed() {
+        let group = &self.sources.group;
+        if sends_servfail(is_withheld, group.is_dismissed().then(|| group.id())) {
             let detail =
                 "the group goes on without this agent, which sends resolvers to others by SERVFAIL";
             return HealthPart { part: "dns", ready: false, detail: detail.into() };
@@ -358,6 +359,13 @@ impl AgentFacts {
     }
 }
 
+/// Whether DNS refuses every question, or is about to, on an agent that a group may have left out.
+///
+/// Only the global group silences an agent. The feed brings the answers of a region's group that goes on without it.
+fn sends_servfail(is_withheld: bool, left_out_by: Option<holdfast_core::GroupId>) -> bool {
+    is_withheld || left_out_by.is_some_and(|group| !group.is_regional())
+}
+
 fn quorum_part(status: &GroupStatus) -> HealthPart {
     if let Some(reason) = &status.halted {
         let detail = format!("the group has stopped on this agent: {reason}");
@@ -481,6 +489,13 @@ mod tests {
         for name in ["dns-udp-0", "dns-tcp", "tcp at 127.0.0.1"] {
             assert!(part.detail.contains(name), "{name} is not in {}", part.detail);
         }
+    }
+
+    #[test]
+    fn an_agent_that_only_its_region_left_out_claims_no_servfail() {
+        let (global, region) = (holdfast_core::GroupId::GLOBAL, holdfast_core::GroupId(2));
+        assert!(!sends_servfail(false, Some(region)) && !sends_servfail(false, None));
+        assert!(sends_servfail(false, Some(global)) && sends_servfail(true, Some(region)));
     }
 
     #[test]

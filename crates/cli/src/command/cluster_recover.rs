@@ -30,6 +30,9 @@ const MOST_RUN: &str = "most voters run and do not hear each other; a recovery b
 const STOP_OTHERS: &str =
     "mend the network between them (holdfast doctor), or first stop all agents but one";
 
+/// What to do while a member's word is the only sign of a quorum. That word outlasts a loss by some seconds.
+const ASK_AGAIN: &str = "repeat this in a few seconds; if it stays so, the voters live and only this command does not reach them";
+
 /// Arguments of `cluster recover`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -65,6 +68,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         Some(region) => format!("group {region} of cluster {cluster_name}"),
         None => format!("cluster {cluster_name}"),
     };
+    if let Some(doubt) = hearsay(&survey) {
+        return Err(Failure::error(doubt).next(ASK_AGAIN));
+    }
     if survey.has_quorum() {
         let message = format!("{whole} has a quorum: it goes on by itself");
         return Err(Failure::error(message).next(aimed("holdfast cluster status", region)));
@@ -268,6 +274,8 @@ fn advice(
     let behind = left_behind(survey);
     let text = if let Some((text, next)) = chosen.answer.as_ref().ok().and_then(dismissal) {
         format!("{text}: nothing has to be recovered; {next}")
+    } else if let Some(doubt) = hearsay(survey) {
+        format!("{doubt}\n{ASK_AGAIN}")
     } else if survey.has_quorum() {
         "there is a quorum: nothing has to be recovered".to_owned()
     } else if may_elect(survey) {
@@ -289,6 +297,12 @@ fn advice(
         format!("{name} has less than another survivor, whose changes would be lost")
     };
     (text, false)
+}
+
+/// Says so if a member tells of a quorum, although too few voters answer for one. No recovery is allowed then either.
+fn hearsay(survey: &Survey) -> Option<&'static str> {
+    (survey.has_quorum() && most_run(survey).is_none())
+        .then_some("too few voters answer for a quorum, but a member heard one in the last seconds")
 }
 
 /// The voters that run, if they are a majority.
@@ -417,6 +431,24 @@ mod tests {
         assert!(heard.ends_with("there is a quorum: nothing has to be recovered\n"), "{heard}");
         let elects = shown(|seen| seen.quorum_lost_ms = Some(900));
         assert!(elects.ends_with("repeat this in a few seconds\n"), "{elects}");
+    }
+
+    #[test]
+    fn the_word_of_a_learner_is_no_quorum_and_allows_no_recovery() {
+        let mut survey = survey(&[Some((5, 80)), None, None, Some((5, 80))]);
+        survey.members[3].listed.voter = false;
+        survey.members[3].answer.as_mut().expect("it answers").quorum = true;
+        let (text, recommended) = advice(&survey, &survey.members[0], true, None);
+        assert!(text.starts_with("too few voters answer") && !recommended, "{text}");
+    }
+
+    #[test]
+    fn an_agent_that_its_region_left_out_is_not_said_to_send_servfail() {
+        for (group, servfail) in [(1, true), (2, false)] {
+            let seen = pb::GetClusterResponse { group, dismissed: true, ..Default::default() };
+            let (text, _) = dismissal(&seen).expect("it is left out");
+            assert_eq!(text.contains("SERVFAIL"), servfail, "{text}");
+        }
     }
 
     #[test]
