@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::regions::{GLOBAL_NAME, RegionChange, RegionGroup, ZoneMove};
+use holdfast_core::view::Answers;
 use holdfast_core::{AgentId, Command, DnsName, GroupId, RegionName, Rejection, View};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::region_service_server::RegionService;
@@ -93,6 +94,29 @@ fn receiver(view: &View, apex: &DnsName, name: &str) -> Result<GroupId, Refusal>
     Err(Rejection::Ownership { problem, next_step }.into())
 }
 
+/// Errors: a TSIG key of the zone would replace another of the receiver, whose answers are `theirs`.
+///
+/// The receiver judges a key that one of its zones uses, and one that this agent has not heard of.
+fn check_keys(view: &View, apex: &DnsName, theirs: &Answers) -> Result<(), Refusal> {
+    // A repeated call is answered as the first one was.
+    let zone = view.zones.get(apex).filter(|_| !view.ownership.releases.contains_key(apex));
+    let replaces = |name: &&DnsName| {
+        let mut used = theirs.zones.values().flat_map(|one| one.zone.key_uses());
+        let ours = view.answers.tsig_keys.get(*name);
+        theirs.tsig_keys.get(*name).is_some_and(|key| Some(key) != ours)
+            && !used.any(|(_, key)| key == *name)
+    };
+    let mut keys = zone.into_iter().flat_map(|(zone, _)| zone.key_uses().map(|(_, key)| key));
+    let Some(key) = keys.find(replaces) else { return Ok(()) };
+    let group = view.ownership.name_of(theirs.group);
+    let problem =
+        format!("TSIG key {key} of zone {apex} would replace the unused key {key} of group {group}");
+    let next_step = format!(
+        "give one of them another name, or remove that one: holdfast tsig remove {key} --in {group}"
+    );
+    Err(Rejection::Ownership { problem, next_step }.into())
+}
+
 #[tonic::async_trait]
 impl RegionService for Regions {
     async fn list_region_groups(
@@ -141,6 +165,9 @@ impl RegionService for Regions {
             let problem = "it needs `to` to be `global`, and has no dry run";
             return Err(Refusal::field("reclaim", problem).into());
         }
+        if let Some(theirs) = self.0.deps.facts.answers_of(to).filter(|_| !*reclaim) {
+            check_keys(&view, &apex, &theirs).map_err(|why| why.with("request_id", request_id.as_str()))?;
+        }
         if *dry_run {
             let epoch = self.0.deps.agreement.check_release(&apex, to).map_err(Refusal::from)?;
             let index = view.answers.index;
@@ -150,5 +177,56 @@ impl RegionService for Regions {
             if *reclaim { ZoneMove::Reclaim { apex } } else { ZoneMove::Release { apex, to } };
         let done = self.0.change(&call, request_id, Ok(Command::MoveZone(step))).await?;
         Ok(at(done.index, pb::TransferZoneResponse { index: done.index, epoch: done.stored().0 }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use holdfast_core::sealed::{Sealed, SealingKeyId};
+    use holdfast_core::spec::{NameServer, Soa, Zone};
+    use holdfast_core::state::Snapshot;
+    use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
+    use holdfast_core::{Actor, Entry, State, Timestamp};
+
+    use super::*;
+
+    fn name(text: &str) -> DnsName {
+        text.parse().expect("it is a name")
+    }
+
+    /// Returns the view of a group with the key `k1`, and perhaps a zone that uses it.
+    fn group(secret: u8, apex: Option<&str>) -> Arc<View> {
+        let empty = Snapshot::empty(GroupId::GLOBAL);
+        let mut state = State::restore(Snapshot { logic_version: State::LOGIC_VERSION, ..empty });
+        let secret =
+            Sealed { key: SealingKeyId([7; 8]), nonce: [7; 12], ciphertext: [secret; 48].into() };
+        let key = TsigKey { algorithm: TsigAlgorithm::HmacSha256, secret };
+        let zone = apex.map(|apex| {
+            let server = NameServer { name: name("ns.elsewhere.test"), addresses: Vec::new() };
+            let (soa, hour) = (Soa::new(name("h.elsewhere.test")), Duration::from_secs(3600));
+            let mut zone = Zone::new(name(apex), soa, vec![server], hour);
+            zone.transfer.keys.push(name("k1"));
+            Command::ApplyZone { zone, if_revision: None }
+        });
+        let key = Command::ApplyTsigKey { name: name("k1"), key, replace: false };
+        for command in std::iter::once(key).chain(zone) {
+            let at = Timestamp(1_800_000_000_000);
+            let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+            state.apply(state.index() + 1, &entry).outcome.result.expect("it is taken");
+        }
+        state.view()
+    }
+
+    #[test]
+    fn a_transfer_that_would_replace_an_unused_key_is_refused() {
+        let (ours, apex) = (group(1, Some("eu.test")), name("eu.test"));
+        let check = |theirs: Arc<View>| check_keys(&ours, &apex, &theirs.answers);
+        let refused = Status::from(check(group(2, None)).expect_err("it would be replaced"));
+        assert!(refused.message().contains("would replace the unused key k1"), "{refused}");
+        assert!(check(group(1, None)).is_ok(), "it is the same key");
+        assert!(check(group(2, Some("two.test"))).is_ok(), "the receiver judges that");
     }
 }
