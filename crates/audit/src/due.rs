@@ -4,15 +4,19 @@
 //! how something stands: a declaration, the answer of a service, an endpoint that is down. Reports
 //! of later periods begin from these. So such a record stays until one that replaces it is old too.
 //! A hold keeps it if it stood at any time of the hold.
+//!
+//! The record of a service's arrival from another group is never pruned. So the last record about
+//! each part of such a service stays too: without it, the service would seem to stand as it came.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use holdfast_core::audit::{Content, Record};
 use holdfast_core::event::Event;
 use holdfast_core::quorum::Verdict;
+use holdfast_core::regions::OwnershipStep;
 use holdfast_core::retention::{HoldScope, Pruning, Retention, RetentionClass};
-use holdfast_core::{EndpointName, Timestamp};
+use holdfast_core::{EndpointName, ServiceId, Timestamp};
 
 use crate::StoreError;
 use crate::log::AuditLog;
@@ -34,6 +38,8 @@ pub struct DueSearch {
     searched: u64,
     /// The last record about each subject.
     standing: BTreeMap<String, Record>,
+    /// Services that came from another group.
+    acquired: BTreeSet<ServiceId>,
     /// Due records by sequence, each with the time up to which it mattered.
     due: BTreeMap<u64, (Record, Timestamp)>,
     bytes: usize,
@@ -80,8 +86,8 @@ fn is_held(retention: &Retention, content: &Content, until: Timestamp) -> bool {
 impl DueSearch {
     /// Begins a search at the first record.
     pub fn new(class: RetentionClass) -> Self {
-        let (standing, due) = Default::default();
-        Self { class, searched: 0, standing, due, bytes: 0, held: 0 }
+        let (standing, acquired, due) = Default::default();
+        Self { class, searched: 0, standing, acquired, due, bytes: 0, held: 0 }
     }
 
     /// Searches on, and returns `true` if there is more to search now. Blocks on the disk.
@@ -132,6 +138,12 @@ impl DueSearch {
     fn look_at(&mut self, record: Record, retention: &Retention) {
         let at = record.content.at;
         let is_ours = RetentionClass::of(&record.content.event) == Some(self.class);
+        let service = record.content.service.as_ref();
+        if matches!(&record.content.event, Event::Ownership(news) if news.step == OwnershipStep::ServiceAcquired)
+        {
+            self.acquired.extend(service.cloned());
+        }
+        let has_come = service.is_some_and(|service| self.acquired.contains(service));
         let Some((subject, mut stands)) = subject_of(&record.content) else {
             if is_ours {
                 self.judge(record, at, retention);
@@ -142,7 +154,7 @@ impl DueSearch {
             // Without this record, the held one would seem to stand for ever.
             stands |= !self.judge(replaced, at, retention);
         }
-        if is_ours && !stands {
+        if is_ours && !stands && !has_come {
             self.judge(record, at, retention);
         } else if is_ours && self.standing.len() < MOST_STANDING {
             self.standing.insert(subject, record);
@@ -199,5 +211,36 @@ impl AuditLog {
         }
         let [pruned, unsent] = counts;
         Ok(DueCount { pruned, unsent, held: search.held, standing: search.standing.len() as u64 })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::Actor;
+    use holdfast_core::audit::Head;
+    use holdfast_core::regions::OwnershipNews;
+    use holdfast_core::stored::LOGIC_VERSION;
+
+    use super::*;
+
+    fn due_after(events: Vec<Event>) -> usize {
+        let class = RetentionClass::of(&Event::ServiceDeleted).expect("it may be pruned");
+        let (mut search, mut head) = (DueSearch::new(class), Head::EMPTY);
+        for event in events {
+            let (at, actor, service) = (Timestamp(1), Actor::system(), "shop".parse().ok());
+            let content = Content { index: 1, at, actor, request_id: None, service, event };
+            let record = Record::after(&head, content, LOGIC_VERSION);
+            head = record.head();
+            search.look_at(record, &Retention::default());
+        }
+        search.due.len()
+    }
+
+    #[test]
+    fn the_arrival_of_a_service_stays_and_so_does_its_end() {
+        let (step, (group, zone, note)) = (OwnershipStep::ServiceAcquired, Default::default());
+        let came = Event::Ownership(Box::new(OwnershipNews { step, group, zone, number: 1, note }));
+        assert_eq!(due_after(vec![Event::ServiceDeleted]), 1);
+        assert_eq!(due_after(vec![came, Event::ServiceDeleted]), 0);
     }
 }

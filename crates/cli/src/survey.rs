@@ -57,7 +57,9 @@ pub(crate) fn stopped(node: &pb::Node) -> Option<&str> {
 pub(crate) fn dismissal(seen: &pb::GetClusterResponse) -> Option<(String, &'static str)> {
     let name = seen.node.as_ref().map_or("this agent", |node| &node.name);
     let text = match holdfast_core::GroupId(seen.group).is_regional() {
-        true => format!("the group of its region goes on without {name}; that alone does not stop its DNS"),
+        true => format!(
+            "the group of its region goes on without {name}; that alone does not stop its DNS"
+        ),
         false => format!("the group goes on without {name}, which answers DNS with SERVFAIL"),
     };
     let next = "ask an agent that is a member: --endpoint HOST:PORT; to let this one in again, empty its data directory \

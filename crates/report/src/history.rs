@@ -16,6 +16,7 @@ use holdfast_core::decision::{Cause, Selection};
 use holdfast_core::event::Event;
 use holdfast_core::propagation::Convergence;
 use holdfast_core::quorum::Verdict;
+use holdfast_core::regions::{OwnershipStep, ServiceStanding};
 use holdfast_core::time::millis;
 use holdfast_core::{EndpointName, ServiceId, Timestamp};
 
@@ -25,6 +26,7 @@ use crate::failure::Failure;
 use crate::recipe::Formulas;
 use crate::request::Periods;
 use crate::sheet::Figure;
+use crate::trail::handover;
 
 /// Outages that are less far apart are one failure.
 pub(crate) const MERGED_WITHIN: Duration = Duration::from_secs(5 * 60);
@@ -47,6 +49,8 @@ pub(crate) struct ServiceHistory {
     down_since: Option<Timestamp>,
     /// End of the last outage.
     up_since: Timestamp,
+    /// `true` if nothing is known of some time since the last failure.
+    has_gap: bool,
     /// What is over, in the present period and in the previous one.
     lifetimes: [Lifetime; 2],
     /// Outages that are over, as far as they lie in the present period.
@@ -75,7 +79,7 @@ impl ServiceHistory {
                 | Event::FailoverConverged(_)
                 | Event::AlertAcknowledged { .. }
                 | Event::AlertEnded { .. }
-        )
+        ) || handover(event).is_some()
     }
 
     /// Takes the next record about the service.
@@ -114,8 +118,52 @@ impl ServiceHistory {
                     self.recover(&endpoint, at, setting);
                 }
             }
+            Event::Ownership(news) if news.step == OwnershipStep::ServiceAcquired => {
+                self.arrive(ServiceStanding::read(&news.note).unwrap_or_default(), at, setting);
+            }
+            Event::Ownership(news) if news.step == OwnershipStep::ServiceForgotten => {
+                self.leave(at, setting.periods);
+            }
             _ => {}
         }
+    }
+
+    /// Goes on as another group has the service. An outage that lasts stays the same one.
+    pub(crate) fn arrive(
+        &mut self,
+        standing: ServiceStanding,
+        at: Timestamp,
+        setting: Setting<'_>,
+    ) {
+        self.declared_at = self.declared_at.or(Some(at));
+        let (known, now) =
+            (std::mem::take(&mut self.down), Judged { failed_at: at, judged_at: at });
+        let judged = |name: &EndpointName| (name.clone(), known.get(name).copied().unwrap_or(now));
+        self.down = standing.down.iter().map(judged).collect();
+        (self.served, self.refused) = (standing.served, standing.refused);
+        if !self.is_down() {
+            self.end_outage(at, setting.periods);
+        } else if self.down_since.is_none() {
+            self.begin_outage(now, setting);
+        }
+        for failure in self.unrestored() {
+            failure.awaited.retain(|name| standing.down.contains(name));
+            failure.settle(at);
+        }
+    }
+
+    /// Stops counting, because nothing more is known. An outage that lasts is not mitigated by that.
+    pub(crate) fn leave(&mut self, at: Timestamp, periods: &Periods) {
+        if let Some(last) = self.failures.last_mut().filter(|last| last.mitigated_at.is_none()) {
+            last.ended_unseen = true;
+        }
+        self.cease(at, periods);
+        self.has_gap = true;
+    }
+
+    /// Returns the endpoints that are down.
+    pub(crate) fn down(&self) -> impl Iterator<Item = &EndpointName> {
+        self.down.keys()
     }
 
     /// Returns the time in the present period and in the previous one.
@@ -209,6 +257,7 @@ impl ServiceHistory {
         let failed_at = judged.failed_at.max(earliest);
         self.down_since = Some(failed_at);
         let awaited = self.failed_with(failed_at);
+        let has_gap = std::mem::take(&mut self.has_gap);
         let last = self.failures.last_mut();
         let up_before = last.as_ref().and_then(|last| last.mitigated_at);
         let up_before = up_before.map(|mitigated| failed_at.since(mitigated));
@@ -224,7 +273,7 @@ impl ServiceHistory {
                 ended_unseen: false,
                 restored_at: None,
                 down: 0,
-                up_before: up_before.map(millis),
+                up_before: up_before.filter(|_| !has_gap).map(millis),
                 awaited,
                 likely_change: changes.likeliest(service, failed_at),
             });
@@ -254,7 +303,7 @@ impl ServiceHistory {
         }
     }
 
-    fn delete(&mut self, at: Timestamp, periods: &Periods) {
+    fn cease(&mut self, at: Timestamp, periods: &Periods) {
         self.end_outage(at, periods);
         if let Some(since) = self.declared_at.take() {
             for (lifetime, span) in self.lifetimes.iter_mut().zip(periods.each()) {
@@ -262,6 +311,10 @@ impl ServiceHistory {
             }
         }
         (self.served, self.refused, self.down) = Default::default();
+    }
+
+    pub(crate) fn delete(&mut self, at: Timestamp, periods: &Periods) {
+        self.cease(at, periods);
         for failure in self.unrestored() {
             failure.awaited.clear();
             failure.settle(at);

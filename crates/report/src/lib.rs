@@ -9,7 +9,8 @@
 //! OpenSLO, Sloth ─▶ import_objectives ─▶ Slo ─▶ export_openslo ─▶ OpenSLO
 //! ```
 //!
-//! Availability comes from the ledger of `core`, which the agents run too.
+//! Availability comes from the ledger of `core`, which the agents run too. A service that moved between
+//! groups is followed through their logs (`trail`, `journey`).
 //!
 //! What must never become true: a report that depends on anything but its request and the records;
 //! a figure from a chain with a gap; a text of users that becomes markup or a formula; an incident or
@@ -24,6 +25,7 @@ mod form;
 mod history;
 mod incidents;
 mod interchange;
+mod journey;
 mod method;
 mod objectives;
 mod pruned;
@@ -36,12 +38,13 @@ mod sheet;
 mod spread;
 #[cfg(test)]
 mod tests;
+mod trail;
 mod what_if;
 
 pub use form::{AvailabilityReport, ReportForm, csv_text, markdown_text};
 pub use interchange::{ImportError, ImportHints, ImportedSlos, export_openslo, import_objectives};
-pub use recipe::{LineDifference, ReportRecipe, first_difference};
-pub use reporting::Reporting;
+pub use recipe::{LineDifference, OtherSource, ReportRecipe, first_difference};
+pub use reporting::{OtherLog, Reporting};
 pub use request::{ReportRequest, ReportScope};
 pub use what_if::{OtherTerms, SloOutcome, WhatIf};
 
@@ -72,6 +75,9 @@ pub enum ReportError {
         /// Time up to which the first such pruning reached.
         through: holdfast_core::Timestamp,
     },
+    /// One audit log was given for two groups.
+    #[error("the audit log of group {0} is that of another group too")]
+    SameLog(String),
     /// No record is older than the end of the period.
     #[error("the audit log has no record from before the end of {0}")]
     NoRecords(String),

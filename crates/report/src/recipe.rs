@@ -38,9 +38,24 @@ pub struct ReportRecipe {
     pub form: ReportForm,
     /// Sequence of the last audit record that the report rests on.
     pub through: u64,
+    /// Logs of other groups that it rests on; `None` if no service moved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub others: Option<Vec<OtherSource>>,
     /// The mark has them.
     #[serde(skip)]
     pub(crate) formulas: Formulas,
+}
+
+/// The part of another group's audit log that a report rests on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OtherSource {
+    /// Name of the group.
+    pub group: String,
+    /// Sequence of the last record.
+    pub through: u64,
+    /// Time after which the log told nothing, if that is before the end of the report.
+    pub known_until: Option<holdfast_core::Timestamp>,
 }
 
 impl ReportRecipe {

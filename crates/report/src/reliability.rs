@@ -8,7 +8,7 @@ use holdfast_core::time::millis;
 use crate::failover::{self, Failover};
 use crate::failure::{self, Failure};
 use crate::history::{Lifetime, ServiceHistory};
-use crate::incidents::Incidents;
+use crate::incidents::{Incidents, Recorded};
 use crate::request::{Periods, Span};
 use crate::sheet::{Figure, Layout, Sheet};
 use crate::spread::Spread;
@@ -68,16 +68,20 @@ const MEASURES: [Measure; 5] = [
 /// What the sheets are made of.
 #[derive(Debug)]
 pub(crate) struct Reliability<'a> {
-    pub(crate) services: &'a BTreeMap<ServiceId, ServiceHistory>,
-    pub(crate) incidents: &'a Incidents,
+    pub(crate) services: &'a BTreeMap<&'a ServiceId, &'a ServiceHistory>,
+    pub(crate) incidents: &'a [&'a Incidents],
     pub(crate) periods: &'a Periods,
 }
 
 impl Reliability<'_> {
+    fn incidents_in(&self, span: Span) -> impl Iterator<Item = &Recorded> {
+        self.incidents.iter().flat_map(move |of_log| of_log.within(span)).map(|(_, one)| one)
+    }
+
     pub(crate) fn services(&self) -> Sheet {
         let Periods { present, previous, .. } = *self.periods;
         let mut incidents: BTreeMap<&ServiceId, usize> = BTreeMap::new();
-        for service in self.incidents.within(present).flat_map(|(_, one)| &one.services) {
+        for service in self.incidents_in(present).flat_map(|one| &one.services) {
             *incidents.entry(service).or_default() += 1;
         }
         let row = |(service, history): (&ServiceId, &ServiceHistory)| {
@@ -98,11 +102,11 @@ impl Reliability<'_> {
                 ]
             })
         };
-        Sheet::new(&SERVICES, self.services.iter().filter_map(row))
+        Sheet::new(&SERVICES, self.services.iter().map(|(id, one)| (*id, *one)).filter_map(row))
     }
 
     pub(crate) fn times(&self) -> Sheet {
-        let (spans, histories) = (self.periods.each(), || self.services.values());
+        let (spans, histories) = (self.periods.each(), || self.services.values().copied());
         let of_failures = MEASURES.map(|(name, meaning, time)| {
             let within = |span| histories().flat_map(move |history| failures(history, span));
             row(name, meaning, spans.map(|span| within(span).filter_map(time).collect()))
@@ -111,9 +115,8 @@ impl Reliability<'_> {
             let within = histories().flat_map(|history| failovers(history, span));
             within.filter(|one| one.judged.is_some()).filter_map(Failover::recovery).collect()
         });
-        let closings = spans.map(|span| {
-            self.incidents.within(span).filter_map(|(_, incident)| incident.to_close()).collect()
-        });
+        let closings =
+            spans.map(|span| self.incidents_in(span).filter_map(Recorded::to_close).collect());
         let others = [
             row("failover", "until all servers answer anew", recoveries),
             row("incident", "until people close it", closings),

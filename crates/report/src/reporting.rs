@@ -5,9 +5,9 @@
 //! or changed one of its figures. So it stays the same while the chain grows, and that part of the
 //! chain gives it again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::audit::{Content, Head, Record};
+use holdfast_core::audit::{Hash, Head, Record};
 use holdfast_core::{ServiceId, Timestamp};
 
 use crate::ReportError;
@@ -15,14 +15,16 @@ use crate::changes::Changes;
 use crate::form::AvailabilityReport;
 use crate::history::{ServiceHistory, Setting};
 use crate::incidents::Incidents;
+use crate::journey::{self, Journey, Trail};
 use crate::method::{Declarations, Method};
 use crate::objectives::Objectives;
 use crate::pruned::Pruned;
-use crate::recipe::ReportRecipe;
+use crate::recipe::{OtherSource, ReportRecipe};
 use crate::recoveries::Recoveries;
 use crate::reliability::Reliability;
 use crate::request::{Periods, ReportRequest};
-use crate::sheet::local;
+use crate::sheet::{Figure, Sheet, local};
+use crate::trail::{Trails, handover};
 
 /// Most failures, failovers, incidents and changes of a period and the one before it.
 const MOST_KEPT: usize = 1_000_000;
@@ -47,14 +49,32 @@ pub struct Reporting {
     recoveries: Recoveries,
     declarations: Declarations,
     pruned: Pruned,
+    trails: Trails,
+    /// Hash of the first record, which tells logs apart.
+    first: Option<Hash>,
+}
+
+/// The audit log of another group, as read for the services that moved.
+#[derive(Debug)]
+pub struct OtherLog {
+    /// Name of the group.
+    pub group: String,
+    /// Time after which the log tells nothing, if there is one.
+    pub known_until: Option<Timestamp>,
+    /// Result of [`Reporting::for_other_group`], with the records.
+    pub reporting: Reporting,
 }
 
 impl Reporting {
     /// Begins a report. Errors: its period or time zone is invalid.
     pub fn new(request: ReportRequest) -> Result<Self, ReportError> {
+        let mut trails = Trails::default();
+        trails.seeks_latecomers = request.scope.services.is_some();
         Ok(Self {
             periods: Periods::of(&request)?,
             request,
+            trails,
+            first: None,
             read: Head::EMPTY,
             rests_on: Head::EMPTY,
             began_at: Timestamp::default(),
@@ -76,13 +96,34 @@ impl Reporting {
         Ok(reporting)
     }
 
+    /// Returns the services of the scope that moved. Their figures are whole only after [`Self::following`].
+    pub fn moved(&self) -> &BTreeSet<ServiceId> {
+        &self.trails.moved
+    }
+
+    /// Makes a report that has no records yet follow the services that an earlier reading saw move.
+    #[must_use]
+    pub fn following(mut self, moved: BTreeSet<ServiceId>) -> Self {
+        self.trails.followed = moved;
+        self
+    }
+
+    /// Begins to read another group's log for the followed services. Errors: as [`Self::new`].
+    pub fn for_other_group(&self) -> Result<Self, ReportError> {
+        let mut request = self.request.clone();
+        request.scope.services = Some(self.trails.followed.clone());
+        let mut other = Self::new(request)?.following(self.trails.followed.clone());
+        (other.periods.formulas, other.trails.seeks_latecomers) = (self.periods.formulas, false);
+        Ok(other)
+    }
+
     /// Takes the next record of the chain. Errors: it is not that, or the report gets too large.
     pub fn record(&mut self, record: &Record) -> Result<(), ReportError> {
         self.check(record)?;
         self.pruned.record(record, &self.periods, &self.request.scope)?;
         let content = &record.content;
         if self.read.length == 0 {
-            self.began_at = content.at;
+            (self.began_at, self.first) = (content.at, Some(record.hash));
         }
         self.read = record.head();
         let (scope, periods) = (&self.request.scope, &self.periods);
@@ -96,12 +137,12 @@ impl Reporting {
             counts |= self.changes.record(content, periods.present);
         }
         counts |= self.incidents.record(content, periods, scope);
-        counts |= self.follow_service(content);
+        counts |= self.follow_service(record);
         if counts {
             self.rests_on = self.read;
         }
         let others = self.incidents.kept() + self.changes.kept() + self.recoveries.kept();
-        if self.kept + others > MOST_KEPT {
+        if self.kept + self.trails.kept + others > MOST_KEPT {
             let what = "failures, failovers, incidents and changes";
             return Err(ReportError::TooMany { what, most: MOST_KEPT });
         }
@@ -137,49 +178,114 @@ impl Reporting {
         let is_missing = |service: &&ServiceId| {
             let history = self.services.get(*service);
             history.is_none_or(|history| history.lifetimes(&self.periods)[0].declared == 0)
+                && !self.trails.followed.contains(*service)
         };
         self.request.scope.services.iter().flatten().filter(is_missing).collect()
     }
 
     /// Returns the report of the records so far. Errors: none is old enough, or of the scope.
     pub fn report(&self) -> Result<AvailabilityReport, ReportError> {
-        let Self { request, periods, services, incidents, .. } = self;
-        if self.read.length == 0 || self.began_at >= periods.present.until {
+        self.report_with(&[])
+    }
+
+    /// The same, with the time of followed services in other groups. Errors: also if a log comes twice.
+    pub fn report_with(&self, others: &[OtherLog]) -> Result<AvailabilityReport, ReportError> {
+        let Self { request, periods, .. } = self;
+        let others = self.needed(others)?;
+        let logs = || std::iter::once(self).chain(others.iter().map(|other| &other.reporting));
+        if logs().all(|log| log.read.length == 0 || log.began_at >= periods.present.until) {
             return Err(ReportError::NoRecords(periods.name.clone()));
         }
-        let reliability = Reliability { services, incidents, periods };
+        let journeys: BTreeMap<&ServiceId, Journey> =
+            self.trails.followed.iter().map(|id| (id, self.journey(id, &others))).collect();
+        let whole = journeys.iter().map(|(id, journey)| (*id, &journey.history));
+        let mut services: BTreeMap<&ServiceId, &ServiceHistory> = self.services.iter().collect();
+        services.extend(whole);
+        let incidents: Vec<&Incidents> = logs().map(|log| &log.incidents).collect();
+        let reliability = Reliability { services: &services, incidents: &incidents, periods };
         let by_service = reliability.services();
-        if request.scope.services.is_some() && by_service.rows.is_empty() {
+        let away = Sheet::new(&journey::LAYOUT, journeys.values().flat_map(|one| one.rows.clone()));
+        if request.scope.services.is_some() && by_service.rows.is_empty() && away.rows.is_empty() {
             return Err(ReportError::NoServices(periods.name.clone()));
         }
-        let (declarations, chain) = (self.declarations.digest(), self.rests_on);
-        let method = Method { request, periods, declarations, chain, began_at: self.began_at };
-        let mut sheets = vec![
-            self.objectives.sheet(periods),
-            by_service,
-            reliability.times(),
-            reliability.failures(),
-            reliability.failovers(),
-        ];
+        let mut sheets = joined(logs().map(|log| log.objectives.sheet(periods)));
+        sheets.push(by_service);
+        sheets.extend(Some(away).filter(|away| !away.rows.is_empty()));
+        sheets.extend([reliability.times(), reliability.failures(), reliability.failovers()]);
         sheets.extend(
             (periods.formulas == crate::recipe::Formulas::Third).then(|| reliability.downtime()),
         );
-        sheets.extend(self.recoveries.sheets());
-        sheets.extend([
-            incidents.sheet(periods.present),
-            self.changes.sheet(),
-            self.objectives.exclusions(periods),
-            method.sheet(),
-        ]);
+        sheets.extend(joined(logs().flat_map(|log| log.recoveries.sheets())));
+        sheets.extend(joined(logs().flat_map(|log| {
+            let exclusions = log.objectives.exclusions(periods);
+            [log.incidents.sheet(periods.present), log.changes.sheet(), exclusions]
+        })));
+        sheets.push(self.method(&others));
+        let source = |other: &&OtherLog| OtherSource {
+            group: other.group.clone(),
+            through: other.reporting.rests_on.length,
+            known_until: other.known_until.filter(|at| *at < periods.present.until),
+        };
+        let has_gap = journeys.values().any(|one| one.has_gap);
         Ok(AvailabilityReport {
+            has_gap,
             request: request.clone(),
             title: format!("Availability of {} in {}", request.scope.title, periods.name),
-            covers: self.covers(),
+            covers: self.covers(has_gap),
             zone: periods.zone.clone(),
             sheets,
             through: self.rests_on.length,
+            others: (!journeys.is_empty()).then(|| others.iter().map(source).collect()),
             formulas: periods.formulas,
         })
+    }
+
+    /// Returns the logs that tell of a followed service, by name. Errors: two are the same.
+    fn needed<'a>(&self, others: &'a [OtherLog]) -> Result<Vec<&'a OtherLog>, ReportError> {
+        let tells = |other: &&OtherLog| {
+            let log = &other.reporting;
+            log.trails.steps.values().flatten().any(|step| step.sequence <= log.rests_on.length)
+        };
+        let mut needed: Vec<&OtherLog> = others.iter().filter(tells).collect();
+        needed.sort_by_key(|other| &other.group);
+        let mut seen = vec![self.first];
+        for other in &needed {
+            if seen.contains(&other.reporting.first) {
+                return Err(ReportError::SameLog(other.group.clone()));
+            }
+            seen.push(other.reporting.first);
+        }
+        Ok(needed)
+    }
+
+    fn journey(&self, service: &ServiceId, others: &[&OtherLog]) -> Journey {
+        let mut trails = vec![self.trail(service)];
+        trails.extend(others.iter().map(|other| Trail {
+            group: Some(&other.group),
+            known_until: other.known_until.filter(|at| *at < self.until()),
+            ..other.reporting.trail(service)
+        }));
+        Journey::of(service, &trails, &self.periods)
+    }
+
+    /// Returns the records about a service among those that the report rests on.
+    fn trail(&self, service: &ServiceId) -> Trail<'_> {
+        let steps = self.trails.steps.get(service).map_or(&[][..], Vec::as_slice);
+        let counted = steps.partition_point(|step| step.sequence <= self.rests_on.length);
+        Trail { group: None, known_until: None, steps: &steps[..counted] }
+    }
+
+    fn method(&self, others: &[&OtherLog]) -> Sheet {
+        let Self { request, periods, .. } = self;
+        let (declarations, chain) = (self.declarations.digest(), self.rests_on);
+        let mut sheet =
+            Method { request, periods, declarations, chain, began_at: self.began_at }.sheet();
+        sheet.rows.extend(others.iter().map(|OtherLog { group, reporting, .. }| {
+            let Head { length, hash } = reporting.rests_on;
+            let records = format!("1..{length}, head {hash}");
+            vec![Figure::Text(format!("audit records of group {group}")), Figure::Text(records)]
+        }));
+        sheet
     }
 
     fn check(&self, record: &Record) -> Result<(), ReportError> {
@@ -197,14 +303,19 @@ impl Reporting {
     }
 
     /// Gives a record to its service; returns `true` if it is late and changed the report.
-    fn follow_service(&mut self, content: &Content) -> bool {
+    fn follow_service(&mut self, record: &Record) -> bool {
+        let content = &record.content;
         let service = content.service.as_ref();
         let Some(service) = service.filter(|service| self.request.scope.covers(service)) else {
             return false;
         };
-        if !ServiceHistory::reads(&content.event) {
+        if !ServiceHistory::reads(&content.event) || self.trails.is_gone(service) {
             return false;
         }
+        if let Some(news) = handover(&content.event).filter(|_| content.at >= self.until()) {
+            return self.trails.move_late(service, news.step, !self.services.contains_key(service));
+        }
+        self.trails.record(service, record, &self.changes);
         let history = self.services.entry(service.clone()).or_default();
         let setting = Setting { service, periods: &self.periods, changes: &self.changes };
         let before = (content.at >= self.periods.present.until).then(|| history.shown(setting));
@@ -214,7 +325,7 @@ impl Reporting {
         before.is_some_and(|before| before != history.shown(setting))
     }
 
-    fn covers(&self) -> String {
+    fn covers(&self, has_gap: bool) -> String {
         let Periods { present, previous_name, ends_at, zone, .. } = &self.periods;
         let (from, until) = (local(present.from, zone), local(present.until, zone));
         let mut text = format!("From {from} until {until}. \"Before\" is {previous_name}.");
@@ -224,6 +335,21 @@ impl Reporting {
         if self.began_at > present.from {
             text += &format!(" The audit log begins at {}.", local(self.began_at, zone));
         }
+        if has_gap {
+            text += " Nothing is known of some time in other groups. It counts neither as up nor as down.";
+        }
         text
     }
+}
+
+/// Puts the rows of sheets with one layout together.
+fn joined(sheets: impl Iterator<Item = Sheet>) -> Vec<Sheet> {
+    let mut all: Vec<Sheet> = Vec::new();
+    for sheet in sheets {
+        match all.iter_mut().find(|known| known.layout.key == sheet.layout.key) {
+            Some(known) => known.rows.extend(sheet.rows),
+            None => all.push(sheet),
+        }
+    }
+    all
 }

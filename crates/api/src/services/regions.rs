@@ -109,8 +109,9 @@ fn check_keys(view: &View, apex: &DnsName, theirs: &Answers) -> Result<(), Refus
     let mut keys = zone.into_iter().flat_map(|(zone, _)| zone.key_uses().map(|(_, key)| key));
     let Some(key) = keys.find(replaces) else { return Ok(()) };
     let group = view.ownership.name_of(theirs.group);
-    let problem =
-        format!("TSIG key {key} of zone {apex} would replace the unused key {key} of group {group}");
+    let problem = format!(
+        "TSIG key {key} of zone {apex} would replace the unused key {key} of group {group}"
+    );
     let next_step = format!(
         "give one of them another name, or remove that one: holdfast tsig remove {key} --in {group}"
     );
@@ -166,7 +167,8 @@ impl RegionService for Regions {
             return Err(Refusal::field("reclaim", problem).into());
         }
         if let Some(theirs) = self.0.deps.facts.answers_of(to).filter(|_| !*reclaim) {
-            check_keys(&view, &apex, &theirs).map_err(|why| why.with("request_id", request_id.as_str()))?;
+            check_keys(&view, &apex, &theirs)
+                .map_err(|why| why.with("request_id", request_id.as_str()))?;
         }
         if *dry_run {
             let epoch = self.0.deps.agreement.check_release(&apex, to).map_err(Refusal::from)?;

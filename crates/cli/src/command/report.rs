@@ -1,5 +1,6 @@
 //! `holdfast report`: availability, failures and recovery times of a period, from the audit log.
 
+mod groups;
 mod moves;
 mod scope;
 mod signature;
@@ -14,15 +15,20 @@ use holdfast_core::resource::CalendarUnit;
 use holdfast_report::{ReportError, ReportForm, ReportRequest, Reporting};
 use holdfast_wire::pb::v1 as pb;
 
+use self::groups::{GroupFile, group_file};
 use self::scope::ScopeArgs;
 use super::events::moment;
 use super::records;
+use crate::client::Client;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, note};
 use crate::reading::{known_until, report_age, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::{clock, durable, saved, words};
+
+/// Warning of a report that lacks the log of a group.
+const UNKNOWN: &str = "warning: some time in other groups is unknown, and the report lists it; add their logs with --group-audit GROUP=FILE";
 
 /// Arguments of `report`.
 #[derive(Debug, clap::Args)]
@@ -49,6 +55,9 @@ pub(crate) struct Args {
     /// Read this file of `audit export`, and ask no agent.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["team", "vendor"])]
     audit: Option<PathBuf>,
+    /// Export of another group's log, for services that moved; may be given again.
+    #[arg(long, value_name = "GROUP=FILE", value_parser = group_file)]
+    group_audit: Vec<GroupFile>,
 }
 
 /// Commands of `report`.
@@ -82,43 +91,42 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         None => {}
     }
     let form = args.form(session.out.format)?;
+    groups::check_distinct(&args.group_audit)?;
     let now = clock::now();
     let (period, until) = args.period(now, now)?;
-    let begin = |scope, until| {
-        let request = ReportRequest { period, zone: args.time_zone.clone(), until, scope };
-        Reporting::new(request).map_err(refused)
+    let (mut source, until, scope) = match &args.audit {
+        Some(path) => (Source::File(path), until, args.scope.named()),
+        None => {
+            let mut client = session.client()?;
+            seek_quorum(&client).await;
+            let (_, until) = args.period(now, known_until(&client).await.min(now))?;
+            client.begin_again();
+            let scope = args.scope.resolved(&mut client).await?;
+            (Source::Group(Box::new(client)), until, scope)
+        }
     };
-    let mut moved = moves::MovedZones::default();
-    let reporting = if let Some(path) = &args.audit {
-        let (mut reporting, mut last) = (begin(args.scope.named(), until)?, Timestamp::default());
-        records::from_file(path, |record: &Record| {
-            last = record.content.at;
-            moved.see(&record.content.event);
-            reporting.record(record).map_err(refused)
-        })?;
-        verify::ends_early(last, &reporting).iter().for_each(|warning| note(warning));
-        reporting
-    } else {
-        let mut client = session.client()?;
-        seek_quorum(&client).await;
-        let (_, until) = args.period(now, known_until(&client).await.min(now))?;
-        client.begin_again();
-        let scope = args.scope.resolved(&mut client).await?;
-        let mut reporting = begin(scope::within(scope, client.sole_group()), until)?;
-        let take = |record: &Record| {
-            moved.see(&record.content.event);
-            reporting.record(record).map_err(refused)
-        };
-        records::from_member(&mut client, pb::AuditFilter::default(), take).await?;
-        report_age(&client).await;
-        reporting
+    let group = source.client().and_then(Client::sole_group);
+    let begin = |follows| {
+        let scope = scope::within(scope.clone(), group.as_deref(), follows);
+        let (period, zone) = (period.clone(), args.time_zone.clone());
+        Reporting::new(ReportRequest { period, zone, until, scope }).map_err(refused)
     };
-    reporting.end().map_err(refused)?;
-    moved.warnings().iter().for_each(|warning| note(warning));
-    if let Some(doubt) = reporting.doubt() {
-        note(&format!("warning: {doubt}"));
+    let (mut reporting, mut others) = (begin(false)?, Vec::new());
+    let mut warnings = source.read(&mut reporting).await?;
+    if !reporting.moved().is_empty() {
+        reporting = begin(true)?.following(reporting.moved().clone());
+        warnings = source.read(&mut reporting).await?;
+        others = groups::logs(&reporting, &args.group_audit, source.client()).await?;
     }
-    let text = reporting.report().map_err(refused)?.written(form);
+    if let Some(client) = source.client() {
+        report_age(client).await;
+    }
+    let mut doubts = others.iter().filter_map(|other| other.reporting.doubt());
+    warnings.extend(reporting.doubt().or(doubts.next()).map(|doubt| format!("warning: {doubt}")));
+    let report = reporting.report_with(&others);
+    warnings.extend(report.as_ref().is_ok_and(|one| one.has_gap).then(|| UNKNOWN.to_owned()));
+    warnings.iter().for_each(|warning| note(warning));
+    let text = report.map_err(refused)?.written(form);
     let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
     if !undeclared.is_empty() {
         let names = words::first(&undeclared, scope::MOST_NAMED);
@@ -132,6 +140,40 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         None => session.out.raw(&text)?,
     }
     Ok(Exit::Success)
+}
+
+/// Where the audit log of the report's own group is.
+enum Source<'a> {
+    File(&'a Path),
+    Group(Box<Client>),
+}
+
+impl Source<'_> {
+    fn client(&self) -> Option<&Client> {
+        match self {
+            Self::File(_) => None,
+            Self::Group(client) => Some(client.as_ref()),
+        }
+    }
+
+    /// Gives the whole log to a report, and returns warnings.
+    async fn read(&mut self, reporting: &mut Reporting) -> Result<Vec<String>, Failure> {
+        let (mut moved, mut last) = (moves::MovedZones::default(), Timestamp::default());
+        let take = |record: &Record| {
+            last = record.content.at;
+            moved.see(&record.content.event);
+            reporting.record(record).map_err(refused)
+        };
+        match self {
+            Self::File(path) => records::from_file(path, take)?,
+            Self::Group(client) => {
+                records::from_member(client, pb::AuditFilter::default(), take).await?
+            }
+        }
+        reporting.end().map_err(refused)?;
+        let early = verify::ends_early(last, reporting).filter(|_| self.client().is_none());
+        Ok(early.into_iter().chain(moved.warnings()).collect())
+    }
 }
 
 impl Args {
@@ -207,6 +249,9 @@ pub(super) fn refused(error: ReportError) -> Failure {
         ),
         ReportError::Pruned { .. } => {
             (Exit::Error, "name a later period, or an export from before the pruning: --audit FILE")
+        }
+        ReportError::SameLog(_) => {
+            (Exit::Usage, "export each log with: holdfast audit export --in GROUP")
         }
         ReportError::NoRecords(_) => (Exit::Error, "name a later period: --period this-month"),
         ReportError::NoServices(_) => (Exit::Error, "check the name: holdfast service list"),

@@ -325,6 +325,58 @@ pub enum OwnershipStep {
     ZoneResumed,
     /// This group took an apex back from a region without members.
     ZoneReclaimed,
+    /// The record's service was frozen with its zone.
+    ServiceReleased,
+    /// This group decides for the record's service from now on; the note is a [`ServiceStanding`].
+    ServiceAcquired,
+    /// This group dropped the record's service with its zone.
+    ServiceForgotten,
+}
+
+impl OwnershipStep {
+    /// Logic version from which a move records a step for each service, which reports follow.
+    pub const NAMES_SERVICES: u32 = 17;
+
+    /// Returns `true` for the steps that are recorded for each service of a zone.
+    pub fn is_of_service(self) -> bool {
+        matches!(self, Self::ServiceReleased | Self::ServiceAcquired | Self::ServiceForgotten)
+    }
+}
+
+/// How a service stands when a group takes it over, which no earlier record of that group says.
+///
+/// Its words are `serves e1 e2; down e1`, with `refuses` for `serves` if queries are refused. They
+/// are hashed, so they never change.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServiceStanding {
+    /// Endpoints of the selection.
+    pub served: Vec<crate::id::EndpointName>,
+    /// `true` if the selection refuses queries.
+    pub refused: bool,
+    /// Endpoints whose verdict is down.
+    pub down: Vec<crate::id::EndpointName>,
+}
+
+impl ServiceStanding {
+    /// Reads its words; `None` if they are others.
+    pub fn read(words: &str) -> Option<Self> {
+        let (selection, down) = words.split_once("; down")?;
+        let refusing = selection.strip_prefix("refuses");
+        let served = refusing.or(selection.strip_prefix("serves"))?;
+        let names = |list: &str| -> Option<Vec<crate::id::EndpointName>> {
+            list.split_whitespace().map(|name| name.parse().ok()).collect()
+        };
+        Some(Self { served: names(served)?, refused: refusing.is_some(), down: names(down)? })
+    }
+}
+
+impl fmt::Display for ServiceStanding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.refused { "refuses" } else { "serves" })?;
+        self.served.iter().try_for_each(|name| write!(f, " {name}"))?;
+        f.write_str("; down")?;
+        self.down.iter().try_for_each(|name| write!(f, " {name}"))
+    }
 }
 
 /// A change of groups or owners, as the audit chain records it.
@@ -355,6 +407,9 @@ impl OwnershipNews {
             OwnershipStep::ZoneForgotten => "zone.forgotten",
             OwnershipStep::ZoneResumed => "zone.resumed",
             OwnershipStep::ZoneReclaimed => "zone.reclaimed",
+            OwnershipStep::ServiceReleased => "service.released",
+            OwnershipStep::ServiceAcquired => "service.acquired",
+            OwnershipStep::ServiceForgotten => "service.forgotten",
         }
     }
 
@@ -373,7 +428,12 @@ impl OwnershipNews {
             OwnershipStep::ZoneForgotten => format!("belongs to group {group}"),
             OwnershipStep::ZoneResumed => "belongs to this group".into(),
             OwnershipStep::ZoneReclaimed => format!("was taken back from the lost group {group}"),
+            OwnershipStep::ServiceReleased => format!("takes the service to group {group}"),
+            OwnershipStep::ServiceAcquired => "brings the service to this group".into(),
+            OwnershipStep::ServiceForgotten => format!("took the service to group {group}"),
         };
+        // No endpoint follows the last word if none is down.
+        let note = note.strip_suffix("; down").filter(|_| step.is_of_service()).unwrap_or(note);
         let colon = if note.is_empty() { "" } else { ": " };
         format!("zone {zone} {what} at owner epoch {number}{colon}{note}")
     }

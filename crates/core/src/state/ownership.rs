@@ -19,12 +19,15 @@ mod tests;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 
-use super::{State, Work};
+use super::{ServiceState, State, Work};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::GroupId;
 use crate::name::DnsName;
-use crate::regions::{Ownership, OwnershipNews, OwnershipStep, ZoneMove, ZoneOwner};
+use crate::quorum::Verdict;
+use crate::regions::{
+    Ownership, OwnershipNews, OwnershipStep, ServiceStanding, ZoneMove, ZoneOwner,
+};
 
 fn refused<T>(problem: String, next_step: impl Into<String>) -> Result<T, Rejection> {
     Err(Rejection::Ownership { problem, next_step: next_step.into() })
@@ -90,5 +93,35 @@ impl State {
         let (group, zone) = (self.data.ownership.name_of(other), apex.to_string());
         let news = OwnershipNews { step, group, zone, number, note: note.into() };
         work.say(None, Event::Ownership(news.into()));
+    }
+
+    /// Records a step of a move for each service that the zone has here.
+    fn say_of_services(
+        &self,
+        work: &mut Work<'_>,
+        (step, other): (OwnershipStep, GroupId),
+        (apex, number): (&DnsName, u64),
+    ) {
+        if self.data.logic_version < OwnershipStep::NAMES_SERVICES {
+            return;
+        }
+        let group = self.data.ownership.name_of(other);
+        for id in self.services_within(apex) {
+            let taken = self.data.services.get(&id);
+            let taken = taken.filter(|_| step == OwnershipStep::ServiceAcquired);
+            let note = taken.map(|service| standing(service).to_string()).unwrap_or_default();
+            let (group, zone) = (group.clone(), apex.to_string());
+            let news = OwnershipNews { step, group, zone, number, note };
+            work.say(Some(&id), Event::Ownership(news.into()));
+        }
+    }
+}
+
+fn standing(service: &ServiceState) -> ServiceStanding {
+    let down = service.endpoints.iter().filter(|(_, one)| one.verdict == Verdict::Down);
+    ServiceStanding {
+        served: service.selection.served.iter().map(|one| one.endpoint.clone()).collect(),
+        refused: service.selection.refused,
+        down: down.map(|(name, _)| name.clone()).collect(),
     }
 }

@@ -16,7 +16,7 @@ use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 
 use crate::method;
-use crate::recipe::{Formulas, ReportRecipe};
+use crate::recipe::{Formulas, OtherSource, ReportRecipe};
 use crate::request::ReportRequest;
 use crate::sheet::{Figure, Sheet};
 
@@ -37,6 +37,8 @@ pub enum ReportForm {
 /// A computed report.
 #[derive(Debug)]
 pub struct AvailabilityReport {
+    /// `true` if nothing is known of some time that a service spent in another group.
+    pub has_gap: bool,
     pub(crate) request: ReportRequest,
     pub(crate) title: String,
     /// Sentences that say which time the report covers.
@@ -45,6 +47,7 @@ pub struct AvailabilityReport {
     pub(crate) sheets: Vec<Sheet>,
     /// Sequence of the last audit record that it rests on.
     pub(crate) through: u64,
+    pub(crate) others: Option<Vec<OtherSource>>,
     pub(crate) formulas: Formulas,
 }
 
@@ -52,7 +55,8 @@ impl AvailabilityReport {
     /// Returns the text of the report; equal reports give equal bytes.
     pub fn written(&self, form: ReportForm) -> String {
         let (request, through, formulas) = (self.request.clone(), self.through, self.formulas);
-        let recipe = ReportRecipe { request, form, through, formulas }.to_string();
+        let others = self.others.clone();
+        let recipe = ReportRecipe { request, form, through, others, formulas }.to_string();
         match form {
             ReportForm::Markdown => markdown::written(self, &recipe),
             ReportForm::Html => html::written(self, &recipe),

@@ -2,6 +2,7 @@
 
 mod group;
 mod interchange;
+mod moves;
 mod pruned;
 mod reports;
 mod what_if;

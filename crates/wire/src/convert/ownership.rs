@@ -31,7 +31,10 @@ enumeration!(
         ZoneDeclined,
         ZoneForgotten,
         ZoneResumed,
-        ZoneReclaimed
+        ZoneReclaimed,
+        ServiceReleased,
+        ServiceAcquired,
+        ServiceForgotten
     }
 );
 

@@ -1,4 +1,4 @@
-//! Warns of zones that have moved between groups: the audit log does not name their services.
+//! Warns of zones that moved between groups before logic version 17: the audit log does not name their services.
 //!
 //! So the former group's log goes on as if they stayed as they were, and the new one's lacks their declarations.
 
@@ -15,12 +15,18 @@ use crate::words;
 pub(super) struct MovedZones {
     left: BTreeSet<String>,
     arrived: BTreeSet<String>,
+    /// `true` once moves name their services, which a report follows.
+    names_services: bool,
 }
 
 impl MovedZones {
     pub(super) fn see(&mut self, event: &Event) {
+        if let Event::LogicVersionRaised { version } = event {
+            self.names_services = *version >= OwnershipStep::NAMES_SERVICES;
+        }
         let Event::Ownership(news) = event else { return };
         let zones = match news.step {
+            _ if self.names_services => return,
             OwnershipStep::ZoneForgotten => &mut self.left,
             OwnershipStep::ZoneAcquired => &mut self.arrived,
             _ => return,
@@ -38,7 +44,10 @@ impl MovedZones {
         ];
         let told = kinds.into_iter().filter(|(zones, _)| !zones.is_empty()).map(|(zones, what)| {
             let zones: Vec<String> = zones.iter().cloned().collect();
-            format!("warning: these zones have {what}: {}", words::first(&zones, MOST_NAMED))
+            format!(
+                "warning: before logic version 17, these zones have {what}: {}",
+                words::first(&zones, MOST_NAMED)
+            )
         });
         told.collect()
     }
@@ -62,5 +71,8 @@ mod tests {
         moved.see(&event(OwnershipStep::ZoneForgotten));
         let told = moved.warnings().concat();
         assert!(told.contains("have left this group") && told.ends_with(": eu.test"), "{told}");
+        moved.see(&Event::LogicVersionRaised { version: OwnershipStep::NAMES_SERVICES });
+        moved.see(&event(OwnershipStep::ZoneAcquired));
+        assert_eq!(moved.warnings().concat(), told, "the report follows that one");
     }
 }

@@ -1,20 +1,25 @@
 //! The scope of a report: which services and objectives a team or a vendor has today.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::ServiceId;
 use holdfast_core::resource::Slo;
+use holdfast_core::spec::Service;
+use holdfast_core::{ResourceName, ServiceId};
 use holdfast_report::ReportScope;
 
 use crate::client::Client;
 use crate::command::slo::declared;
 use crate::failure::Failure;
+use crate::output::note;
 use crate::words;
 
 /// The label of objectives that names their vendor.
 const VENDOR: &str = "vendor";
 /// Most names that a message lists.
 pub(super) const MOST_NAMED: usize = 10;
+
+/// Objectives, which two groups may name alike, and services.
+type Declared = (Vec<(ResourceName, Slo)>, BTreeMap<ServiceId, Service>);
 
 /// Arguments that choose the scope; without any, it is all services.
 #[derive(Debug, clap::Args)]
@@ -41,24 +46,53 @@ impl ScopeArgs {
         }
     }
 
+    /// Returns the objectives, and for a team the services, of one group.
+    async fn declared_in(&self, client: &mut Client) -> Result<Declared, Failure> {
+        let slos = declared::objectives(client).await?.into_iter().collect();
+        let services = match self.team {
+            Some(_) => declared::services(client).await?,
+            None => BTreeMap::new(),
+        };
+        Ok((slos, services))
+    }
+
+    /// The same of all groups that answer: a service that has moved away still belongs to its team.
+    async fn declared_anywhere(&self, client: &mut Client) -> Result<Declared, Failure> {
+        let (mut slos, mut services) = self.declared_in(client).await?;
+        for group in super::groups::others_of(client) {
+            match self.declared_in(&mut client.in_group(&group)).await {
+                Ok((more_slos, more_services)) => {
+                    slos.extend(more_slos);
+                    services.extend(more_services);
+                }
+                Err(failure) => note(&format!(
+                    "warning: services that are in group {group} today are left out: {}",
+                    failure.message()
+                )),
+            }
+        }
+        Ok((slos, services))
+    }
+
     /// Returns the scope. Errors: nothing has this team or vendor.
     pub(super) async fn resolved(&self, client: &mut Client) -> Result<ReportScope, Failure> {
+        if self.vendor.is_none() && self.team.is_none() {
+            return Ok(self.named());
+        }
+        let (slos, services) = self.declared_anywhere(client).await?;
         if let Some(vendor) = &self.vendor {
-            let slos = declared::objectives(client).await?;
             let vendor_of = |slo: &Slo| slo.labels.get(VENDOR).cloned();
             let theirs = || slos.iter().filter(|(_, slo)| vendor_of(slo).as_ref() == Some(vendor));
             let services = theirs().map(|(_, slo)| slo.service.clone());
             let objectives = Some(theirs().map(|(name, _)| name.clone()).collect());
             let scope = ReportScope::of(format!("vendor {vendor}"), services);
-            let known = slos.values().filter_map(vendor_of);
+            let known = slos.iter().filter_map(|(_, slo)| vendor_of(slo));
             let how = "give objectives labels: { vendor: NAME }";
             return found(ReportScope { objectives, ..scope }, known, how);
         }
         let Some(team) = &self.team else { return Ok(self.named()) };
-        let (slos, services) =
-            (declared::objectives(client).await?, declared::services(client).await?);
         let owners = services.iter().map(|(id, service)| (id, &service.context.owner.team));
-        let of_slos = slos.values().filter_map(|slo| Some((&slo.service, slo.owner.as_ref()?)));
+        let of_slos = slos.iter().filter_map(|(_, slo)| Some((&slo.service, slo.owner.as_ref()?)));
         let owners: Vec<(&ServiceId, &String)> = owners.chain(of_slos).collect();
         let theirs = owners.iter().filter(|(_, owner)| *owner == team).map(|(id, _)| (*id).clone());
         let known = owners.iter().map(|(_, owner)| (*owner).clone());
@@ -84,9 +118,10 @@ fn found(
 }
 
 /// Says in the report itself that it has one group of several: its readers never see a note.
-pub(super) fn within(scope: ReportScope, group: Option<String>) -> ReportScope {
+pub(super) fn within(scope: ReportScope, group: Option<&str>, follows: bool) -> ReportScope {
     let Some(group) = group else { return scope };
-    ReportScope { title: format!("{} (group {group} only)", scope.title), ..scope }
+    let reach = if follows { ", and services that moved to or from it" } else { " only" };
+    ReportScope { title: format!("{} (group {group}{reach})", scope.title), ..scope }
 }
 
 #[cfg(test)]
@@ -95,8 +130,8 @@ mod tests {
 
     #[test]
     fn the_title_names_the_group_where_there_are_several() {
-        assert_eq!(within(ReportScope::all(), None).title, "all services");
-        let partial = within(ReportScope::all(), Some("global".to_owned()));
+        assert_eq!(within(ReportScope::all(), None, false).title, "all services");
+        let partial = within(ReportScope::all(), Some("global"), false);
         assert_eq!(partial.title, "all services (group global only)");
     }
 }

@@ -3,13 +3,17 @@
 //! A report names the records that it rests on, and so could leave out an outage at their end. Later records of its
 //! period must therefore change nothing that it says. Records after the period may, with a warning.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
-use holdfast_report::{LineDifference, ReportRecipe, Reporting, first_difference};
+use holdfast_core::{ServiceId, Timestamp};
+use holdfast_report::{
+    LineDifference, OtherLog, OtherSource, ReportRecipe, Reporting, first_difference,
+};
 use serde_json::{Value, json};
 
+use super::groups::{GroupFile, check_distinct, group_file};
 use super::{read, refused, signature};
 use crate::command::records;
 use crate::exit::Exit;
@@ -26,6 +30,9 @@ pub(super) struct VerifyArgs {
     /// File that `holdfast audit export` wrote, without a filter.
     #[arg(long, value_name = "FILE", required_unless_present = "signature")]
     audit: Option<PathBuf>,
+    /// Export of another group's log that the report rests on; may be given again.
+    #[arg(long, value_name = "GROUP=FILE", value_parser = group_file, requires = "audit")]
+    group_audit: Vec<GroupFile>,
     /// File that `holdfast report sign` wrote; the authority of --ca must vouch for its signer.
     #[arg(long, value_name = "FILE")]
     signature: Option<PathBuf>,
@@ -42,7 +49,7 @@ struct Findings {
 pub(super) fn run(args: &VerifyArgs, session: &Session) -> Outcome {
     let (written, name) = (read(&args.report)?, args.report.display().to_string());
     let mut found = match &args.audit {
-        Some(audit) => recomputed(&written, &name, audit)?,
+        Some(audit) => recomputed(&written, &name, (audit, &args.group_audit))?,
         None => Findings {
             data: json!({ "verified": true }),
             lines: Vec::new(),
@@ -60,19 +67,74 @@ pub(super) fn run(args: &VerifyArgs, session: &Session) -> Outcome {
     Ok(exit)
 }
 
-fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failure> {
+/// Returns the services that the report follows into other groups.
+fn followed(recipe: &ReportRecipe, audit: &Path) -> Result<BTreeSet<ServiceId>, Failure> {
+    let mut reporting = Reporting::again(recipe).map_err(refused)?;
+    if recipe.others.is_some() {
+        records::from_file(audit, |record: &Record| match record.sequence <= recipe.through {
+            true => reporting.record(record).map_err(refused),
+            false => Ok(()),
+        })?;
+    }
+    Ok(reporting.moved().clone())
+}
+
+/// Returns the logs of other groups as far as the report rests on them, and to the end of its period.
+fn other_logs(
+    recipe: &ReportRecipe,
+    own: &Reporting,
+    files: &[GroupFile],
+) -> Result<[Vec<OtherLog>; 2], Failure> {
+    check_distinct(files)?;
+    let (mut stated, mut whole) = (Vec::new(), Vec::new());
+    for OtherSource { group, through, known_until } in recipe.others.iter().flatten() {
+        let next = format!(
+            "holdfast audit export --in {group} --out FILE, and add --group-audit {group}=FILE"
+        );
+        let lacking = || {
+            let group = shown(group);
+            Failure::error(format!("the report rests on records 1..{through} of group {group} too"))
+                .next(shown(&next))
+        };
+        let file = files.iter().find(|file| file.group == *group).ok_or_else(lacking)?;
+        if file.read(own, |_| false)?.reporting.rests_on().length < *through {
+            return Err(lacking());
+        }
+        let end = known_until.unwrap_or(own.until());
+        for (logs, end) in [(&mut stated, Timestamp::default()), (&mut whole, end)] {
+            let log =
+                file.read(own, |record| record.sequence > *through && record.content.at >= end)?;
+            logs.push(OtherLog { known_until: *known_until, ..log });
+        }
+    }
+    Ok([stated, whole])
+}
+
+fn recomputed(
+    written: &str,
+    name: &str,
+    (audit, files): (&Path, &[GroupFile]),
+) -> Result<Findings, Failure> {
     let recipe = ReportRecipe::of(written).map_err(refused)?;
-    let mut reporting = Reporting::again(&recipe).map_err(refused)?;
+    let followed = followed(&recipe, audit)?;
+    let mut reporting = Reporting::again(&recipe).map_err(refused)?.following(followed.clone());
+    let [stated, of_period] = other_logs(&recipe, &reporting, files)?;
+    // A move that the report does not follow may hide an outage.
+    let of_whole = |all: &Reporting| {
+        all.report_with(&of_period)
+            .map(|report| (report, *all.moved() == followed))
+            .map_err(refused)
+    };
     let (through, until) = (recipe.through, reporting.until());
     let (mut computed, mut whole, mut last) = (None, None, Timestamp::default());
     records::from_file(audit, |record: &Record| {
         last = record.content.at;
         if computed.is_some() && whole.is_none() && last >= until {
-            whole = Some(reporting.report().map_err(refused)?);
+            whole = Some(of_whole(&reporting)?);
         }
         reporting.record(record).map_err(refused)?;
         if record.sequence == through {
-            computed = Some((reporting.report().map_err(refused)?, record.hash));
+            computed = Some((reporting.report_with(&stated).map_err(refused)?, record.hash));
         }
         Ok(())
     })?;
@@ -82,9 +144,9 @@ fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failu
         Failure::error(format!("{message}, on which the report rests"))
             .next("export the log again: holdfast audit export --out FILE")
     })?;
-    let whole = whole.map_or_else(|| reporting.report(), Ok).map_err(refused)?;
+    let (whole, follows_all) = whole.map_or_else(|| of_whole(&reporting), Ok)?;
     let (is_complete, computed) =
-        (computed.says_the_same_as(&whole), computed.written(recipe.form));
+        (follows_all && computed.says_the_same_as(&whole), computed.written(recipe.form));
     let difference = first_difference(written, &computed);
     let later = Some(reporting.rests_on().length).filter(|later| *later > through);
     let warnings = later.map(|later| format!("records up to {later} change it; write it again"));
@@ -107,13 +169,14 @@ fn recomputed(written: &str, name: &str, audit: &Path) -> Result<Findings, Failu
         None => format!(
             "INCOMPLETE {name} stops at record {through}; later records of its period change its figures"
         ),
-        Some(LineDifference { line, written, computed }) => {
-            let [written, computed] =
-                [written, computed].map(|line| shown(line.unwrap_or("(no line)")));
-            format!("DIFFERS {name}, line {line}\nreport:   {written}\ncomputed: {computed}")
-        }
+        Some(difference) => differs(name, &difference),
     };
     Ok(Findings { data, lines: vec![text], warnings })
+}
+
+fn differs(name: &str, LineDifference { line, written, computed }: &LineDifference<'_>) -> String {
+    let [written, computed] = [*written, *computed].map(|line| shown(line.unwrap_or("(no line)")));
+    format!("DIFFERS {name}, line {line}\nreport:   {written}\ncomputed: {computed}")
 }
 
 /// Warns if the last record of a file is older than the end of the report.

@@ -423,7 +423,7 @@ const SHAPES: &[Shape] = shapes! {
     Ownership { groups last_group voters owners releases declined lead }
     OwnershipNews { step group zone number note }
     OwnershipStep [ RegionAdded RegionRemoved RegionRefounded ZoneReleased ZoneAcquired ZoneDeclined ZoneForgotten
-        ZoneResumed ZoneReclaimed ]
+        ZoneResumed ZoneReclaimed ServiceReleased @17 ServiceAcquired @17 ServiceForgotten @17 ]
     PageComponent { name description service matchers journey @10 }
     PageGroup { name components }
     Parcel { version bytes }

@@ -57,6 +57,8 @@ impl RetentionClass {
             | E::ObserverCertified { .. }
             | E::GroupRestored(_)
             | E::GroupRecovered { .. } => return None,
+            // Every later report needs them to find the service's group.
+            E::Ownership(news) if news.step.is_of_service() => return None,
             E::SelectionChanged { .. }
             | E::DecisionUnsettled
             | E::Rerouted { .. }

@@ -18,6 +18,9 @@ use crate::state::{State, Work};
 use crate::stored;
 use crate::tsig::TsigKey;
 
+/// Logic version from which a zone is declined if its TSIG key would replace an unused one.
+const KEEPS_UNUSED_KEYS: u32 = 17;
+
 impl State {
     pub(super) fn acquire_zone(
         &mut self,
@@ -39,16 +42,23 @@ impl State {
         }
         match self.open_parcel(proof, parcel) {
             Ok(content) => {
+                self.say_of_services(
+                    work,
+                    (OwnershipStep::ServiceForgotten, *from),
+                    (apex, *epoch),
+                );
                 // An older copy is here if the zone returns before it was forgotten.
                 self.drop_zone(work, apex);
                 self.set_owner(apex, ZoneOwner { group: *to, epoch: *epoch, held: true }, "");
                 let note = format!("parcel {}", proof.parcel);
                 self.say_moved(work, (OwnershipStep::ZoneAcquired, *from), (apex, *epoch), &note);
                 self.unpack(work, apex, content);
+                self.say_of_services(work, (OwnershipStep::ServiceAcquired, *from), (apex, *epoch));
                 Ok(Reply::Stored { revision: *epoch, changed: true })
             }
             Err(reason) => {
                 let epoch = self.next_owner_epoch(apex, *epoch);
+                self.say_of_services(work, (OwnershipStep::ServiceForgotten, *from), (apex, epoch));
                 self.drop_zone(work, apex);
                 self.set_owner(apex, ZoneOwner { group: *from, epoch, held: false }, &reason);
                 self.say_moved(work, (OwnershipStep::ZoneDeclined, *from), (apex, epoch), &reason);
@@ -89,6 +99,13 @@ impl State {
             if let Some((user, _)) = others.find(|(_, zone)| differs && uses(zone, name)) {
                 return Err(format!(
                     "zone {user} of the new group has another TSIG key {name}; give one of them another name"
+                ));
+            }
+            // A key of the zone's older copy goes with that copy.
+            let is_own = self.data.zones.get(apex).is_some_and(|zone| uses(zone, name));
+            if differs && !is_own && self.data.logic_version >= KEEPS_UNUSED_KEYS {
+                return Err(format!(
+                    "the new group has another TSIG key {name}; give one of them another name, or remove that one"
                 ));
             }
         }

@@ -25,6 +25,7 @@ impl State {
             self.resume_zone(work, apex, epoch, declined);
             OwnershipStep::ZoneResumed
         } else {
+            self.say_of_services(work, (OwnershipStep::ServiceForgotten, group), (apex, epoch));
             self.drop_zone(work, apex);
             self.set_owner(apex, ZoneOwner { group, epoch, held: false }, declined);
             OwnershipStep::ZoneForgotten
@@ -76,6 +77,11 @@ impl State {
         if self.change_zone(apex, skip).is_some() {
             self.touch_zone(apex, work.index);
         }
+        self.say_of_services(
+            work,
+            (OwnershipStep::ServiceAcquired, self.data.group),
+            (apex, epoch),
+        );
         for id in self.services_within(apex) {
             work.touch(&id, Touch::Observed);
         }

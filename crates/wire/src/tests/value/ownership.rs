@@ -47,7 +47,11 @@ pub(super) fn ownership_command() -> impl Strategy<Value = Command> {
 }
 
 pub(super) fn ownership_event() -> impl Strategy<Value = Event> {
-    let step = select(vec![OwnershipStep::RegionAdded, OwnershipStep::ZoneReclaimed]);
+    let step = select(vec![
+        OwnershipStep::RegionAdded,
+        OwnershipStep::ZoneReclaimed,
+        OwnershipStep::ServiceAcquired,
+    ]);
     (step, text(), text(), any::<u64>(), text()).prop_map(|(step, group, zone, number, note)| {
         Event::Ownership(Box::new(OwnershipNews { step, group, zone, number, note }))
     })

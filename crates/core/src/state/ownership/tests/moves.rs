@@ -292,6 +292,43 @@ fn a_tsig_key_that_two_zones_use_stays_for_each_and_replaces_no_other() {
 }
 
 #[test]
+fn a_tsig_key_replaces_no_unused_one_from_logic_version_17_on() {
+    let name = named::<DnsName>("key.test");
+    let key = |algorithm| {
+        let key = TsigKey { algorithm, secret: sealed() };
+        Command::ApplyTsigKey { name: name.clone(), key, replace: false }
+    };
+    for (version, owner, kept) in
+        [(16, EU, TsigAlgorithm::HmacSha256), (17, GroupId::GLOBAL, TsigAlgorithm::HmacSha512)]
+    {
+        let mut two = Two::new();
+        let mut region = two.region.snapshot().clone();
+        region.logic_version = version;
+        two.region = State::restore(region);
+        apply(&mut two.global, key(TsigAlgorithm::HmacSha256));
+        apply(&mut two.region, key(TsigAlgorithm::HmacSha512));
+        let mut keyed = zone();
+        keyed.transfer.keys.push(name.clone());
+        apply(&mut two.global, declare_zone(keyed));
+        two.send(&apex(), EU);
+        assert_eq!((two.owner().0, two.region.data.tsig_keys[&name].algorithm), (owner, kept));
+    }
+}
+
+#[test]
+fn a_release_names_the_services_from_logic_version_17_on() {
+    for (version, expected) in [(16, 0), (17, 1)] {
+        let mut global = Two::new().global.snapshot().clone();
+        global.logic_version = version;
+        let (mut state, command) = (State::restore(global), release(&apex(), EU));
+        let entry = Entry { at: NOON, request_id: None, actor: Actor::system(), command };
+        let records = state.apply(state.index() + 1, &entry).records;
+        let named = records.iter().filter(|one| one.content.event.kind() == "service.released");
+        assert_eq!(named.count(), expected, "under version {version}");
+    }
+}
+
+#[test]
 fn a_pin_travels_with_its_zone() {
     let mut two = Two::new();
     apply(&mut two.global, pin("us"));
