@@ -43,6 +43,8 @@ struct Net {
     cut: Mutex<BTreeSet<AgentId>>,
     /// Links that are cut, from the first to the second.
     links: Mutex<BTreeSet<(AgentId, AgentId)>>,
+    /// Whether only reports arrive, so the log takes nothing.
+    stalls: AtomicBool,
     /// Who was asked to look at once.
     asked: Mutex<BTreeSet<AgentId>>,
     /// Whether probes are refused.
@@ -92,7 +94,8 @@ impl Net {
                 || cut.contains(&message.to)
                 || links.contains(&(message.from, message.to))
         };
-        if cut {
+        let is_report = matches!(message.kind, MessageKind::Report | MessageKind::Relay);
+        if cut || self.stalls.load(Ordering::SeqCst) && !is_report {
             tokio::time::sleep(timeout).await;
             return Err(WireError::Timeout(timeout));
         }
@@ -387,6 +390,26 @@ async fn an_observer_is_heard_through_another_member() {
         let silenced = timeout(Duration::from_secs(8), cluster.until(silent)).await;
         assert!(silenced.is_ok(), "nobody hears it, both ways cut: {both}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
+    let cluster = Cluster::start().await;
+    let mut service = service();
+    let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+    service.checks[0].kind = CheckKind::Tcp(tcp);
+    cluster.change(Command::ApplyService { service, if_revision: None }).await;
+    cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
+    let (first, second) = cluster.followers();
+    [first, second].iter().for_each(|agent| cluster.agents[agent].group.stand_for_election(false));
+    let is_silent = |view: &View| view.agents.values().any(|agent| agent.heard.is_none());
+    cluster.net.refuses.store(true, Ordering::SeqCst);
+    for stalls in [true, false] {
+        cluster.net.stalls.store(stalls, Ordering::SeqCst);
+        let silenced = timeout(Duration::from_secs(25), cluster.until(is_silent)).await;
+        assert!(silenced.is_err(), "silent after {silenced:?}, the log stalls: {stalls}");
+    }
+    cluster.until(|view| verdict(view) == Some(Verdict::Down)).await;
 }
 
 #[tokio::test(start_paused = true)]
