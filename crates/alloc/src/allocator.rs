@@ -6,6 +6,9 @@
 //! | up to 2 MiB | the C library | mimalloc keeps most of them in pages of 4 MiB, and one living block keeps all freed ones beside it |
 //! | larger | mimalloc | each has a page of its own, which goes back when it is freed |
 //!
+//! mimalloc is told an alignment only if its blocks lack it anyway. Told any, it rounds most sizes up
+//! to the next class: 48 bytes take 64.
+//!
 //! Transparent huge pages are off, unless `MIMALLOC_ALLOW_THP` is set. With them, the first byte that
 //! is touched costs 2 MiB, and the kernel fills in again what was given back. Child processes inherit
 //! that setting, so each command but `agent` undoes it.
@@ -15,6 +18,7 @@
 #![expect(unsafe_code, reason = "an allocator; no safe interface has these calls")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::ffi::c_void;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -26,9 +30,34 @@ pub(super) const LARGEST_SMALL: usize = 80 << 10;
 /// Larger blocks are large ones.
 pub(super) const LARGEST_MEDIUM: usize = 2 << 20;
 
-// SAFETY: this is the declaration of `mimalloc.h`, and any thread may call it at any time.
+/// Each block of mimalloc that has at least so many bytes is aligned to them, as those of `malloc` are.
+const USUAL_ALIGNMENT: usize = 2 * size_of::<usize>();
+
+/// The first fields of `mi_heap_area_t`, which describes a page of mimalloc.
+#[repr(C)]
+struct Area {
+    blocks: *mut u8,
+    /// The bytes of all blocks.
+    reserved: usize,
+    /// The bytes of the first blocks, which are in use or listed as free.
+    committed: usize,
+}
+
+type Visitor = unsafe extern "C" fn(*const c_void, &Area, *mut c_void, usize, *mut c_void) -> bool;
+
+// SAFETY: these are declarations of `mimalloc.h`, and any thread may call the safe ones at any time.
 unsafe extern "C" {
     safe fn mi_collect(force: bool);
+    safe fn mi_malloc(size: usize) -> *mut u8;
+    safe fn mi_zalloc(size: usize) -> *mut u8;
+    fn mi_realloc(block: *mut u8, size: usize) -> *mut u8;
+    safe fn mi_theap_get_default() -> *const c_void;
+    fn mi_theap_visit_blocks(
+        heap: *const c_void,
+        each_block: bool,
+        visitor: Visitor,
+        argument: *mut c_void,
+    ) -> bool;
 }
 
 /// Whether this program turned huge pages off, and not who started it.
@@ -66,9 +95,38 @@ pub fn restore_huge_pages() {
     }
 }
 
-/// Frees the empty pages of this thread, and gives mimalloc's free pages back to the system.
+/// Frees the empty pages of this thread and the unused ends of its other ones, and gives mimalloc's
+/// free pages back to the system.
 pub(super) fn free_own_pages() {
     mi_collect(true);
+    // SAFETY: the heap is this thread's own, and the visitor allocates nothing.
+    unsafe { mi_theap_visit_blocks(mi_theap_get_default(), false, free_end, ptr::null_mut()) };
+}
+
+/// Gives back the end of a page in which no block was made yet. It takes memory if the page lies
+/// where another one was.
+///
+/// # Safety
+///
+/// The page must belong to the calling thread.
+unsafe extern "C" fn free_end(
+    _: *const c_void,
+    area: &Area,
+    _: *mut c_void,
+    _: usize,
+    _: *mut c_void,
+) -> bool {
+    // SAFETY: it takes a number.
+    let unit = usize::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(0);
+    let start = area.blocks.addr();
+    let Some(from) = (start + area.committed).checked_next_multiple_of(unit) else { return false };
+    let length = (start + area.reserved).saturating_sub(from) / unit * unit;
+    if length > 0 {
+        // SAFETY: these bytes lie within the page, and hold nothing. Only its owner, which is this
+        // thread, makes blocks of them. Where the system refuses, they stay.
+        unsafe { libc::madvise(area.blocks.with_addr(from).cast(), length, libc::MADV_DONTNEED) };
+    }
+    true
 }
 
 /// Gives the free pages of both allocators back to the system.
@@ -95,13 +153,24 @@ fn is_medium(size: usize) -> bool {
     LARGEST_SMALL < size && size <= LARGEST_MEDIUM
 }
 
+#[inline(always)]
+fn is_aligned_anyway(size: usize, layout: Layout) -> bool {
+    layout.align() <= USUAL_ALIGNMENT && layout.align() <= size
+}
+
 // SAFETY: both sources keep the contract, and each block returns to its own, as the module says.
 unsafe impl GlobalAlloc for Allocator {
     #[inline(always)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller's promises are passed on.
         unsafe {
-            if is_medium(layout.size()) { System.alloc(layout) } else { MiMalloc.alloc(layout) }
+            if is_medium(layout.size()) {
+                System.alloc(layout)
+            } else if is_aligned_anyway(layout.size(), layout) {
+                mi_malloc(layout.size())
+            } else {
+                MiMalloc.alloc(layout)
+            }
         }
     }
 
@@ -111,6 +180,8 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             if is_medium(layout.size()) {
                 System.alloc_zeroed(layout)
+            } else if is_aligned_anyway(layout.size(), layout) {
+                mi_zalloc(layout.size())
             } else {
                 MiMalloc.alloc_zeroed(layout)
             }
@@ -136,6 +207,7 @@ unsafe impl GlobalAlloc for Allocator {
         // that the new size makes a valid layout.
         unsafe {
             match (is_medium(layout.size()), is_medium(size)) {
+                (false, false) if is_aligned_anyway(size, layout) => mi_realloc(block, size),
                 (false, false) => MiMalloc.realloc(block, layout, size),
                 // To grow a block, the C library would copy it while it holds its lock.
                 (true, true) if size <= layout.size() => System.realloc(block, layout, size),

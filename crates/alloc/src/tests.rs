@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::sync::mpsc;
 
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 
 use super::allocator::{LARGEST_MEDIUM, LARGEST_SMALL};
 use super::*;
@@ -23,6 +23,42 @@ fn a_block_keeps_its_bytes_between_any_two_sizes() {
         block.reserve_exact(to - block.len());
         assert_eq!(block.capacity(), to);
         assert!(block == bytes[..from.min(to)], "from {from} to {to} bytes");
+    }
+}
+
+#[test]
+fn blocks_are_aligned_and_take_no_more_than_their_size() {
+    #[derive(Clone, Copy)]
+    #[repr(align(64))]
+    struct Line {
+        _bytes: [u8; 64],
+    }
+    let (mut words, mut lines) = (Vec::new(), Vec::new());
+    for count in 1..200 {
+        words.reserve_exact(1);
+        words.push(0_u128);
+        lines.reserve_exact(1);
+        lines.push(Line { _bytes: [0; 64] });
+        assert!(words.as_ptr().is_aligned() && lines.as_ptr().is_aligned(), "{count}");
+    }
+    // A new thread, which has no free block of this size.
+    let neighbours = thread::spawn(|| {
+        let blocks: Vec<_> = (0..5000).map(|_| Box::new([0_u64; 12])).collect();
+        let addresses: Vec<usize> = blocks.iter().map(|block| block.as_ptr().addr()).collect();
+        addresses.windows(2).filter(|pair| pair[0].abs_diff(pair[1]) == 96).count()
+    });
+    assert!(neighbours.join().expect("it ends") > 2500);
+}
+
+#[test]
+fn a_sweep_keeps_the_bytes_of_every_block() {
+    let mut blocks: Vec<Vec<u8>> = Vec::new();
+    for round in 1..=20 {
+        blocks.extend([24, 1000, 4096, 5000, 20_000, LARGEST_SMALL].map(|size| vec![round; size]));
+        allocator::free_own_pages();
+    }
+    for (round, blocks) in (1..).zip(blocks.chunks(6)) {
+        assert!(blocks.iter().all(|block| *block == vec![round; block.len()]), "round {round}");
     }
 }
 
@@ -88,6 +124,15 @@ fn reached(runtime: &Runtime, hold: Duration) -> usize {
 #[test]
 fn a_sweep_reaches_workers_that_sleep() {
     assert_eq!(reached(&runtime(), Duration::from_secs(10)), 4);
+}
+
+#[test]
+fn a_sweep_reaches_spare_threads() {
+    let (runtime, (sender, threads)) = (runtime(), mpsc::channel());
+    on_spare_threads(runtime.handle(), (3, Duration::from_secs(10)), move || {
+        sender.send(thread::current().id()).expect("it listens");
+    });
+    assert_eq!(threads.try_iter().collect::<HashSet<_>>().len(), 3);
 }
 
 #[test]

@@ -94,7 +94,7 @@ fn main() -> ExitCode {
     // Another part of the process may have chosen already; both choose ring.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.thread_keep_alive(holdfast_alloc::SPARE_THREADS_STAY);
+    holdfast_alloc::prepare(&mut runtime);
     let runtime = match runtime.worker_threads(threads()).enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
