@@ -26,6 +26,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::beside::in_passing_thread;
 use crate::lkg::{self, LkgError};
 use crate::metric;
 use crate::publish::{AnswersSource, Position, Published};
@@ -40,6 +41,8 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 const SPACING_A_NAME: Duration = Duration::from_micros(20);
 /// The longest such time.
 const LONGEST_SPACING: Duration = Duration::from_secs(5);
+/// A file of so many names is encoded by a thread of its own, which leaves no memory behind.
+const MANY_NAMES: usize = 10_000;
 /// The pause after the first failure. Each further failure doubles it.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
@@ -272,8 +275,12 @@ impl LkgWriter {
     async fn write(&self, newest: Arc<Published>) -> Result<(), LkgError> {
         let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
         let (source, answers) = (self.source.clone(), self.source.for_file(&newest));
-        let write =
-            move || lkg::save(&path, &cluster, &answers).map(|()| source.note_filed(answers));
+        let write = move || {
+            let save = || lkg::save(&path, &cluster, &answers);
+            let saved =
+                if answers.names.len() < MANY_NAMES { save() } else { in_passing_thread(save) };
+            saved.map(|()| source.note_filed(answers))
+        };
         let written = tokio::task::spawn_blocking(write).await;
         written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
     }

@@ -29,6 +29,7 @@ use holdfast_core::view::{Answers, NameAnswers};
 
 pub(crate) use self::shard::Entry;
 use self::shard::Shard;
+use crate::beside::in_passing_thread;
 use crate::compiled::{Node, Zone};
 use crate::keys;
 use crate::limits::MAX_NAME;
@@ -36,6 +37,8 @@ use crate::names::{labels, names_within};
 
 /// The number of shards. Only changed shards are copied.
 const SHARDS: usize = 1024;
+/// So many changed names of zones copy a good part of the shards.
+const MANY: usize = SHARDS / 4;
 
 /// The compiled names of one view.
 #[derive(Debug)]
@@ -99,7 +102,13 @@ impl Table {
     pub(crate) fn of(before: Option<(&Answers, &Self)>, answers: &Answers) -> Self {
         let nothing = (Answers::default(), Self::empty());
         let (before, table) = before.unwrap_or((&nothing.0, &nothing.1));
-        table.next(before, answers)
+        // Answers of services do not wait for a thread to start.
+        let changes = before.names.differences(&answers.names).take(2 * MANY);
+        let of_zones = changes.filter_map(|(_, was, now)| now.or(was));
+        match of_zones.filter(|here| here.service.is_none()).count() >= MANY {
+            true => in_passing_thread(|| table.next(before, answers)),
+            false => table.next(before, answers),
+        }
     }
 
     fn empty() -> Self {

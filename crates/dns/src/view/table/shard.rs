@@ -149,6 +149,10 @@ impl Shard {
             None => {
                 self.remove(hash, name);
                 let slot = Slot { hash: hash as u32, at: narrow(self.bytes.len()) };
+                if self.bytes.capacity() - self.bytes.len() < bytes.len() {
+                    // Doubling would have `tidy` copy each shard once more.
+                    self.bytes.reserve_exact(bytes.len().max(self.bytes.len() / 16));
+                }
                 self.bytes.extend_from_slice(&bytes);
                 self.slots.insert_unique(spread(slot.hash), slot, |slot| spread(slot.hash));
             }
