@@ -81,6 +81,8 @@ extern "C" fn prepare() {
         (libc::M_ARENA_MAX, 1),
         (libc::M_MMAP_THRESHOLD, 2 * LARGEST_MEDIUM as i32),
         (libc::M_TRIM_THRESHOLD, 32 * LARGEST_MEDIUM as i32),
+        // `calloc` writes to the spare end of the heap, which makes a block resident that nobody uses.
+        (libc::M_TOP_PAD, 0),
     ] {
         // SAFETY: it takes two numbers, and no other thread allocates yet.
         unsafe { libc::mallopt(setting, value) };
