@@ -18,7 +18,6 @@
 #![expect(unsafe_code, reason = "an allocator; no safe interface has these calls")]
 
 use std::alloc::{GlobalAlloc, Layout, System};
-use std::ffi::c_void;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -33,31 +32,12 @@ pub(super) const LARGEST_MEDIUM: usize = 2 << 20;
 /// Each block of mimalloc that has at least so many bytes is aligned to them, as those of `malloc` are.
 const USUAL_ALIGNMENT: usize = 2 * size_of::<usize>();
 
-/// The first fields of `mi_heap_area_t`, which describes a page of mimalloc.
-#[repr(C)]
-struct Area {
-    blocks: *mut u8,
-    /// The bytes of all blocks.
-    reserved: usize,
-    /// The bytes of the first blocks, which are in use or listed as free.
-    committed: usize,
-}
-
-type Visitor = unsafe extern "C" fn(*const c_void, &Area, *mut c_void, usize, *mut c_void) -> bool;
-
 // SAFETY: these are declarations of `mimalloc.h`, and any thread may call the safe ones at any time.
 unsafe extern "C" {
     safe fn mi_collect(force: bool);
     safe fn mi_malloc(size: usize) -> *mut u8;
     safe fn mi_zalloc(size: usize) -> *mut u8;
     fn mi_realloc(block: *mut u8, size: usize) -> *mut u8;
-    safe fn mi_theap_get_default() -> *const c_void;
-    fn mi_theap_visit_blocks(
-        heap: *const c_void,
-        each_block: bool,
-        visitor: Visitor,
-        argument: *mut c_void,
-    ) -> bool;
 }
 
 /// Whether this program turned huge pages off, and not who started it.
@@ -97,38 +77,9 @@ pub fn restore_huge_pages() {
     }
 }
 
-/// Frees the empty pages of this thread and the unused ends of its other ones, and gives mimalloc's
-/// free pages back to the system.
+/// Frees the empty pages of this thread, and gives mimalloc's free pages back to the system.
 pub(super) fn free_own_pages() {
     mi_collect(true);
-    // SAFETY: the heap is this thread's own, and the visitor allocates nothing.
-    unsafe { mi_theap_visit_blocks(mi_theap_get_default(), false, free_end, ptr::null_mut()) };
-}
-
-/// Gives back the end of a page in which no block was made yet. It takes memory if the page lies
-/// where another one was.
-///
-/// # Safety
-///
-/// The page must belong to the calling thread.
-unsafe extern "C" fn free_end(
-    _: *const c_void,
-    area: &Area,
-    _: *mut c_void,
-    _: usize,
-    _: *mut c_void,
-) -> bool {
-    // SAFETY: it takes a number.
-    let unit = usize::try_from(unsafe { libc::sysconf(libc::_SC_PAGESIZE) }).unwrap_or(0);
-    let start = area.blocks.addr();
-    let Some(from) = (start + area.committed).checked_next_multiple_of(unit) else { return false };
-    let length = (start + area.reserved).saturating_sub(from) / unit * unit;
-    if length > 0 {
-        // SAFETY: these bytes lie within the page, and hold nothing. Only its owner, which is this
-        // thread, makes blocks of them. Where the system refuses, they stay.
-        unsafe { libc::madvise(area.blocks.with_addr(from).cast(), length, libc::MADV_DONTNEED) };
-    }
-    true
 }
 
 /// Gives the free pages of both allocators back to the system.

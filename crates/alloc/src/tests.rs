@@ -50,18 +50,6 @@ fn blocks_are_aligned_and_take_no_more_than_their_size() {
     assert!(neighbours.join().expect("it ends") > 2500);
 }
 
-#[test]
-fn a_sweep_keeps_the_bytes_of_every_block() {
-    let mut blocks: Vec<Vec<u8>> = Vec::new();
-    for round in 1..=20 {
-        blocks.extend([24, 1000, 4096, 5000, 20_000, LARGEST_SMALL].map(|size| vec![round; size]));
-        allocator::free_own_pages();
-    }
-    for (round, blocks) in (1..).zip(blocks.chunks(6)) {
-        assert!(blocks.iter().all(|block| *block == vec![round; block.len()]), "round {round}");
-    }
-}
-
 /// Counts the addresses whose pages are in memory.
 fn resident(addresses: &[usize]) -> usize {
     let pages = File::open("/proc/self/pagemap").expect("Linux has it");
