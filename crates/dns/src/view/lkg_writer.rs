@@ -38,7 +38,7 @@ const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// The longest least pause, while answers change all the time.
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// The time between two writes for each name of the file, while views follow each other.
-const SPACING_A_NAME: Duration = Duration::from_micros(20);
+const SPACING_A_NAME: Duration = Duration::from_micros(50);
 /// The longest such time.
 const LONGEST_SPACING: Duration = Duration::from_secs(5);
 /// A file of so many names is encoded by a thread of its own, which leaves no memory behind.
