@@ -8,6 +8,8 @@
 //!
 //! A digest of many pages takes seconds, and a failure must not wait for these. So what has changed goes between two
 //! pages. Each page is read when its turn comes, so it takes back no newer opinion.
+//!
+//! A digest that is only due by the clock has no news, so it rests between its pages and leaves the log to others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,8 +43,12 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The whole digest is sent this often, whatever happened.
 const FULL_EVERY: Duration = Duration::from_secs(300);
+/// A digest that is only due by the clock rests between its pages for so long after its begin.
+const LEISURE: Duration = Duration::from_secs(120);
+/// A rest is so many times as long as the page before it took.
+const RESTS: u32 = 4;
 // A digest renews the signatures of lasting opinions, with room for clocks that differ.
-const _: () = assert!(2 * FULL_EVERY.as_secs() < Ballot::LASTS.as_secs());
+const _: () = assert!(2 * (FULL_EVERY.as_secs() + LEISURE.as_secs()) < Ballot::LASTS.as_secs());
 
 /// The logic version from which on observers say why they abstain; an older member would not understand it.
 const REASONS_SINCE: u32 = 2;
@@ -164,20 +170,17 @@ impl Reporter {
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
         let signs = self.signer().is_some();
         let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
-        let full = progress.need_full || news || progress.last_full.elapsed() >= FULL_EVERY;
+        let (is_needed, begun) = (progress.need_full || news, Instant::now());
+        let full = is_needed || progress.last_full.elapsed() >= FULL_EVERY;
         let sent = match full {
-            true => self.send_digest(leader, progress).await,
-            false => match self.send_news(leader, progress).await {
-                Ok(None) => self.send(leader, self.bulletin(None)).await,
-                Ok(Some(reply)) => Ok(reply),
-                Err(why) => Err(why),
-            },
+            true => self.send_digest(leader, progress, !is_needed).await,
+            false => self.send_news_or_nothing(leader, progress).await,
         };
         match sent {
             Ok(reply) => {
                 progress.need_full = reply.need_full;
                 if full {
-                    progress.last_full = Instant::now();
+                    progress.last_full = begun;
                 }
                 progress.pause = RETRY_PAUSE;
                 if reply.need_full { Duration::ZERO } else { self.every }
@@ -227,16 +230,20 @@ impl Reporter {
         all.into_values().collect()
     }
 
-    /// Sends the whole digest; returns the answer to its last page. Errors: where it stopped.
+    /// Sends the whole digest; returns the leader's last answer. Errors: where it stopped.
     async fn send_digest(
         &self,
         leader: Option<AgentId>,
         progress: &mut Progress,
+        may_rest: bool,
     ) -> Result<BulletinReply, String> {
-        // The pages have all that has changed so far.
-        drop((self.digest.take_changes(), self.redeclared(progress)));
-        let mut after = None;
+        // The pages have all that has changed so far, but those of a resting digest come too late.
+        if !may_rest {
+            drop((self.digest.take_changes(), self.redeclared(progress)));
+        }
+        let (begun, mut after) = (Instant::now(), None);
         loop {
+            let sent = Instant::now();
             let (page, last) = self.digest.page(after.as_ref(), PAGE);
             let through = page.last().map(|observation| observation.target.clone());
             let extent = Extent::Page { after: std::mem::replace(&mut after, through), last };
@@ -244,7 +251,43 @@ impl Reporter {
             if last {
                 return Ok(reply);
             }
-            self.send_news(leader, progress).await?;
+            if may_rest && begun.elapsed() < LEISURE {
+                let until = Instant::now() + (sent.elapsed() * RESTS).min(self.every);
+                let reply = self.rest(leader, progress, until).await?;
+                if reply.need_full {
+                    return Ok(reply);
+                }
+            } else {
+                self.send_news(leader, progress).await?;
+            }
+        }
+    }
+
+    /// Sends only what changes, until this time or until the leader needs the whole digest. Returns its last answer.
+    async fn rest(
+        &self,
+        leader: Option<AgentId>,
+        progress: &mut Progress,
+        until: Instant,
+    ) -> Result<BulletinReply, String> {
+        loop {
+            let reply = self.send_news_or_nothing(leader, progress).await?;
+            let is_over = reply.need_full || Instant::now() >= until;
+            if is_over || tokio::time::timeout_at(until, self.digest.notified()).await.is_err() {
+                return Ok(reply);
+            }
+        }
+    }
+
+    /// Sends what has changed, or else a bulletin without a report. Errors: where it stopped.
+    async fn send_news_or_nothing(
+        &self,
+        leader: Option<AgentId>,
+        progress: &mut Progress,
+    ) -> Result<BulletinReply, String> {
+        match self.send_news(leader, progress).await? {
+            Some(reply) => Ok(reply),
+            None => self.send(leader, self.bulletin(None)).await,
         }
     }
 

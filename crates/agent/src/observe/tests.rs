@@ -412,10 +412,9 @@ async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
     cluster.until(|view| verdict(view) == Some(Verdict::Down)).await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_failure_goes_between_the_pages_of_a_digest_and_no_page_takes_it_back() {
+/// A cluster whose digests have six pages.
+async fn with_six_pages() -> Cluster {
     let cluster = Cluster::start().await;
-    let (first, _) = cluster.followers();
     let mut service = service();
     let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
     service.checks[0].kind = CheckKind::Tcp(tcp);
@@ -423,6 +422,51 @@ async fn a_failure_goes_between_the_pages_of_a_digest_and_no_page_takes_it_back(
     service.pools[0].endpoints = (1..=22).flat_map(endpoint).collect();
     cluster.change(Command::ApplyService { service, if_revision: None }).await;
     cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
+    cluster
+}
+
+/// Waits until the agent in `paging` has begun to send so many pages; returns the time.
+async fn until_pages(net: &Net, count: usize) -> Instant {
+    let pages = || {
+        let paging = net.paging.lock().expect("nobody panics");
+        let reports = paging.iter().flat_map(|(_, reports)| reports);
+        reports.filter(|report| report.extent != Extent::Changes).count()
+    };
+    let sent = async {
+        while pages() < count {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(6 * PATIENCE, sent).await.expect("in time");
+    Instant::now()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_digest_without_news_rests_between_its_pages_and_holds_up_no_failure() {
+    let cluster = with_six_pages().await;
+    let (first, _) = cluster.followers();
+    *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
+    let begun = until_pages(&cluster.net, 1).await;
+    let resting = until_pages(&cluster.net, 6).await - begun;
+    let (_, reports) = cluster.net.paging.lock().expect("nobody panics").take().expect("it is set");
+    let news = reports.iter().filter(|report| report.extent == Extent::Changes);
+    let news = news.flat_map(|report| &report.observations);
+    assert!(news.filter(|one| one.state == ObserverState::Down).count() > 0, "{reports:?}");
+    assert!(cluster.agents[&first].group.view().borrow().agents[&first].heard.is_some());
+
+    cluster.net.cut(first);
+    cluster.until(|view| view.agents[&first].heard.is_none()).await;
+    *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
+    cluster.net.cut.lock().expect("nobody panics").clear();
+    let begun = until_pages(&cluster.net, 1).await;
+    let needed = until_pages(&cluster.net, 6).await - begun;
+    assert!(resting > needed + Duration::from_secs(2), "{resting:?} and {needed:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_goes_between_the_pages_of_a_digest_and_no_page_takes_it_back() {
+    let cluster = with_six_pages().await;
+    let (first, _) = cluster.followers();
     cluster.net.cut(first);
     cluster.until(|view| view.agents[&first].heard.is_none()).await;
     *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
