@@ -114,6 +114,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let (mut reporting, mut others) = (begin(false)?, Vec::new());
     let mut warnings = source.read(&mut reporting).await?;
     if !reporting.moved().is_empty() {
+        args.audit.as_deref().map_or(Ok(()), groups::check_rereadable)?;
         reporting = begin(true)?.following(reporting.moved().clone());
         warnings = source.read(&mut reporting).await?;
         others = groups::logs(&reporting, &args.group_audit, source.client()).await?;

@@ -2,7 +2,7 @@
 //!
 //! A group that does not answer fails no report. Its time is listed as unknown.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
@@ -38,6 +38,17 @@ pub(super) fn check_distinct(files: &[GroupFile]) -> Result<(), Failure> {
     let Some(GroupFile { group, .. }) = files.iter().find(is_twice) else { return Ok(()) };
     Err(Failure::usage(format!("--group-audit names group {group} twice"))
         .next(format!("give an older log another name, such as {group}-old")))
+}
+
+/// Errors: this is a pipe or a device, which is empty at a second reading.
+pub(super) fn check_rereadable(path: &Path) -> Result<(), Failure> {
+    // The reading itself tells of a missing file or a folder.
+    if !std::fs::metadata(path).is_ok_and(|found| !found.is_file() && !found.is_dir()) {
+        return Ok(());
+    }
+    let why = "it is no file, and services that moved need a second reading";
+    Err(Failure::error(format!("cannot read {} twice: {why}", path.display()))
+        .next("save the log as a file, and name that"))
 }
 
 impl GroupFile {
@@ -116,6 +127,14 @@ async fn asked(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_file_is_read_twice() {
+        let file = tempfile::NamedTempFile::new().expect("it is made");
+        assert!(check_rereadable(file.path()).is_ok());
+        let refused = check_rereadable(Path::new("/dev/null")).expect_err("it is a device");
+        assert!(refused.message().contains("/dev/null twice"), "{refused}");
+    }
 
     #[test]
     fn a_file_needs_a_group_of_its_own() {

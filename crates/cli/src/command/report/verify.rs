@@ -13,7 +13,7 @@ use holdfast_report::{
 };
 use serde_json::{Value, json};
 
-use super::groups::{GroupFile, check_distinct, group_file};
+use super::groups::{GroupFile, check_distinct, check_rereadable, group_file};
 use super::{read, refused, signature};
 use crate::command::records;
 use crate::exit::Exit;
@@ -71,6 +71,7 @@ pub(super) fn run(args: &VerifyArgs, session: &Session) -> Outcome {
 fn followed(recipe: &ReportRecipe, audit: &Path) -> Result<BTreeSet<ServiceId>, Failure> {
     let mut reporting = Reporting::again(recipe).map_err(refused)?;
     if recipe.others.is_some() {
+        check_rereadable(audit)?;
         records::from_file(audit, |record: &Record| match record.sequence <= recipe.through {
             true => reporting.record(record).map_err(refused),
             false => Ok(()),
@@ -97,6 +98,7 @@ fn other_logs(
                 .next(shown(&next))
         };
         let file = files.iter().find(|file| file.group == *group).ok_or_else(lacking)?;
+        check_rereadable(&file.path)?;
         if file.read(own, |_| false)?.reporting.rests_on().length < *through {
             return Err(lacking());
         }
