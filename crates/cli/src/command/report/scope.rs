@@ -9,6 +9,7 @@ use holdfast_report::ReportScope;
 
 use crate::client::Client;
 use crate::command::slo::declared;
+use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::note;
 use crate::words;
@@ -57,21 +58,30 @@ impl ScopeArgs {
     }
 
     /// The same of all groups that answer: a service that has moved away still belongs to its team.
-    async fn declared_anywhere(&self, client: &mut Client) -> Result<Declared, Failure> {
+    ///
+    /// It also returns the groups that gave no answer.
+    async fn declared_anywhere(
+        &self,
+        client: &mut Client,
+    ) -> Result<(Declared, Vec<String>), Failure> {
         let (mut slos, mut services) = self.declared_in(client).await?;
+        let mut silent = Vec::new();
         for group in super::groups::others_of(client) {
             match self.declared_in(&mut client.in_group(&group)).await {
                 Ok((more_slos, more_services)) => {
                     slos.extend(more_slos);
                     services.extend(more_services);
                 }
-                Err(failure) => note(&format!(
-                    "warning: services that are in group {group} today are left out: {}",
-                    failure.message()
-                )),
+                Err(failure) => {
+                    note(&format!(
+                        "warning: services that are in group {group} today are left out: {}",
+                        failure.message()
+                    ));
+                    silent.push(group);
+                }
             }
         }
-        Ok((slos, services))
+        Ok(((slos, services), silent))
     }
 
     /// Returns the scope. Errors: nothing has this team or vendor.
@@ -79,7 +89,12 @@ impl ScopeArgs {
         if self.vendor.is_none() && self.team.is_none() {
             return Ok(self.named());
         }
-        let (slos, services) = self.declared_anywhere(client).await?;
+        let (declared, silent) = self.declared_anywhere(client).await?;
+        without(self.chosen(declared), &silent)
+    }
+
+    /// Returns the scope of the vendor or team. Errors: none of these declarations has it.
+    fn chosen(&self, (slos, services): Declared) -> Result<ReportScope, Failure> {
         if let Some(vendor) = &self.vendor {
             let vendor_of = |slo: &Slo| slo.labels.get(VENDOR).cloned();
             let theirs = || slos.iter().filter(|(_, slo)| vendor_of(slo).as_ref() == Some(vendor));
@@ -117,6 +132,20 @@ fn found(
     Err(Failure::error(format!("nothing is declared for {}", scope.title)).next(next))
 }
 
+/// Says in the report itself that these groups named no services. Errors: the others have none of the scope.
+fn without(scope: Result<ReportScope, Failure>, silent: &[String]) -> Result<ReportScope, Failure> {
+    if silent.is_empty() {
+        return scope;
+    }
+    let groups = silent.join(", ");
+    let scope = scope.map_err(|failure| {
+        Failure::new(Exit::Unavailable, format!("{} in the groups that answer", failure.message()))
+            .next(format!("report again when these groups answer: {groups}"))
+    })?;
+    let title = format!("{}, without its services that are in {groups} today", scope.title);
+    Ok(ReportScope { title, ..scope })
+}
+
 /// Says in the report itself that it has one group of several: its readers never see a note.
 pub(super) fn within(scope: ReportScope, group: Option<&str>, follows: bool) -> ReportScope {
     let Some(group) = group else { return scope };
@@ -127,6 +156,17 @@ pub(super) fn within(scope: ReportScope, group: Option<&str>, follows: bool) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_group_that_gave_no_answer_is_named_in_the_report() {
+        let team = || ReportScope::of("team pay".to_owned(), Vec::<ServiceId>::new());
+        assert_eq!(without(Ok(team()), &[]), Ok(team()));
+        let silent = ["eu".to_owned()];
+        let partial = without(Ok(team()), &silent).expect("it is a scope");
+        assert_eq!(partial.title, "team pay, without its services that are in eu today");
+        let none = without(Err(Failure::error("nothing is declared")), &silent);
+        assert_eq!(none.expect_err("it stays a failure").exit(), Exit::Unavailable);
+    }
 
     #[test]
     fn the_title_names_the_group_where_there_are_several() {
