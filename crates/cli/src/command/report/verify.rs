@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::audit::Record;
+use holdfast_core::audit::{Head, Record};
 use holdfast_core::{ServiceId, Timestamp};
 use holdfast_report::{
     LineDifference, OtherLog, OtherSource, ReportRecipe, Reporting, first_difference,
@@ -81,13 +81,15 @@ fn followed(recipe: &ReportRecipe, audit: &Path) -> Result<BTreeSet<ServiceId>, 
 }
 
 /// Returns the logs of other groups as far as the report rests on them, and to the end of its period.
+///
+/// It also returns a warning for each log that ends too early.
 fn other_logs(
     recipe: &ReportRecipe,
     own: &Reporting,
     files: &[GroupFile],
-) -> Result<[Vec<OtherLog>; 2], Failure> {
+) -> Result<([Vec<OtherLog>; 2], Vec<String>), Failure> {
     check_distinct(files)?;
-    let (mut stated, mut whole) = (Vec::new(), Vec::new());
+    let (mut stated, mut whole, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
     for OtherSource { group, through, known_until } in recipe.others.iter().flatten() {
         let next = format!(
             "holdfast audit export --in {group} --out FILE, and add --group-audit {group}=FILE"
@@ -99,17 +101,40 @@ fn other_logs(
         };
         let file = files.iter().find(|file| file.group == *group).ok_or_else(lacking)?;
         check_rereadable(&file.path)?;
-        if file.read(own, |_| false)?.reporting.rests_on().length < *through {
-            return Err(lacking());
+        let all = file.read(own, |_| false)?;
+        if all.reporting.rests_on().length < *through {
+            let cause = format!("{} ends earlier, or is another log", file.path.display());
+            return Err(lacking().fact("file:", cause));
         }
         let end = known_until.unwrap_or(own.until());
+        warnings.extend(other_ends_early(group, all.known_until.unwrap_or_default(), end));
         for (logs, end) in [(&mut stated, Timestamp::default()), (&mut whole, end)] {
             let log =
                 file.read(own, |record| record.sequence > *through && record.content.at >= end)?;
             logs.push(OtherLog { known_until: *known_until, ..log });
         }
     }
-    Ok([stated, whole])
+    Ok(([stated, whole], warnings))
+}
+
+/// Warns if the last record of another group's log is older than the time that the report counts there.
+fn other_ends_early(group: &str, last: Timestamp, end: Timestamp) -> Option<String> {
+    let group = shown(group);
+    (last < end).then(|| {
+        format!(
+            "the log of group {group} ends at {last}; it cannot show that nothing followed until {end}"
+        )
+    })
+}
+
+impl Findings {
+    /// Adds the last hash that a verified report rests on in another group.
+    fn add_head(&mut self, group: &str, Head { length, hash }: Head) {
+        if self.data["verified"] == true {
+            self.lines.push(format!("group {}: records 1..{length}, head {hash}", shown(group)));
+            self.data["groups"][group] = json!({ "through": length, "head": hash.to_string() });
+        }
+    }
 }
 
 fn recomputed(
@@ -120,7 +145,7 @@ fn recomputed(
     let recipe = ReportRecipe::of(written).map_err(refused)?;
     let followed = followed(&recipe, audit)?;
     let mut reporting = Reporting::again(&recipe).map_err(refused)?.following(followed.clone());
-    let [stated, of_period] = other_logs(&recipe, &reporting, files)?;
+    let ([stated, of_period], early) = other_logs(&recipe, &reporting, files)?;
     // A move that the report does not follow may hide an outage.
     let of_whole = |all: &Reporting| {
         all.report_with(&of_period)
@@ -153,8 +178,12 @@ fn recomputed(
     let later = Some(reporting.rests_on().length).filter(|later| *later > through);
     let warnings = later.map(|later| format!("records up to {later} change it; write it again"));
     let doubt = reporting.doubt().filter(|_| difference.is_some()).map(str::to_owned);
-    let warnings: Vec<String> =
-        warnings.into_iter().chain(doubt).chain(ends_early(last, &reporting)).collect();
+    let warnings: Vec<String> = warnings
+        .into_iter()
+        .chain(doubt)
+        .chain(ends_early(last, &reporting))
+        .chain(early)
+        .collect();
     let data = json!({
         "verified": difference.is_none() && is_complete,
         "complete": is_complete,
@@ -173,7 +202,9 @@ fn recomputed(
         ),
         Some(difference) => differs(name, &difference),
     };
-    Ok(Findings { data, lines: vec![text], warnings })
+    let mut found = Findings { data, lines: vec![text], warnings };
+    stated.iter().for_each(|log| found.add_head(&log.group, log.reporting.rests_on()));
+    Ok(found)
 }
 
 fn differs(name: &str, LineDifference { line, written, computed }: &LineDifference<'_>) -> String {
@@ -189,4 +220,21 @@ pub(super) fn ends_early(last: Timestamp, reporting: &Reporting) -> Option<Strin
     (last < until).then(|| {
         format!("the log ends at {last}; it cannot show that nothing followed until {until}")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_of_another_group_gets_its_head_and_its_warning() {
+        let data = json!({ "verified": true });
+        let mut found = Findings { data, lines: Vec::new(), warnings: Vec::new() };
+        found.add_head("eu", Head { length: 65, ..Head::EMPTY });
+        assert!(found.lines.concat().starts_with("group eu: records 1..65, head "), "{found:?}");
+        assert_eq!(found.data["groups"]["eu"]["through"], json!(65));
+        let warning = other_ends_early("eu", Timestamp(1), Timestamp(2));
+        assert!(warning.is_some_and(|text| text.starts_with("the log of group eu ends at")));
+        assert_eq!(other_ends_early("eu", Timestamp(2), Timestamp(2)), None);
+    }
 }
