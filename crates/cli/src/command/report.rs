@@ -28,7 +28,7 @@ use crate::session::{Outcome, Session};
 use crate::{clock, durable, saved, words};
 
 /// Warning of a report that lacks the log of a group.
-const UNKNOWN: &str = "warning: some time in other groups is unknown, and the report lists it; add their logs with --group-audit GROUP=FILE";
+const UNKNOWN: &str = "warning: some time in other groups is unknown, and the report lists it; report again when they answer, or give logs that cover that time: --group-audit GROUP=FILE";
 
 /// Arguments of `report`.
 #[derive(Debug, clap::Args)]
@@ -251,9 +251,10 @@ pub(super) fn refused(error: ReportError) -> Failure {
         ReportError::Pruned { .. } => {
             (Exit::Error, "name a later period, or an export from before the pruning: --audit FILE")
         }
-        ReportError::SameLog(_) => {
-            (Exit::Usage, "export each log with: holdfast audit export --in GROUP")
-        }
+        ReportError::SameLog(_) => (
+            Exit::Usage,
+            "check each GROUP of --group-audit; --audit takes the log of the group in the report's title: holdfast audit export --in GROUP",
+        ),
         ReportError::NoRecords(_) => (Exit::Error, "name a later period: --period this-month"),
         ReportError::NoServices(_) => (Exit::Error, "check the name: holdfast service list"),
         ReportError::TooMany { .. } => (Exit::Error, "ask for a shorter time or fewer services"),

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use holdfast_core::Timestamp;
 use holdfast_core::audit::Record;
 use holdfast_core::regions::GLOBAL_NAME;
-use holdfast_report::{OtherLog, Reporting};
+use holdfast_report::{OtherLog, ReportError, Reporting};
 use holdfast_wire::pb::v1 as pb;
 
 use super::refused;
@@ -66,12 +66,17 @@ impl GroupFile {
                 return Ok(());
             }
             last = record.content.at;
-            reporting.record(record).map_err(refused)
+            reporting.record(record).map_err(|error| self.refused(error))
         })?;
         if !has_ended {
-            reporting.end().map_err(refused)?;
+            reporting.end().map_err(|error| self.refused(error))?;
         }
         Ok(OtherLog { group: self.group.clone(), known_until: Some(last), reporting })
+    }
+
+    /// Returns the failure for a fault in this log, which is one of several.
+    fn refused(&self, error: ReportError) -> Failure {
+        refused(error).fact("file:", self.path.display().to_string())
     }
 }
 
@@ -134,6 +139,13 @@ mod tests {
         assert!(check_rereadable(file.path()).is_ok());
         let refused = check_rereadable(Path::new("/dev/null")).expect_err("it is a device");
         assert!(refused.message().contains("/dev/null twice"), "{refused}");
+    }
+
+    #[test]
+    fn a_damaged_log_is_named() {
+        let file = group_file("eu=eu.jsonl").expect("it is taken");
+        let told = file.refused(ReportError::Changed(15)).to_string();
+        assert!(told.contains("file:    eu.jsonl"), "{told}");
     }
 
     #[test]

@@ -169,7 +169,7 @@ fn recomputed(
     let (computed, head) = computed.ok_or_else(|| {
         let message = format!("{} ends before record {through}", audit.display());
         Failure::error(format!("{message}, on which the report rests"))
-            .next("export the log again: holdfast audit export --out FILE")
+            .next("export the log again: holdfast audit export --out FILE; add --in GROUP if the report's title names a group")
     })?;
     let (whole, follows_all) = whole.map_or_else(|| of_whole(&reporting), Ok)?;
     let (is_complete, computed) =
