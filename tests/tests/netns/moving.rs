@@ -32,7 +32,7 @@ fn check_words(scene: &Scene) -> Result<()> {
         (&["history", "service", SHOP], "moved here from group global"),
         (&["history", "service", SHOP, "--in", "global"], "moved to group eu"),
         (&["cluster", "status", "--in", "eu"], "group eu (2)"),
-        (&["report", "--period", "this-month", "--in", "eu"], "(group eu only)"),
+        (&["report", "--period", "this-month", "--in", "eu"], "(group eu, and services that"),
     ] {
         let told = scene.cluster.cli(line)?.ok()?;
         ensure!(told.contains(expected), "{line:?}: {told}");

@@ -221,6 +221,8 @@ fn a_service_that_came_after_the_period_is_reported_from_its_former_group() {
     let mut two = Two::new();
     two.at("03-10 12:00:00").global.sees("shop", "e1 e2", false, 0);
     two.at("03-10 12:10:00").global.sees("shop", "e1 e2", true, 0);
+    // A report rests on the first record after its period too.
+    two.at("04-01 12:00:00").global.sees("web", "e1", false, 0);
     let before = written(&two.global, None);
     two.at("04-02 00:00:00").send(EU);
     assert_eq!(figures(&whole(&two)), [1, 10, MARCH - 10]);
