@@ -20,6 +20,7 @@ mod attempt;
 mod batch;
 mod board;
 mod connect;
+mod descriptors;
 mod digest;
 mod encoding;
 mod exchange;

@@ -16,17 +16,15 @@ use std::time::Duration;
 
 use holdfast_core::observation::Target;
 use holdfast_core::spec::TlsOptions;
-use rustix::process::{Resource, getrlimit};
 use tokio::time::{Instant, sleep};
 
+use crate::descriptors::Descriptors;
 use crate::line::Line;
 
 /// For how long after its opening a connection is used.
 pub(crate) const LIFETIME: Duration = Duration::from_secs(60);
 /// How often connections are closed that no probe has come for.
 const SWEEP: Duration = Duration::from_secs(10);
-/// Below this limit of descriptors, the rest of the agent needs most of them.
-const FEW_DESCRIPTORS: usize = 8192;
 
 /// A connection between two probes.
 #[derive(Debug)]
@@ -61,9 +59,7 @@ struct State {
 
 impl Default for Spares {
     fn default() -> Self {
-        let limit = getrlimit(Resource::Nofile).current.and_then(|most| most.try_into().ok());
-        let limit = limit.unwrap_or(usize::MAX);
-        Self::at_most(if limit < FEW_DESCRIPTORS { limit / 8 } else { limit / 2 })
+        Self::at_most(Descriptors::of_process().spares())
     }
 }
 

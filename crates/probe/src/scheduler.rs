@@ -32,6 +32,7 @@ use tokio_util::sync::CancellationToken;
 use crate::attempt::{Attempt, Done, Means};
 use crate::batch::Batches;
 use crate::board::{Board, Change, Services, SlotId};
+use crate::descriptors::Descriptors;
 use crate::digest::Digest;
 use crate::metrics;
 use crate::prober::Prober;
@@ -41,7 +42,7 @@ use crate::slot::Slot;
 /// The bounds of a scheduler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SchedulerConfig {
-    /// The most probes under way at once; 512 by default.
+    /// The most probes under way at once; 512 by default. A low limit of open files lowers it.
     pub max_concurrency: usize,
     /// The most probes under way to one address; 32 by default.
     pub per_host: usize,
@@ -195,7 +196,7 @@ impl Scheduler {
             prober: self.prober.clone(),
             clock: self.clock.clone(),
             sentinels: self.sentinels.clone(),
-            global: Semaphore::new(self.config.max_concurrency.max(1)),
+            global: Semaphore::new(Descriptors::of_process().probes(self.config.max_concurrency)),
             meters: metrics::Meters::default(),
             overdue: overdue.clone(),
         });
