@@ -37,11 +37,19 @@ pub const MAX_FILE: u64 = 1 << 30;
 /// The least by which the next file may be longer than the last on a full disk; a quarter of a long one.
 const GROWTH: u64 = 64 << 10;
 
+/// Returns the next step after an error of the system.
+fn advice(error: &io::Error) -> &'static str {
+    match error.raw_os_error() {
+        Some(libc::EMFILE | libc::ENFILE) => "raise the limit of open files",
+        _ => "check the disk and the directory's permissions",
+    }
+}
+
 /// Why a last-known-good file was not written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum LkgError {
     /// The system failed.
-    #[error("cannot {action} the last-known-good file {}: check the disk and the directory's permissions", path.display())]
+    #[error("cannot {action} the last-known-good file {}: {}", path.display(), advice(source))]
     Io {
         /// What was being done.
         action: &'static str,
@@ -334,6 +342,16 @@ mod tests {
                 assert!(proper, "byte {place}: {error:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_advice_fits_the_error_of_the_system() {
+        let told = |code: i32| {
+            let source = io::Error::from_raw_os_error(code);
+            LkgError::Io { action: "create", path: PathBuf::from("a"), source }.to_string()
+        };
+        assert!(told(libc::EMFILE).ends_with("a: raise the limit of open files"));
+        assert!(told(libc::ENOSPC).ends_with("a: check the disk and the directory's permissions"));
     }
 
     /// `/dev/null` takes every write and cannot make it durable.
