@@ -18,6 +18,7 @@ mod following;
 mod groups;
 mod manifest;
 mod number;
+mod open_files;
 mod options;
 mod output;
 mod placement;

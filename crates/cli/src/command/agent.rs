@@ -59,6 +59,8 @@ async fn serve(file: &Path, variables: &check_config::Variables, replace: bool) 
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
     telemetry::start_metrics().map_err(unusable)?;
     holdfast_alloc::keep_sweeping();
+    // An agent says so itself if the limit holds its probes back.
+    let _ = crate::open_files::allow(OPEN_FILES);
     let shutdown = CancellationToken::new();
     let deaf =
         |error: std::io::Error| Failure::error(format!("cannot listen for signals: {error}"));
@@ -73,6 +75,9 @@ async fn serve(file: &Path, variables: &check_config::Variables, replace: bool) 
     let ended = holdfast_agent::run(config, start, shutdown).await;
     ended.map(|()| Exit::Success).map_err(|error| Failure::error(chain(&error)))
 }
+
+/// The limit of open files that an agent asks for, as its systemd unit does.
+const OPEN_FILES: u64 = 65_536;
 
 /// An agent that is told to stop ends within this time, whatever its disk does.
 const LONGEST_STOP: Duration = Duration::from_secs(20);

@@ -11,7 +11,6 @@ use futures_util::future::try_join_all;
 use holdfast_check::{GLOBAL, NameKind};
 use holdfast_record::{ClientHabits, RecordedAgent, Recorder, key_manifest, to_group};
 use holdfast_wire::pb::v1 as pb;
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::process::Command;
 use tokio::time::Instant;
 
@@ -74,7 +73,7 @@ impl Drop for Stage {
 impl Stage {
     /// Starts agents and endpoints; nothing is declared yet.
     pub(super) async fn start(dir: &Path) -> Result<Self> {
-        allow_open_files()?;
+        crate::open_files::allow(OPEN_FILES).context("cannot raise the limit of open files")?;
         let mut sites = Vec::new();
         for (_, region, host) in SITES {
             let site = Site::start(host).await;
@@ -241,13 +240,4 @@ fn manifest(
         text += "  failover: { exclusive: { lease: 15s, guarded: false } }\n";
     }
     text
-}
-
-fn allow_open_files() -> Result<()> {
-    let mut limit = getrlimit(Resource::Nofile);
-    if limit.current.is_some_and(|current| current < OPEN_FILES) {
-        limit.current = Some(limit.maximum.unwrap_or(OPEN_FILES).min(OPEN_FILES));
-        setrlimit(Resource::Nofile, limit).context("cannot raise the limit of open files")?;
-    }
-    Ok(())
 }
