@@ -161,10 +161,20 @@ fn group_us(pid: u32) -> f64 {
 
 /// Memory of a process and its children in bytes, each page that they share counted once.
 pub(crate) fn proportional_bytes(pid: u32) -> Result<f64> {
+    rolled_up(pid, "Pss:")
+}
+
+/// The same without pages of files, which the system maps and drops as it likes.
+pub(crate) fn own_bytes(pid: u32) -> Result<f64> {
+    Ok(rolled_up(pid, "Pss_Anon:")? + rolled_up(pid, "Pss_Shmem:")?)
+}
+
+fn rolled_up(pid: u32, field: &str) -> Result<f64> {
     let rollup = std::fs::read_to_string(format!("/proc/{pid}/smaps_rollup"))?;
-    let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"));
-    let kib = line.and_then(|rest| rest.split_whitespace().next()).context("no Pss")?;
-    let children = children(pid).into_iter().map(proportional_bytes);
+    let line = rollup.lines().find_map(|line| line.strip_prefix(field));
+    let kib = line.and_then(|rest| rest.split_whitespace().next());
+    let kib = kib.with_context(|| format!("no {field}"))?;
+    let children = children(pid).into_iter().map(|child| rolled_up(child, field));
     Ok(kib.parse::<f64>()? * 1024.0 + children.sum::<Result<f64>>()?)
 }
 

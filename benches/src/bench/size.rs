@@ -1,4 +1,4 @@
-//! What a group costs as it grows: services in equal parts, a failover among few and among all, writers at once, then a
+//! What a group costs as it grows: services in equal parts, a failover among few, among new ones and among all, writers at once, then a
 //! large zone and one record of it; and whether the leader keeps its place meanwhile.
 //!
 //! The services share two listeners, and are probed rarely: what is measured is declaring and deciding, not probing. One
@@ -32,6 +32,9 @@ const PROBING: Probing = Probing {
 
 /// The goal for declaring: a minute for 20,000 services, and five for 100,000.
 const MS_A_SERVICE: f64 = 3.0;
+
+/// After so long without an audit record, every service has its first verdicts.
+const QUIET: Duration = Duration::from_secs(3);
 
 /// How often one record of the large zone is changed.
 const CHANGES: u8 = 5;
@@ -79,6 +82,8 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let among_few = failovers(args, &mut stage).await?;
     report.series(&format!("failover_ms_among_{few}"), &among_few);
     declare_all(args, setup, &stage.cluster, endpoints, &mut report).await?;
+    report.series("failover_ms_among_new", &failovers(args, &mut stage).await?);
+    await_first_verdicts(&stage.cluster).await?;
     let among_all = failovers(args, &mut stage).await?;
     let ratio = among_all.median() / among_few.median();
     report.series("failover_ms_among_all", &among_all);
@@ -127,6 +132,19 @@ async fn declare_all(
         report.goal(what, Bound::AtMost(2.0), last / first);
     }
     Ok(())
+}
+
+/// Waits until the audit log is quiet: the first probes of new services spread over their interval.
+async fn await_first_verdicts(cluster: &Cluster) -> Result<()> {
+    let (deadline, mut before) = (Instant::now() + super::mass::LIMIT, None);
+    loop {
+        let length = cluster.api.audit_length().await?;
+        if before.replace(length) == Some(length) {
+            return Ok(());
+        }
+        anyhow::ensure!(Instant::now() < deadline, "the audit log does not come to rest");
+        tokio::time::sleep(QUIET).await;
+    }
 }
 
 /// Declares a large zone, then again and again with one record changed.

@@ -20,7 +20,7 @@ use crate::Setup;
 use crate::ask::Asker;
 use crate::cluster::{Cluster, Shape};
 use crate::peer::DnsPeer;
-use crate::process::{proportional_bytes, resident_mib};
+use crate::process::{own_bytes, proportional_bytes, resident_mib};
 use crate::report::{Bound, Report};
 
 const MIB: f64 = 1024.0 * 1024.0;
@@ -60,8 +60,9 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     };
     dns.check()?;
     let mut report = Report::new("memory");
-    let idle = idle_mib(args, setup).await?;
+    let (idle, idle_own) = idle_mib(args, setup).await?;
     report.headline("idle_mib", idle);
+    report.number("idle_own_mib", idle_own);
     report.goal("an idle agent, in MiB", Bound::AtMost(40.0), idle);
     let mut sizes: BTreeMap<&str, BTreeMap<usize, f64>> = BTreeMap::new();
     for names in args.names.iter().copied() {
@@ -72,7 +73,9 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         for server in &field.servers {
             let bytes = proportional_bytes(server.pid)?;
             report.number(&format!("memory_mib_{}_{names}", server.name), bytes / MIB);
-            sizes.entry(server.name).or_default().insert(names, bytes);
+            let own = own_bytes(server.pid)?;
+            report.number(&format!("own_mib_{}_{names}", server.name), own / MIB);
+            sizes.entry(server.name).or_default().insert(names, own);
         }
         report.number(&format!("peak_mib_{OWN}_{names}"), resident_mib(field.own().pid)?.1);
     }
@@ -86,10 +89,12 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     Ok(report)
 }
 
-async fn idle_mib(args: &Args, setup: &Setup) -> Result<f64> {
+/// All memory of an idle agent, and that without pages of files.
+async fn idle_mib(args: &Args, setup: &Setup) -> Result<(f64, f64)> {
     let cluster = Cluster::start(setup, &Shape { agents: 1, ..Shape::three() }).await?;
     tokio::time::sleep(args.rest).await;
-    Ok(proportional_bytes(cluster.pids()[0])? / MIB)
+    let pid = cluster.pids()[0];
+    Ok((proportional_bytes(pid)? / MIB, own_bytes(pid)? / MIB))
 }
 
 /// Compares the IPv4 address of every name with the declared one, at every server.
