@@ -35,6 +35,8 @@ const MS_A_SERVICE: f64 = 3.0;
 
 /// After so long without an audit record, every service has its first verdicts.
 const QUIET: Duration = Duration::from_secs(3);
+/// The longest wait for that.
+const LONGEST_WAIT: Duration = Duration::from_secs(900);
 
 /// How often one record of the large zone is changed.
 const CHANGES: u8 = 5;
@@ -136,7 +138,7 @@ async fn declare_all(
 
 /// Waits until the audit log is quiet: the first probes of new services spread over their interval.
 async fn await_first_verdicts(cluster: &Cluster) -> Result<()> {
-    let (deadline, mut before) = (Instant::now() + super::mass::LIMIT, None);
+    let (deadline, mut before) = (Instant::now() + LONGEST_WAIT, None);
     loop {
         let length = cluster.api.audit_length().await?;
         if before.replace(length) == Some(length) {
