@@ -395,7 +395,8 @@ fn what_exists_is_signed_once_for_all_threads_and_what_is_made_up_for_each() {
 fn an_isolated_agent_signs_anew_for_as_long_as_it_runs() {
     let answers = signed(7, &[zone_key(KeyAlgorithm::Ed25519, 7)], Denial::Compact);
     let mut signatures = std::collections::BTreeSet::new();
-    for day in 0..=8 {
+    // Seven days have one renewal, on whichever day of the week they begin.
+    for day in 0..=7 {
         let [mut responder, _] = responders(sealing(), answers.clone(), Later(day));
         let mut reply = Vec::new();
         assert!(responder.respond(&query("shop.example.test", 1), udp(), &mut reply));
@@ -409,7 +410,7 @@ fn an_isolated_agent_signs_anew_for_as_long_as_it_runs() {
         assert!(field(at + 4) + 7 * 43_200 <= now, "day {day}: and good since 3.5 at least");
         signatures.insert(field(at));
     }
-    assert_eq!(signatures.len(), 2, "made anew once in 8 days: {signatures:?}");
+    assert_eq!(signatures.len(), 2, "made anew once in 7 days: {signatures:?}");
 }
 
 /// RFC 9824, 5.1: NXDOMAIN and the flag are for whoever sets it.
