@@ -395,8 +395,7 @@ fn what_exists_is_signed_once_for_all_threads_and_what_is_made_up_for_each() {
 fn an_isolated_agent_signs_anew_for_as_long_as_it_runs() {
     let answers = signed(7, &[zone_key(KeyAlgorithm::Ed25519, 7)], Denial::Compact);
     let mut signatures = std::collections::BTreeSet::new();
-    // Seven days have one renewal, on whichever day of the week they begin.
-    for day in 0..=7 {
+    for day in 0..=8 {
         let [mut responder, _] = responders(sealing(), answers.clone(), Later(day));
         let mut reply = Vec::new();
         assert!(responder.respond(&query("shop.example.test", 1), udp(), &mut reply));
@@ -408,7 +407,8 @@ fn an_isolated_agent_signs_anew_for_as_long_as_it_runs() {
         let now = Later(day).now().0 / 1000;
         assert!(field(at) >= now + 7 * 86_400 - 60, "day {day}: at least 7 days are left");
         assert!(field(at + 4) + 7 * 43_200 <= now, "day {day}: and good since 3.5 at least");
-        signatures.insert(field(at));
+        // Seven days have one renewal, on whichever day of the week they begin. Eight may have two.
+        signatures.extend((day <= 7).then(|| field(at)));
     }
     assert_eq!(signatures.len(), 2, "made anew once in 7 days: {signatures:?}");
 }
