@@ -218,7 +218,7 @@ impl AuditBridge {
                     tracing::warn!(
                         reason = halted.reason,
                         again_in = ?pause,
-                        "the audit store cannot go on yet; make room on its disk"
+                        "the audit store cannot go on yet; make room on its disk, or raise the limit of open files"
                     );
                 }
             }

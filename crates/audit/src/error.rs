@@ -5,9 +5,10 @@
 use std::io;
 use std::path::PathBuf;
 
+use rustix::io::Errno;
 use thiserror::Error;
 
-/// The engine below failed, and the log halts. Only a write that found no room is ever tried again.
+/// The engine below failed, and the log halts. Only a write that found no room or no file descriptor is ever tried again.
 #[derive(Debug, Error)]
 #[error("audit store: {operation} failed: {source}")]
 pub struct StoreError {
@@ -27,15 +28,22 @@ impl StoreError {
         Self { operation, source: source.into() }
     }
 
-    /// Whether there was no room. What had been written before is as it was, which nobody knows after another error.
+    /// Whether room or file descriptors were lacking. Earlier writes are as they were, which nobody knows after another error.
     pub fn is_full(&self) -> bool {
         self.source.downcast_ref::<io::Error>().is_some_and(is_full)
     }
 }
 
-/// Whether there was no room.
+/// Whether the disk or the table of open files was full.
 pub(crate) fn is_full(error: &io::Error) -> bool {
+    let is = |errno: Errno| {
+        // sled passes on the errors of its threads as their debug text.
+        let copy = format!("Os {{ code: {},", errno.raw_os_error());
+        format!("{error:?}").contains(&copy)
+    };
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+        || is(Errno::MFILE)
+        || is(Errno::NFILE)
 }
 
 /// Why the log could not be opened. Neither damage is among the reasons, for a damaged store is set aside, nor a full disk, on

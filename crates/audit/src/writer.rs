@@ -10,8 +10,8 @@
 //! In an agent a thread runs the writer, and in a simulation the caller itself.
 //!
 //! A failed write or sync halts the writer for good. After a failed fsync, the content of the disk
-//! is unknown. Only a full disk leaves the earlier records as they were, so that the log can be
-//! mended.
+//! is unknown. Only a lack of room or of file descriptors leaves the earlier records as they were,
+//! so that the log can be mended.
 //!
 //! A pruning is carried out with its record. While there is a hole, one that is not trusted yet, or
 //! may list missing records, waits until the hole is filled.

@@ -7,6 +7,8 @@
 //!   write. [`caught`] converts each panic into an error, which needs a build that unwinds.
 //! - After its first failed write, sled refuses everything until it is opened again. [`SledStore`]
 //!   does that once there is room.
+//! - After it has failed to write a blob, sled never closes. So a write begins only while a blob
+//!   would find room and a descriptor. If it fails nevertheless, the store asks for a restart.
 //! - sled takes its own unfinished snapshots for damage. They are removed when the store is opened,
 //!   and nothing is lost.
 
@@ -17,10 +19,10 @@ use std::io;
 use std::ops::{Bound, ControlFlow, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
-use rustix::fs::statvfs;
+use rustix::fs::fstatvfs;
 
 use super::caught::{Guarded, caught};
 use super::{AuditStore, ScanOrder, Visit};
@@ -43,6 +45,12 @@ const LOCK_TRIES: u32 = 40;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 /// The free bytes below which a disk counts as full. The Raft log needs the rest.
 const LEAST_ROOM: u64 = 1 << 20;
+/// The longest wait for sled to close.
+const CLOSES_WITHIN: Duration = Duration::from_secs(10);
+/// A write of so many bytes may need blobs.
+const LARGE: u64 = 64 << 10;
+/// The free file descriptors without which sled is neither opened nor written to.
+const LEAST_DESCRIPTORS: usize = 8;
 /// The number of keys that one batch removes.
 const REMOVE_BATCH: usize = 1024;
 
@@ -74,7 +82,7 @@ pub(crate) enum StoreOpenError {
     Damaged(String),
     /// The directory cannot be used, and a new one would not help.
     Unusable(String),
-    /// The disk is full.
+    /// The disk or the table of open files is full.
     Full(String),
 }
 
@@ -112,9 +120,9 @@ impl SledStore {
 
     fn opened(&self) -> Result<Arc<Opened>, StoreError> {
         let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-        opened
-            .clone()
-            .ok_or_else(|| StoreError::new("open", "it is closed until its disk has room"))
+        opened.clone().ok_or_else(|| {
+            StoreError::new("open", "it is closed until its disk has room and files can be opened")
+        })
     }
 
     #[cfg(test)]
@@ -128,7 +136,10 @@ fn close(mut opened: Arc<Opened>) -> Result<(), (Arc<Opened>, StoreError)> {
     for _ in 0..LOCK_TRIES {
         match Arc::try_unwrap(opened) {
             Ok(last) => {
-                drop(last);
+                let (closing, closed) = mpsc::channel::<()>();
+                // Without a thread it is closed here. One that stays open keeps its lock, which the next opening tells.
+                drop(std::thread::Builder::new().spawn(move || drop((last, closing))));
+                let _ = closed.recv_timeout(CLOSES_WITHIN);
                 return Ok(());
             }
             Err(shared) => opened = shared,
@@ -140,12 +151,9 @@ fn close(mut opened: Arc<Opened>) -> Result<(), (Arc<Opened>, StoreError)> {
 
 impl Opened {
     fn open(dir: &Path, cache_bytes: u64) -> Result<Self, StoreOpenError> {
-        let room = fs::create_dir_all(dir).and_then(|()| Ok(statvfs(dir)?));
-        let room = room.map_err(|error| StoreOpenError::of_system(&error))?;
-        // Some file systems do not say how large they are.
-        if room.f_blocks > 0 && room.f_bavail * room.f_frsize < LEAST_ROOM {
-            return Err(StoreOpenError::Full("its disk is full".into()));
-        }
+        let means =
+            fs::create_dir_all(dir).and_then(|()| check_means(&File::open(dir)?, LEAST_ROOM));
+        means.map_err(|error| StoreOpenError::of_system(&error))?;
         let mut tries = 1;
         loop {
             match Self::open_once(dir, cache_bytes) {
@@ -183,7 +191,8 @@ impl Opened {
         let records = db.open_tree(RECORDS)?;
         let meta = db.open_tree(META)?;
         let file = File::open(dir.join("db"))?;
-        let synced_blobs = Mutex::new(blob_names(dir)?.collect());
+        // A halt or a kill may have come between the writing of a blob and its sync.
+        let synced_blobs = Mutex::default();
         let begun = AtomicBool::new(dir.join(BEGUN).exists());
         Ok(Self {
             db: Guarded::new(db),
@@ -198,7 +207,7 @@ impl Opened {
 
     /// Checks that a store with records did not open empty, which sled does not report as damage.
     fn refuse_oblivion(&self) -> Result<(), StoreOpenError> {
-        let mark = self.mark().map_err(|e| StoreOpenError::Damaged(e.to_string()))?;
+        let mark = self.mark().map_err(StoreOpenError::of)?;
         if mark.is_none() && self.begun.load(Ordering::Relaxed) {
             return Err(StoreOpenError::Damaged(
                 "it opens empty, although records were stored in it".into(),
@@ -255,6 +264,16 @@ impl Opened {
             Ok(value.map(|bytes| bytes.to_vec()))
         })
     }
+}
+
+/// Errors: the file's disk has less room than this, or the process has few free descriptors.
+fn check_means(file: &File, room: u64) -> io::Result<()> {
+    let disk = fstatvfs(file)?;
+    // Some file systems do not say how large they are.
+    if disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < room {
+        return Err(io::Error::new(io::ErrorKind::StorageFull, "its disk is full"));
+    }
+    (0..LEAST_DESCRIPTORS).map(|_| file.try_clone()).collect::<io::Result<Vec<File>>>().map(drop)
 }
 
 /// Removes unfinished snapshots of sled. True if there were any.
@@ -360,6 +379,10 @@ impl AuditStore for SledStore {
 
     fn write(&self, records: &BTreeMap<u64, Vec<u8>>, mark: &[u8]) -> Result<(), StoreError> {
         let opened = self.opened()?;
+        let bytes: u64 = records.values().map(|record| record.len() as u64).sum();
+        // sled writes a large page again when it merges or splits it.
+        let room = if bytes < LARGE { 0 } else { LEAST_ROOM + 4 * bytes };
+        check_means(&opened.file, room).map_err(|error| StoreError::new("write", error))?;
         guarded("write", || {
             let mut batch = ::sled::Batch::default();
             for (sequence, bytes) in records {
@@ -413,6 +436,10 @@ impl AuditStore for SledStore {
         match Opened::open(&self.dir, self.cache_bytes) {
             Ok(opened) => *slot() = Some(Arc::new(opened)),
             Err(StoreOpenError::Damaged(reason)) => return self.set_aside(&reason),
+            Err(StoreOpenError::Unusable(reason)) if reason.contains(LOCKED) => {
+                let why = "it has not closed since its failed write; restart the agent";
+                return Err(StoreError::new("reopen", why));
+            }
             Err(error) => return Err(StoreError::new("reopen", error.to_string())),
         }
         Ok(())

@@ -146,3 +146,24 @@ async fn a_store_that_is_damaged_when_there_is_room_again_is_set_aside() {
     assert!(dir.path().join("audit.broken-1").is_dir());
     log.append(chain(60), 120).await.expect("takes the chain again");
 }
+
+#[test]
+fn a_lack_of_descriptors_is_known_in_the_copies_that_sled_makes_of_errors() {
+    use rustix::io::Errno;
+    for (errno, passes) in [(Errno::MFILE, true), (Errno::NFILE, true), (Errno::IO, false)] {
+        let sled::Error::Io(copy) = sled::Error::Io(errno.into()).clone() else {
+            panic!("it is one")
+        };
+        assert_eq!(crate::StoreError::new("flush", copy).is_full(), passes, "{errno}");
+    }
+}
+
+#[test]
+fn a_store_that_cannot_close_after_a_failed_blob_asks_for_a_restart() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let store = crate::SledStore::open(dir.path(), 1 << 20).unwrap_or_else(|why| panic!("{why}"));
+    std::fs::remove_dir(dir.path().join("blobs")).expect("it is empty");
+    store.write(&[(1, vec![7; 1 << 20])].into(), b"mark").expect_err("no blob can be made");
+    let error = store.reopen().expect_err("sled keeps its lock");
+    assert!(error.to_string().contains("restart the agent"), "{error}");
+}

@@ -1,0 +1,48 @@
+//! The audit log outlives a lack of file descriptors. This test takes all of them, so it has a process of its own.
+
+use std::fs::File;
+
+use holdfast_audit::{AuditLog, Config, Health};
+use holdfast_core::audit::{Content, Head, Record};
+use holdfast_core::event::Event;
+use holdfast_core::{Actor, Timestamp};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+fn record_after(head: Head, bytes: usize) -> Record {
+    let (index, event) = (head.length + 1, Event::ServiceApplied { digest: "d".repeat(bytes) });
+    let (at, actor) = (Timestamp(index), Actor::system());
+    Record::after(&head, Content { index, at, actor, request_id: None, service: None, event }, 1)
+}
+
+async fn is_stored(log: &AuditLog, record: &Record) -> bool {
+    log.append(vec![record.clone()], record.sequence).await.is_ok() && log.settle().await.is_ok()
+}
+
+#[tokio::test]
+async fn the_log_goes_on_when_descriptors_are_free_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (log, _) = AuditLog::open(&dir.path().join("audit"), &Config::default()).expect("opens");
+    let low = Rlimit { current: Some(128), ..getrlimit(Resource::Nofile) };
+    setrlimit(Resource::Nofile, low).expect("anybody may lower it");
+    let mut chain = vec![record_after(Head::EMPTY, 1)];
+    assert!(is_stored(&log, &chain[0]).await);
+    // sled needs a file for a large record.
+    for bytes in [1, 1 << 20, 1] {
+        let record = record_after(log.head(), bytes);
+        let mut taken: Vec<File> = std::iter::from_fn(|| File::open(dir.path()).ok()).collect();
+        assert!(!is_stored(&log, &record).await);
+        assert!(
+            matches!(log.health(), Health::Halted { mendable: true, .. }),
+            "{:?}",
+            log.health()
+        );
+        while let Err(halted) = log.mend().await {
+            assert!(halted.mendable && taken.pop().is_some(), "{halted}");
+        }
+        drop(taken);
+        assert!(is_stored(&log, &record).await);
+        chain.push(record);
+        assert!(log.read(1..=log.head().length, usize::MAX).expect("reads") == chain);
+    }
+    assert!(!dir.path().join("audit.broken-1").exists(), "it was never damaged");
+}
