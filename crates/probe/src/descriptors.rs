@@ -3,12 +3,15 @@
 //! Endpoints that hang keep every probe open. Without a bound, they would leave no descriptor for
 //! the audit store, the API or DNS over TCP.
 //!
-//! Invariant: the probes of a scheduler and the spare connections leave an eighth of the limit.
+//! Invariant: the probes of both groups of an agent and all spare connections leave an eighth of the limit.
 
 use rustix::process::{Resource, getrlimit};
 
 /// Below this limit of descriptors, the rest of the agent needs a larger share of them.
 const FEW: usize = 8192;
+
+/// An agent has a scheduler for each of its groups. Each has its own share, so that neither starves the other.
+const GROUPS: usize = 2;
 
 /// A limit of open files.
 #[derive(Debug, Clone, Copy)]
@@ -21,14 +24,14 @@ impl Descriptors {
         Self(limit.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX))
     }
 
-    /// Returns the most connections that are kept between probes.
+    /// Returns the most connections that the process keeps between probes.
     pub(crate) fn spares(self) -> usize {
         if self.0 < FEW { self.0 / 8 } else { self.0 / 2 }
     }
 
-    /// Returns how many of the `wanted` probes may be open at once, and warns if these are fewer.
+    /// Returns how many of the `wanted` probes a group may have open at once, and warns if these are fewer.
     pub(crate) fn probes(self, wanted: usize) -> usize {
-        let most = if self.0 < FEW { self.0 / 2 } else { self.0 / 8 * 3 };
+        let most = if self.0 < FEW { self.0 / 2 } else { self.0 / 8 * 3 } / GROUPS;
         if most < wanted {
             tracing::warn!(
                 probes = most,
@@ -48,7 +51,7 @@ mod tests {
     fn probes_and_spare_connections_leave_descriptors_to_the_rest_of_the_agent() {
         for limit in [64, 256, 1024, FEW - 1, FEW, 65_536] {
             let descriptors = Descriptors(limit);
-            let taken = descriptors.probes(100_000) + descriptors.spares();
+            let taken = 2 * descriptors.probes(100_000) + descriptors.spares();
             assert!(taken <= limit - limit / 8, "{taken} of {limit}");
         }
     }
@@ -56,6 +59,6 @@ mod tests {
     #[test]
     fn only_a_low_limit_lowers_the_number_of_probes() {
         let probes = |limit: usize| Descriptors(limit).probes(512);
-        assert_eq!([0, 256, 1024, FEW, usize::MAX].map(probes), [1, 128, 512, 512, 512]);
+        assert_eq!([0, 256, 1024, FEW, usize::MAX].map(probes), [1, 64, 256, 512, 512]);
     }
 }

@@ -6,16 +6,17 @@
 //!
 //! - A connection is used only under the TLS options and names with which it was opened.
 //! - None is used after [`LIFETIME`], so listener and certificate are judged again.
-//! - They take a bounded share of the process's descriptors. Beyond it, probes close their connections.
+//! - Those of all probers together take a bounded share of the process's descriptors. Beyond it, probes close their connections.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use holdfast_core::observation::Target;
 use holdfast_core::spec::TlsOptions;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use crate::descriptors::Descriptors;
@@ -45,27 +46,30 @@ pub(crate) struct Origin {
 /// The spare connections of a prober.
 #[derive(Debug)]
 pub(crate) struct Spares {
-    most: usize,
+    room: Arc<Semaphore>,
     hasher: RandomState,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    spares: HashMap<Target, Spare>,
+    spares: HashMap<Target, (Spare, OwnedSemaphorePermit)>,
     is_swept: bool,
     has_warned: bool,
 }
 
 impl Default for Spares {
     fn default() -> Self {
-        Self::at_most(Descriptors::of_process().spares())
+        static OF_PROCESS: LazyLock<Arc<Semaphore>> = LazyLock::new(|| {
+            Arc::new(Semaphore::new(Descriptors::of_process().spares().min(Semaphore::MAX_PERMITS)))
+        });
+        Self::within(OF_PROCESS.clone())
     }
 }
 
 impl Spares {
-    fn at_most(most: usize) -> Self {
-        Self { most, hasher: RandomState::new(), state: Mutex::default() }
+    fn within(room: Arc<Semaphore>) -> Self {
+        Self { room, hasher: RandomState::new(), state: Mutex::default() }
     }
 
     /// A hash of all by which a handshake is judged. A copy would hold certificates and a key for each target.
@@ -76,7 +80,7 @@ impl Spares {
 
     /// Takes the connection of a target, if it is young, idle, and of these terms.
     pub(crate) fn take(&self, target: &Target, terms: Option<u64>) -> Option<Spare> {
-        let mut spare = self.lock().spares.remove(target)?;
+        let (mut spare, _) = self.lock().spares.remove(target)?;
         let fits = spare.origin.terms == terms && spare.origin.at.elapsed() < LIFETIME;
         (fits && spare.line.is_idle()).then_some(spare)
     }
@@ -87,16 +91,16 @@ impl Spares {
             return;
         }
         let mut state = self.lock();
-        if state.spares.len() >= self.most {
+        let Ok(place) = self.room.clone().try_acquire_owned() else {
             if !std::mem::replace(&mut state.has_warned, true) {
                 tracing::warn!(
-                    kept = self.most,
+                    kept = state.spares.len(),
                     "some checks cannot reuse their connections; raise the limit of open files"
                 );
             }
             return;
-        }
-        state.spares.insert(target.clone(), spare);
+        };
+        state.spares.insert(target.clone(), (spare, place));
         if !std::mem::replace(&mut state.is_swept, true) {
             tokio::spawn(sweep(Arc::downgrade(self)));
         }
@@ -112,7 +116,8 @@ async fn sweep(spares: Weak<Spares>) {
     loop {
         sleep(SWEEP).await;
         let Some(spares) = spares.upgrade() else { return };
-        let is_old = |_: &Target, spare: &mut Spare| spare.origin.at.elapsed() >= LIFETIME;
+        let is_old =
+            |_: &Target, (spare, _): &mut (Spare, _)| spare.origin.at.elapsed() >= LIFETIME;
         // They are closed after the lock is given up.
         let old: Vec<_> = spares.lock().spares.extract_if(is_old).collect();
         drop(old);
@@ -154,7 +159,7 @@ mod tests {
         let mut plain = Plain::unwatched(stream.into_std().expect("it is open"));
         plain.read_u8().await.expect("it has arrived");
         let origin = Origin { address, at: Instant::now(), terms: None };
-        let spares = Arc::new(Spares::at_most(1));
+        let spares = Arc::new(Spares::default());
         spares.keep(&target("a"), Spare { line: Line::plain(plain), origin });
         server.write_all(b"more").await.expect("it is open");
         // Another connection makes the runtime look at all its sockets.
@@ -165,12 +170,13 @@ mod tests {
     #[tokio::test]
     async fn connections_are_bounded_in_number_and_age() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let spares = Arc::new(Spares::at_most(3));
+        let spares = Arc::new(Spares::within(Arc::new(Semaphore::new(3))));
         for name in ["a", "b", "removed", "beyond"] {
             spares.keep(&target(name), spare(&listener).await);
         }
         assert!(spares.take(&target("beyond"), None).is_none());
         assert!(spares.take(&target("a"), None).is_some());
+        assert_eq!(spares.room.available_permits(), 1);
         tokio::time::pause();
         sleep(SWEEP / 2).await;
         let mut old = spares.take(&target("b"), None).expect("it is young");
@@ -179,5 +185,10 @@ mod tests {
         assert!(old.line.is_idle());
         spares.keep(&target("b"), old);
         assert!(spares.take(&target("b"), None).is_none());
+    }
+
+    #[test]
+    fn the_probers_of_a_process_share_their_room() {
+        assert!(Arc::ptr_eq(&Spares::default().room, &Spares::default().room));
     }
 }
