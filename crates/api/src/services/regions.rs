@@ -128,8 +128,11 @@ impl RegionService for Regions {
         let view = self.0.view(call.body.consistency, call.within).await?;
         let groups = view.region_groups.values().map(|group| self.group(&view, group)).collect();
         let (zones, index) = (zones(&view, call.body.with_services), view.answers.index);
-        let answered_by = view.answers.group.0;
-        Ok(at(index, pb::ListRegionGroupsResponse { groups, zones, index, answered_by }))
+        let (answered_by, logic_version) = (view.answers.group.0, view.answers.logic_version);
+        Ok(at(
+            index,
+            pb::ListRegionGroupsResponse { groups, zones, index, answered_by, logic_version },
+        ))
     }
 
     async fn change_region_group(

@@ -108,7 +108,9 @@ impl Mover<'_> {
             }
             self.check_apex(&known)?;
             let owner = self.entry(known).owner;
-            let there = self.entry(self.ask(&owner).await?);
+            let said = self.ask(&owner).await?;
+            let sender = (owner.as_str(), said.logic_version);
+            let there = self.entry(said);
             if !there.moving_to.is_empty() && !self.args.dry_run {
                 self.arrival(&owner, there.epoch + 1).await?;
                 continue;
@@ -117,9 +119,9 @@ impl Mover<'_> {
                 return Ok((pb::ZoneOwnership { owner, ..there }, part > 1));
             }
             let next = if owner == GLOBAL_NAME { to } else { GLOBAL_NAME };
-            self.check_receiver(to, &there).await?;
+            self.check_receiver(to, sender, &there).await?;
             if next != to {
-                self.check_receiver(next, &there).await?;
+                self.check_receiver(next, sender, &there).await?;
             }
             self.confirm(&owner, &there)?;
             let epoch = self.release(&owner, next, part).await?;
@@ -170,8 +172,15 @@ impl Mover<'_> {
     }
 
     /// Checks that a group can take the zone, before the zone is frozen for it.
-    async fn check_receiver(&self, group: &str, ours: &pb::ZoneOwnership) -> Result<(), Failure> {
-        let theirs = self.ask(group).await?.zones;
+    async fn check_receiver(
+        &self,
+        group: &str,
+        sender: (&str, u32),
+        ours: &pb::ZoneOwnership,
+    ) -> Result<(), Failure> {
+        let pb::ListRegionGroupsResponse { zones: theirs, logic_version, .. } =
+            self.ask(group).await?;
+        clashes::check_versions(ours, [sender, (group, logic_version)])?;
         clashes::check_services(group, ours, &theirs)?;
         if ours.tsig_keys.is_empty() {
             return Ok(());

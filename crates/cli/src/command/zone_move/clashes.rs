@@ -2,11 +2,32 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_core::regions::OwnershipStep;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, registry};
 use crate::exit::Exit;
 use crate::failure::Failure;
+
+/// Errors: by their logic versions, only one of two groups would record the move of our services.
+pub(super) fn check_versions(
+    ours: &pb::ZoneOwnership,
+    mut groups: [(&str, u32); 2],
+) -> Result<(), Failure> {
+    groups.sort_by_key(|(_, version)| *version);
+    let [(behind, old), (ahead, new)] = groups;
+    let needed = OwnershipStep::NAMES_SERVICES;
+    // An older agent names no version.
+    if ours.services.is_empty() || !(1..needed).contains(&old) || new < needed {
+        return Ok(());
+    }
+    let problem = format!(
+        "cannot move zone {}: group {behind} has logic version {old} and group {ahead} has {new}, so reports would miss outages of its services",
+        ours.zone
+    );
+    Err(Failure::new(Exit::Blocked, problem)
+        .next(format!("finish the upgrade first: holdfast cluster finalize-upgrade --in {behind}")))
+}
 
 /// Errors: another zone of the group has a service with the id of one of ours.
 pub(super) fn check_services(
@@ -74,5 +95,18 @@ mod tests {
         assert!(refused.next_step().is_some_and(|next| next.ends_with("tsig remove k1 --in eu")));
         assert_eq!(check_keys("eu", &ours, &[], &keys[..1]), Ok(()), "another name");
         assert_eq!(check_keys("eu", &ours, &[using("two.test")], &keys), Ok(()), "two share it");
+    }
+
+    #[test]
+    fn services_move_only_where_both_groups_record_that_alike() {
+        let ours = pb::ZoneOwnership { services: vec!["shop".to_owned()], ..Default::default() };
+        for groups in [[("global", 16), ("eu", 17)], [("eu", 18), ("global", 15)]] {
+            let refused = check_versions(&ours, groups).expect_err("one log would lack the move");
+            assert!(refused.next_step().is_some_and(|next| next.ends_with("--in global")));
+            assert_eq!(check_versions(&pb::ZoneOwnership::default(), groups), Ok(()), "no service");
+        }
+        for (one, other) in [(15, 16), (17, 17), (17, 18), (0, 17)] {
+            assert_eq!(check_versions(&ours, [("global", one), ("eu", other)]), Ok(()));
+        }
     }
 }
