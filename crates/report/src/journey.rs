@@ -165,12 +165,18 @@ fn ordered<'a>(trails: &[Trail<'a>]) -> Vec<Stay<'a>> {
 }
 
 impl Journey {
-    pub(crate) fn of(service: &ServiceId, trails: &[Trail<'_>], periods: &Periods) -> Self {
+    /// Joins the trails of a service in a cluster that is not older than `founded`.
+    pub(crate) fn of(
+        service: &ServiceId,
+        trails: &[Trail<'_>],
+        founded: Timestamp,
+        periods: &Periods,
+    ) -> Self {
         let (stays, changes) = (ordered(trails), Changes::default());
         let setting = Setting { service, periods, changes: &changes };
         let mut journey = Self::default();
         // End of the last stay, if the service did not go on from it.
-        let mut absent_since = Some(Timestamp(0));
+        let mut absent_since = Some(founded);
         for (place, stay) in stays.iter().enumerate() {
             let next = stays.get(place + 1);
             let (end, next_begin) = (stay.end(next), next.map_or(NEVER, |next| next.begin));

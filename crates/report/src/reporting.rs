@@ -24,7 +24,7 @@ use crate::recoveries::Recoveries;
 use crate::reliability::Reliability;
 use crate::request::{Periods, ReportRequest};
 use crate::sheet::{Figure, Sheet, local};
-use crate::trail::{Trails, handover};
+use crate::trail::{Trails, handover, is_of_global_log};
 
 /// Most failures, failovers, incidents and changes of a period and the one before it.
 const MOST_KEPT: usize = 1_000_000;
@@ -40,6 +40,8 @@ pub struct Reporting {
     rests_on: Head,
     /// Time of the first record.
     began_at: Timestamp,
+    /// `true` once the log shows that it is the global group's, and so as old as the cluster.
+    is_global: bool,
     services: BTreeMap<ServiceId, ServiceHistory>,
     /// Failures and failovers that `services` keep.
     kept: usize,
@@ -78,6 +80,7 @@ impl Reporting {
             read: Head::EMPTY,
             rests_on: Head::EMPTY,
             began_at: Timestamp::default(),
+            is_global: false,
             services: BTreeMap::new(),
             kept: 0,
             objectives: Objectives::default(),
@@ -140,6 +143,7 @@ impl Reporting {
         counts |= self.follow_service(record);
         if counts {
             self.rests_on = self.read;
+            self.is_global |= is_of_global_log(&content.event);
         }
         let others = self.incidents.kept() + self.changes.kept() + self.recoveries.kept();
         if self.kept + self.trails.kept + others > MOST_KEPT {
@@ -265,7 +269,9 @@ impl Reporting {
             known_until: other.known_until.filter(|at| *at < self.until()),
             ..other.reporting.trail(service)
         }));
-        Journey::of(service, &trails, &self.periods)
+        let logs = std::iter::once(self).chain(others.iter().map(|other| &other.reporting));
+        let founded = logs.filter(|log| log.is_global).map(|log| log.began_at).min();
+        Journey::of(service, &trails, founded.unwrap_or_default(), &self.periods)
     }
 
     /// Returns the records about a service among those that the report rests on.

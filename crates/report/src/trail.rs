@@ -11,7 +11,7 @@ use holdfast_core::ServiceId;
 use holdfast_core::audit::{Content, Record};
 use holdfast_core::event::Event;
 use holdfast_core::quorum::Verdict;
-use holdfast_core::regions::{OwnershipNews, OwnershipStep};
+use holdfast_core::regions::{GLOBAL_NAME, OwnershipNews, OwnershipStep};
 
 use crate::changes::Changes;
 
@@ -43,6 +43,14 @@ pub(crate) struct Trails {
 pub(crate) fn handover(event: &Event) -> Option<&OwnershipNews> {
     let Event::Ownership(news) = event else { return None };
     news.step.is_of_service().then_some(&**news)
+}
+
+/// Tells whether only the global group records this event.
+pub(crate) fn is_of_global_log(event: &Event) -> bool {
+    let Event::Ownership(news) = event else { return false };
+    // A pruning may take the first of these, and never the second.
+    news.step == OwnershipStep::RegionAdded
+        || news.step == OwnershipStep::ServiceReleased && news.group != GLOBAL_NAME
 }
 
 impl Trails {

@@ -172,7 +172,8 @@ impl Source<'_> {
             }
         }
         reporting.end().map_err(refused)?;
-        let early = verify::ends_early(last, reporting).filter(|_| self.client().is_none());
+        let early =
+            verify::ends_early(None, last, reporting.until()).filter(|_| self.client().is_none());
         Ok(early.into_iter().chain(moved.warnings()).collect())
     }
 }

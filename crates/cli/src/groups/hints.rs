@@ -3,6 +3,7 @@
 use std::sync::OnceLock;
 
 use super::reach::is_of;
+use crate::exit::Exit;
 use crate::failure::Failure;
 
 /// Commands that cover one group, and whose output looks as if it covered the cluster.
@@ -64,6 +65,10 @@ impl Told {
 
     /// A failure whose next step minds the groups.
     pub(super) fn advise(&self, command: &str, failure: Failure) -> Failure {
+        if command == "report" && failure.exit() == Exit::Unavailable && self.others.get().is_some()
+        {
+            return failure.also("another group reports the time that a service was there: add --in global, or --in REGION");
+        }
         let may_be_deleted = failure.is_about_absence() && OF_THE_PAST.contains(&command);
         let next = failure.next_step().map(|next| self.aim(next));
         let is_said = next.as_ref().is_some_and(|next| next.contains("--in "));
@@ -119,5 +124,12 @@ mod tests {
         let advised = told(None).advise("history", absent());
         assert!(advised.to_string().contains("deleted in a region group (eu, us)"), "{advised}");
         assert_eq!(told(None).advise("explain", absent()), absent());
+    }
+
+    #[test]
+    fn a_report_whose_group_is_down_points_to_the_others() {
+        let advice = |told: Told| told.advise("report", Failure::new(Exit::Unavailable, "down"));
+        assert!(advice(told(None)).next_step().is_some_and(|next| next.contains("--in global")));
+        assert_eq!(advice(Told::default()).next_step(), None, "there is no other group");
     }
 }

@@ -1,5 +1,6 @@
 //! Reports of services whose zone moves between two real states.
 
+use holdfast_core::audit::{Head, Record};
 use holdfast_core::courier::errands;
 use holdfast_core::membership::Member;
 use holdfast_core::observation::{Extent, Report};
@@ -237,4 +238,20 @@ fn the_recipe_names_the_other_log_and_no_log_counts_twice() {
     assert_eq!(others[0].through, two.eu.records.len() as u64);
     let twice = written(&two.global, Some((&two.global, None)));
     assert_eq!(twice, Err(ReportError::SameLog("other".to_owned())));
+}
+
+#[test]
+fn no_time_before_the_cluster_is_unknown() {
+    let two = there_and_back();
+    // A log that begins on March 1, and does not tell where the shop came from.
+    let mut late = Group { records: Vec::new(), ..Group::new() };
+    let contents = two.global.records.iter().map(|record| record.content.clone());
+    for mut content in contents.filter(|one| one.event.kind() != "service.applied") {
+        content.at = content.at.max(time("03-01 00:00:00"));
+        let head = late.records.last().map_or(Head::EMPTY, Record::head);
+        late.records.push(Record::after(&head, content, State::LOGIC_VERSION));
+    }
+    let first = row("unknown", "03-01 00:00:00", "03-10 00:00:00");
+    assert_eq!(away(&data(&two.eu, Some((&late, None))))[0], first);
+    assert_eq!(away(&data(&late, Some((&two.eu, None))))[0], first);
 }

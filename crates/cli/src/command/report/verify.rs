@@ -107,7 +107,7 @@ fn other_logs(
             return Err(lacking().fact("file:", cause));
         }
         let end = known_until.unwrap_or(own.until());
-        warnings.extend(other_ends_early(group, all.known_until.unwrap_or_default(), end));
+        warnings.extend(ends_early(Some(group), all.known_until.unwrap_or_default(), end));
         for (logs, end) in [(&mut stated, Timestamp::default()), (&mut whole, end)] {
             let log =
                 file.read(own, |record| record.sequence > *through && record.content.at >= end)?;
@@ -115,16 +115,6 @@ fn other_logs(
         }
     }
     Ok(([stated, whole], warnings))
-}
-
-/// Warns if the last record of another group's log is older than the time that the report counts there.
-fn other_ends_early(group: &str, last: Timestamp, end: Timestamp) -> Option<String> {
-    let group = shown(group);
-    (last < end).then(|| {
-        format!(
-            "the log of group {group} ends at {last}; it cannot show that nothing followed until {end}"
-        )
-    })
 }
 
 impl Findings {
@@ -181,7 +171,7 @@ fn recomputed(
     let warnings: Vec<String> = warnings
         .into_iter()
         .chain(doubt)
-        .chain(ends_early(last, &reporting))
+        .chain(ends_early(None, last, until))
         .chain(early)
         .collect();
     let data = json!({
@@ -212,13 +202,13 @@ fn differs(name: &str, LineDifference { line, written, computed }: &LineDifferen
     format!("DIFFERS {name}, line {line}\nreport:   {written}\ncomputed: {computed}")
 }
 
-/// Warns if the last record of a file is older than the end of the report.
+/// Warns if the last record of a file is older than the time that a report counts in it.
 ///
-/// A quiet log looks like one that was exported too early.
-pub(super) fn ends_early(last: Timestamp, reporting: &Reporting) -> Option<String> {
-    let until = reporting.until();
+/// A quiet log looks like one that was exported too early. `group` is `None` for the report's own.
+pub(super) fn ends_early(group: Option<&str>, last: Timestamp, until: Timestamp) -> Option<String> {
+    let whose = group.map(|group| format!(" of group {}", shown(group))).unwrap_or_default();
     (last < until).then(|| {
-        format!("the log ends at {last}; it cannot show that nothing followed until {until}")
+        format!("the log{whose} ends at {last}; it cannot show that nothing followed until {until}")
     })
 }
 
@@ -233,8 +223,8 @@ mod tests {
         found.add_head("eu", Head { length: 65, ..Head::EMPTY });
         assert!(found.lines.concat().starts_with("group eu: records 1..65, head "), "{found:?}");
         assert_eq!(found.data["groups"]["eu"]["through"], json!(65));
-        let warning = other_ends_early("eu", Timestamp(1), Timestamp(2));
+        let warning = ends_early(Some("eu"), Timestamp(1), Timestamp(2));
         assert!(warning.is_some_and(|text| text.starts_with("the log of group eu ends at")));
-        assert_eq!(other_ends_early("eu", Timestamp(2), Timestamp(2)), None);
+        assert_eq!(ends_early(Some("eu"), Timestamp(2), Timestamp(2)), None);
     }
 }
