@@ -1,7 +1,9 @@
 //! The latest opinion on every target: a map, never a queue. However often an opinion changes between two looks,
 //! the reporter finds one entry, so a storm costs no more than the number of targets.
 //!
-//! One reporter takes from it: `take_changes` for what is new, `page` by page after a new connection to a leader.
+//! One reporter takes from it: the changes, or `page` by page after a new connection to a leader.
+//!
+//! A change to or from down is urgent, and may be taken ahead of a backlog. The other changes of its service go with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -23,9 +25,22 @@ pub struct Digest {
 struct Latest {
     opinions: BTreeMap<Target, Observation>,
     changed: BTreeSet<Target>,
+    /// The part of `changed` that is down or was.
+    urgent: BTreeSet<Target>,
     suspects: BTreeSet<Target>,
     /// How many of the opinions say that there is no way to the target.
     without_way: usize,
+}
+
+impl Latest {
+    /// Returns the opinions on these targets, which are no news from now on.
+    fn take(&mut self, targets: &[Target]) -> Vec<Observation> {
+        for target in targets {
+            self.changed.remove(target);
+            self.urgent.remove(target);
+        }
+        targets.iter().filter_map(|target| self.opinions.get(target)).cloned().collect()
+    }
 }
 
 impl Digest {
@@ -36,9 +51,31 @@ impl Digest {
 
     /// The opinions that changed since the last call, ascending by target.
     pub fn take_changes(&self) -> Vec<Observation> {
+        self.take_changes_after(None, usize::MAX)
+    }
+
+    /// At most so many of these that follow a target.
+    pub fn take_changes_after(&self, after: Option<&Target>, most: usize) -> Vec<Observation> {
         let mut latest = self.lock();
-        let changed = std::mem::take(&mut latest.changed);
-        changed.iter().filter_map(|target| latest.opinions.get(target)).cloned().collect()
+        let rest = latest.changed.range::<Target, _>(behind(after));
+        let targets: Vec<Target> = rest.take(most).cloned().collect();
+        latest.take(&targets)
+    }
+
+    /// The changes of all services that have an urgent one, ascending; none unless more than `backlog` changes wait.
+    pub fn take_urgent(&self, backlog: usize) -> Vec<Observation> {
+        let (mut latest, mut taken) = (self.lock(), Vec::new());
+        if latest.changed.len() <= backlog {
+            return taken;
+        }
+        while let Some(urgent) = latest.urgent.pop_first() {
+            let is_beside = |other: &&Target| other.service == urgent.service;
+            let first = latest.changed.range(..&urgent).rev().take_while(is_beside).last();
+            let rest = latest.changed.range(first.unwrap_or(&urgent)..);
+            let targets: Vec<Target> = rest.take_while(is_beside).cloned().collect();
+            taken.extend(latest.take(&targets));
+        }
+        taken
     }
 
     /// All opinions, ascending by target.
@@ -49,16 +86,15 @@ impl Digest {
     /// At most so many opinions that follow a target, ascending, and whether they are the last ones.
     pub fn page(&self, after: Option<&Target>, most: usize) -> (Vec<Observation>, bool) {
         let latest = self.lock();
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = latest.opinions.range::<Target, _>((from, Bound::Unbounded));
+        let mut rest = latest.opinions.range::<Target, _>(behind(after));
         let page = rest.by_ref().take(most).map(|(_, opinion)| opinion.clone()).collect();
         (page, rest.next().is_none())
     }
 
-    /// The opinions on these targets, as far as there are any.
-    pub fn on(&self, targets: &[Target]) -> Vec<Observation> {
-        let latest = self.lock();
-        targets.iter().filter_map(|target| latest.opinions.get(target)).cloned().collect()
+    /// Makes the opinions on these targets changes again, as far as there are any.
+    pub fn repeat(&self, targets: Vec<Target>) {
+        let Latest { opinions, changed, .. } = &mut *self.lock();
+        changed.extend(targets.into_iter().filter(|target| opinions.contains_key(target)));
     }
 
     /// The targets that began to fail since the last call, ascending: hints for the other observers, never logged.
@@ -96,7 +132,10 @@ impl Digest {
     /// probed, or the latency, which the sampler changes seldom.
     pub(crate) fn put(&self, observation: Observation) {
         let mut latest = self.lock();
-        let is_news = match latest.opinions.get(&observation.target) {
+        let old = latest.opinions.get(&observation.target);
+        let is_down = |one: &Observation| one.state == ObserverState::Down;
+        let is_urgent = is_down(&observation) || old.is_some_and(is_down);
+        let is_news = match old {
             Some(old) => {
                 old.state != observation.state
                     || reason(old) != reason(&observation)
@@ -108,6 +147,7 @@ impl Digest {
         };
         if is_news {
             latest.changed.insert(observation.target.clone());
+            latest.urgent.extend(is_urgent.then(|| observation.target.clone()));
         }
         latest.without_way += usize::from(has_no_way(&observation));
         let old = latest.opinions.insert(observation.target.clone(), observation);
@@ -131,12 +171,17 @@ impl Digest {
         let old = latest.opinions.remove(target);
         latest.without_way -= usize::from(old.as_ref().is_some_and(has_no_way));
         latest.changed.remove(target);
+        latest.urgent.remove(target);
         latest.suspects.remove(target);
     }
 
     fn lock(&self) -> MutexGuard<'_, Latest> {
         self.latest.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn behind(after: Option<&Target>) -> (Bound<&Target>, Bound<&Target>) {
+    (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
 }
 
 fn has_no_way(observation: &Observation) -> bool {
@@ -196,5 +241,26 @@ mod tests {
         digest.remove(&opinion(2, None).target);
         digest.remove(&opinion(1, None).target);
         assert!(!digest.is_mostly_cut_off());
+    }
+
+    #[test]
+    fn a_failure_and_its_end_overtake_a_backlog_with_their_service() {
+        let (digest, up, down) = (Digest::new(), ObserverState::Up, ObserverState::Down);
+        let put = |service: &str, number: usize, state: ObserverState| {
+            let mut one = Observation { state, ..opinion(number, None) };
+            one.target.service = service.parse().expect("valid");
+            digest.put(one.clone());
+            one
+        };
+        let calm = [put("a", 0, up), put("b", 0, up), put("z", 0, up)];
+        let shop = [put("shop", 0, up), put("shop", 1, down), put("shop", 2, up)];
+        assert_eq!(digest.take_urgent(6), [], "all fit into one report");
+        assert_eq!(digest.take_urgent(2), shop);
+        let back = put("shop", 1, up);
+        assert_eq!(digest.take_urgent(2), [back]);
+        assert_eq!(digest.take_changes_after(None, 2), calm[..2]);
+        digest.repeat(vec![calm[0].target.clone(), opinion(9, None).target]);
+        assert_eq!(digest.take_changes_after(Some(&calm[1].target), 1), calm[2..]);
+        assert_eq!(digest.take_changes(), calm[..1]);
     }
 }

@@ -7,11 +7,11 @@
 //! cut off begins again from its first page.
 //!
 //! A digest of many pages takes seconds, and a failure must not wait for these. So what has changed goes between two
-//! pages. Each page is read when its turn comes, so it takes back no newer opinion.
+//! pages. Each page is read when its turn comes, so it takes back no newer opinion. In the same way, failures go
+//! between the pages of other news, such as the first opinions on thousands of services.
 //!
 //! A digest that is only due by the clock has no news, so it rests between its pages and leaves the log to others.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -219,17 +219,6 @@ impl Reporter {
             .collect()
     }
 
-    fn with_redeclared(&self, changes: Vec<Observation>, targets: &[Target]) -> Vec<Observation> {
-        if targets.is_empty() {
-            return changes;
-        }
-        let again = self.digest.on(targets);
-        let all = changes.into_iter().chain(again);
-        let all: BTreeMap<Target, Observation> =
-            all.map(|observation| (observation.target.clone(), observation)).collect();
-        all.into_values().collect()
-    }
-
     /// Sends the whole digest; returns the leader's last answer. Errors: where it stopped.
     async fn send_digest(
         &self,
@@ -297,9 +286,28 @@ impl Reporter {
         leader: Option<AgentId>,
         progress: &mut Progress,
     ) -> Result<Option<BulletinReply>, String> {
-        let changes = self.digest.take_changes();
-        let mut news = self.with_redeclared(changes, &self.redeclared(progress)).into_iter();
-        let (taken, mut last) = (Instant::now(), None);
+        self.digest.repeat(self.redeclared(progress));
+        let (mut after, mut last) = (None, None);
+        loop {
+            last =
+                self.send_changes(leader, self.digest.take_urgent(PAGE), progress).await?.or(last);
+            let page = self.digest.take_changes_after(after.as_ref(), PAGE);
+            after = page.get(PAGE - 1).map(|observation| observation.target.clone());
+            last = self.send_changes(leader, page, progress).await?.or(last);
+            if after.is_none() {
+                return Ok(last);
+            }
+        }
+    }
+
+    /// Sends these opinions in portions; returns the last answer, if there are any. Errors: where it stopped.
+    async fn send_changes(
+        &self,
+        leader: Option<AgentId>,
+        news: Vec<Observation>,
+        progress: &mut Progress,
+    ) -> Result<Option<BulletinReply>, String> {
+        let (mut news, taken, mut last) = (news.into_iter(), Instant::now(), None);
         while !news.as_slice().is_empty() {
             let may_panic = self.group.view().borrow().settings.panic_percent.is_some();
             let length = progress.portions.next(news.as_slice(), taken.elapsed(), may_panic);

@@ -1,5 +1,7 @@
 //! Three real agents in one process, an endpoint that reports by itself, and an agent that is cut off.
 
+mod backlog;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,6 +37,8 @@ use crate::testing::{self, BEAT_TTL, pool, zone};
 use crate::{AgentSeams, AuditStorage, RunningAgent};
 
 const PATIENCE: Duration = Duration::from_secs(60);
+/// The time of a slow report.
+const SLOW: Duration = Duration::from_millis(400);
 
 /// Carries messages between agents of this process, except to and from those that are cut off.
 #[derive(Default)]
@@ -47,7 +51,9 @@ struct Net {
     stalls: AtomicBool,
     /// Who was asked to look at once.
     asked: Mutex<BTreeSet<AgentId>>,
-    /// Whether probes are refused.
+    /// Whether each report to the leader is slow.
+    has_slow_reports: AtomicBool,
+    /// Whether probes of `shop` are refused.
     refuses: AtomicBool,
     /// An agent whose pages are slow, and make probes fail; and its reports since.
     paging: Mutex<Option<(AgentId, Vec<Report>)>>,
@@ -107,8 +113,9 @@ impl Net {
 struct Way(Arc<Net>);
 
 impl Prober for Way {
-    fn probe(&self, _: ProbeSpec) -> BoxFuture<'_, Sample> {
-        let finding = match self.0.refuses.load(Ordering::SeqCst) {
+    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+        let is_shop = spec.target.service == target().service;
+        let finding = match is_shop && self.0.refuses.load(Ordering::SeqCst) {
             true => Finding::Fail(Failure::new(Phase::Connect, FailureKind::Refused, "")),
             false => Finding::Pass,
         };
@@ -127,7 +134,10 @@ impl Wire for Way {
         let handler = self.0.handler(&message, timeout).await?;
         if self.0.is_slow_page(&message) {
             self.0.refuses.store(true, Ordering::SeqCst);
-            tokio::time::sleep(Duration::from_millis(400)).await;
+            tokio::time::sleep(SLOW).await;
+        }
+        if message.kind == MessageKind::Report && self.0.has_slow_reports.load(Ordering::SeqCst) {
+            tokio::time::sleep(SLOW).await;
         }
         if message.kind == MessageKind::Confirm {
             self.0.asked.lock().expect("nobody panics").insert(message.to);
@@ -412,15 +422,20 @@ async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
     cluster.until(|view| verdict(view) == Some(Verdict::Down)).await;
 }
 
-/// A cluster whose digests have six pages.
-async fn with_six_pages() -> Cluster {
-    let cluster = Cluster::start().await;
+/// `shop`, with so many endpoints that are probed.
+fn probed(endpoints: u8) -> Service {
     let mut service = service();
     let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
     service.checks[0].kind = CheckKind::Tcp(tcp);
     let endpoint = |n| pool("eu", 1, (&format!("e{n}"), &format!("192.0.2.{n}"))).endpoints;
-    service.pools[0].endpoints = (1..=22).flat_map(endpoint).collect();
-    cluster.change(Command::ApplyService { service, if_revision: None }).await;
+    service.pools[0].endpoints = (1..=endpoints).flat_map(endpoint).collect();
+    service
+}
+
+/// A cluster whose digests have six pages.
+async fn with_six_pages() -> Cluster {
+    let cluster = Cluster::start().await;
+    cluster.change(Command::ApplyService { service: probed(22), if_revision: None }).await;
     cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
     cluster
 }

@@ -1,0 +1,64 @@
+//! Observers that have far more opinions than one report takes.
+
+use super::*;
+
+/// Declares services that sort before `shop`, whose opinions fill so many pages.
+async fn add_pages(cluster: &Cluster, count: usize, interval: Duration) {
+    for number in 0..count / 5 {
+        let mut service = probed(20);
+        service.id = format!("a{number:03}").parse().expect("valid");
+        service.dns.name = format!("a{number}.example.test").parse().expect("valid");
+        service.checks[0].interval = interval;
+        cluster.change(Command::ApplyService { service, if_revision: None }).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_overtakes_the_first_opinions_on_many_services() {
+    let cluster = Cluster::start().await;
+    cluster.change(Command::ApplyService { service: probed(1), if_revision: None }).await;
+    cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
+    cluster.net.has_slow_reports.store(true, Ordering::SeqCst);
+    add_pages(&cluster, 40, Duration::from_secs(1)).await;
+    assert_eq!(cluster.until_down_within(Duration::from_secs(3)).await, None);
+    cluster.net.refuses.store(true, Ordering::SeqCst);
+    assert!(cluster.until_down_within(Duration::from_secs(3)).await.is_some());
+    let are_all_up = |view: &View| {
+        let others = view.services.values().filter(|one| one.spec.id != target().service);
+        others.flat_map(|one| &one.endpoints).all(|one| one.verdict == Verdict::Up)
+    };
+    cluster.until(are_all_up).await;
+}
+
+/// Returns a cluster, and its follower that has begun a resting digest of 120 pages.
+async fn resting() -> (Cluster, AgentId) {
+    let cluster = Cluster::start().await;
+    add_pages(&cluster, 120, Duration::from_secs(120)).await;
+    let (first, _) = cluster.followers();
+    *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
+    until_pages(&cluster.net, 2).await;
+    (cluster, first)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_digest_rests_no_more_after_two_minutes() {
+    let (cluster, _) = resting().await;
+    let five_pages = async |from: usize| {
+        let begun = until_pages(&cluster.net, from).await;
+        until_pages(&cluster.net, from + 5).await - begun
+    };
+    let (early, late) = (five_pages(5).await, five_pages(114).await);
+    assert!(early > 2 * late, "{early:?} and {late:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
+    let (cluster, agent) = resting().await;
+    let group = &cluster.agents[&cluster.leader].group;
+    let term = group.status().borrow().term;
+    let boot = group.view().borrow().agents[&agent].heard.expect("it is heard");
+    cluster.change(Command::SilenceObserver { term, agent, boot }).await;
+    cluster.until(|view| view.agents[&agent].heard.is_none()).await;
+    let took = cluster.until(|view| view.agents[&agent].heard.is_some()).await;
+    assert!(took < 130 * SLOW, "{took:?}");
+}
