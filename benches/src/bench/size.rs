@@ -33,7 +33,7 @@ const PROBING: Probing = Probing {
 /// The goal for declaring: a minute for 20,000 services, and five for 100,000.
 const MS_A_SERVICE: f64 = 3.0;
 
-/// After so long without an audit record, every service has its first verdicts.
+/// After so long without an audit record, the group is at rest.
 const QUIET: Duration = Duration::from_secs(3);
 /// The longest wait for that.
 const LONGEST_WAIT: Duration = Duration::from_secs(900);
@@ -84,12 +84,13 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let among_few = failovers(args, &mut stage).await?;
     report.series(&format!("failover_ms_among_{few}"), &among_few);
     declare_all(args, setup, &stage.cluster, endpoints, &mut report).await?;
-    report.series("failover_ms_among_new", &failovers(args, &mut stage).await?);
-    await_first_verdicts(&stage.cluster).await?;
-    let among_all = failovers(args, &mut stage).await?;
-    let ratio = among_all.median() / among_few.median();
-    report.series("failover_ms_among_all", &among_all);
-    report.goal("failover among all over among few", Bound::AtMost(1.5), ratio);
+    let declared = Instant::now();
+    compare("new", &failovers(args, &mut stage).await?, &among_few, &mut report);
+    let written = writers::write(&stage.cluster.api, endpoints, args.writing).await?;
+    report.number("six_writers_per_second_among_new", written);
+    await_quiet(&stage.cluster).await?;
+    report.number("quiet_after_ms", ms(declared.elapsed()));
+    compare("all", &failovers(args, &mut stage).await?, &among_few, &mut report);
 
     let written = writers::write(&stage.cluster.api, endpoints, args.writing).await?;
     report.headline("six_writers_per_second", written);
@@ -106,6 +107,13 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let elections = self::term(&stage.cluster).await? - term;
     report.goal("changes of leader", Bound::AtMost(0.0), elections as f64);
     Ok(report)
+}
+
+/// Holds failovers among many services against those among few.
+fn compare(among: &str, many: &Series, few: &Series, report: &mut Report) {
+    report.series(&format!("failover_ms_among_{among}"), many);
+    let what = format!("failover among {among} over among few");
+    report.goal(&what, Bound::AtMost(1.5), many.median() / few.median());
 }
 
 /// Declares all services in parts, those that are there once more: as a file of all would.
@@ -137,7 +145,7 @@ async fn declare_all(
 }
 
 /// Waits until the audit log is quiet: the first probes of new services spread over their interval.
-async fn await_first_verdicts(cluster: &Cluster) -> Result<()> {
+async fn await_quiet(cluster: &Cluster) -> Result<()> {
     let (deadline, mut before) = (Instant::now() + LONGEST_WAIT, None);
     loop {
         let length = cluster.api.audit_length().await?;

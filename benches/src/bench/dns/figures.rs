@@ -52,8 +52,8 @@ pub(super) struct Figures {
     pub(super) trials: BTreeMap<(usize, &'static str, &'static str), Vec<Trial>>,
     pub(super) waits: BTreeMap<(usize, &'static str), Vec<Waits>>,
     pub(super) witness: BTreeMap<(usize, &'static str), Said>,
-    /// Bytes.
-    pub(super) memory: BTreeMap<(usize, &'static str), f64>,
+    /// All bytes, and those without pages of files.
+    pub(super) memory: BTreeMap<(usize, &'static str), (f64, f64)>,
     /// By load.
     pub(super) loads: Vec<Pairs>,
     pub(super) rounds: u32,
@@ -172,12 +172,12 @@ impl Figures {
 
     /// What a name costs: the difference between the most names and the fewest.
     fn report_memory(&self, report: &mut Report) {
-        for ((names, server), bytes) in &self.memory {
+        for ((names, server), (bytes, _)) in &self.memory {
             report.number(&format!("memory_mib_{server}_{names}"), bytes / f64::from(1 << 20));
         }
         for server in [OWN].into_iter().chain(self.peers()) {
             let sizes = self.memory.iter().filter(|((_, of), _)| *of == server);
-            let sizes = sizes.map(|((names, _), bytes)| (*names, *bytes)).collect();
+            let sizes = sizes.map(|((names, _), (_, own))| (*names, *own)).collect();
             let Some(each) = super::memory::per_name(&sizes) else { continue };
             report.headline(&format!("memory_per_name_bytes_{server}"), each);
         }
@@ -227,8 +227,8 @@ mod tests {
     #[test]
     fn memory_per_name_is_what_more_names_take() {
         let mut figures = Figures::default();
-        figures.memory.insert((1_000, OWN), 5e6);
-        figures.memory.insert((101_000, OWN), 25e6);
+        figures.memory.insert((1_000, OWN), (30e6, 5e6));
+        figures.memory.insert((101_000, OWN), (60e6, 25e6));
         let mut report = Report::new("dns");
         figures.report_memory(&mut report);
         assert_eq!(report.json()["memory_per_name_bytes_holdfast"], 200.0);

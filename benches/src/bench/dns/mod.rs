@@ -42,7 +42,7 @@ use crate::Setup;
 use crate::load::{DnsQuery, dnsperf, on_cpu, paced};
 use crate::others::Others;
 use crate::peer::DnsPeer;
-use crate::process::{proportional_bytes, require};
+use crate::process::{own_bytes, proportional_bytes, require};
 use crate::report::Report;
 
 /// Where the servers run.
@@ -245,7 +245,7 @@ impl Run<'_> {
 
     fn memory(&mut self) -> Result<()> {
         for server in &self.field.servers {
-            let bytes = proportional_bytes(server.pid)?;
+            let bytes = (proportional_bytes(server.pid)?, own_bytes(server.pid)?);
             self.figures.memory.insert((self.names, server.name), bytes);
         }
         Ok(())
