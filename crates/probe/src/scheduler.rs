@@ -18,7 +18,6 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use holdfast_core::observation::{ObserverState, Target};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_core::seam::Clock;
@@ -190,18 +189,7 @@ impl Scheduler {
     }
 
     /// Probes what the view declares until `cancel`. Goes on with the last view when its sender is gone.
-    ///
-    /// The future is boxed, so that its code has the optimisation of this crate and not that of the caller.
-    #[inline(never)]
-    pub fn run(
-        self,
-        view: watch::Receiver<Arc<View>>,
-        cancel: CancellationToken,
-    ) -> BoxFuture<'static, ()> {
-        Box::pin(self.follow(view, cancel))
-    }
-
-    async fn follow(mut self, mut view: watch::Receiver<Arc<View>>, cancel: CancellationToken) {
+    pub async fn run(mut self, mut view: watch::Receiver<Arc<View>>, cancel: CancellationToken) {
         let mut watched = true;
         let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
         let means = Arc::new(Means {
