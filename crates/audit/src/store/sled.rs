@@ -7,8 +7,9 @@
 //!   write. [`caught`] converts each panic into an error, which needs a build that unwinds.
 //! - After its first failed write, sled refuses everything until it is opened again. [`SledStore`]
 //!   does that once there is room.
-//! - After it has failed to write a blob, sled never closes. So a write begins only while a blob
-//!   would find room and a descriptor. If it fails nevertheless, the store asks for a restart.
+//! - After it has failed to write a blob, sled hangs when it is closed, and blocks all stores of the
+//!   process. So a write first checks for room and descriptors. If a blob fails nevertheless, the
+//!   store is never closed, and asks for a restart.
 //! - sled takes its own unfinished snapshots for damage. They are removed when the store is opened,
 //!   and nothing is lost.
 
@@ -19,7 +20,7 @@ use std::io;
 use std::ops::{Bound, ControlFlow, RangeInclusive};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::fs::fstatvfs;
@@ -45,8 +46,6 @@ const LOCK_TRIES: u32 = 40;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 /// The free bytes below which a disk counts as full. The Raft log needs the rest.
 const LEAST_ROOM: u64 = 1 << 20;
-/// The longest wait for sled to close.
-const CLOSES_WITHIN: Duration = Duration::from_secs(10);
 /// A write of so many bytes may need blobs.
 const LARGE: u64 = 64 << 10;
 /// The free file descriptors without which sled is neither opened nor written to.
@@ -136,10 +135,7 @@ fn close(mut opened: Arc<Opened>) -> Result<(), (Arc<Opened>, StoreError)> {
     for _ in 0..LOCK_TRIES {
         match Arc::try_unwrap(opened) {
             Ok(last) => {
-                let (closing, closed) = mpsc::channel::<()>();
-                // Without a thread it is closed here. One that stays open keeps its lock, which the next opening tells.
-                drop(std::thread::Builder::new().spawn(move || drop((last, closing))));
-                let _ = closed.recv_timeout(CLOSES_WITHIN);
+                drop(last);
                 return Ok(());
             }
             Err(shared) => opened = shared,
@@ -214,6 +210,15 @@ impl Opened {
             ));
         }
         Ok(())
+    }
+
+    /// Converts the error of a change. sled remembers each failed write but that of a blob.
+    fn unwritten(self: &Arc<Self>, operation: &'static str, error: ::sled::Error) -> StoreError {
+        if !matches!(error, ::sled::Error::Io(_)) || self.db.context.global_error().is_err() {
+            return failed(operation)(error);
+        }
+        std::mem::forget(Arc::clone(self));
+        StoreError::new(operation, format!("{error}; mend that, and restart the agent"))
     }
 
     fn note_begun(&self) -> io::Result<()> {
@@ -388,8 +393,8 @@ impl AuditStore for SledStore {
             for (sequence, bytes) in records {
                 batch.insert(&sequence.to_be_bytes(), bytes.as_slice());
             }
-            opened.records.apply_batch(batch).map_err(failed("write"))?;
-            opened.meta.insert(MARK, mark).map_err(failed("write"))?;
+            opened.records.apply_batch(batch).map_err(|error| opened.unwritten("write", error))?;
+            opened.meta.insert(MARK, mark).map_err(|error| opened.unwritten("write", error))?;
             Ok(())
         })
     }
@@ -411,7 +416,9 @@ impl AuditStore for SledStore {
                 return Ok(());
             }
             let opened = self.opened()?;
-            guarded("remove", || opened.records.apply_batch(batch).map_err(failed("remove")))?;
+            guarded("remove", || {
+                opened.records.apply_batch(batch).map_err(|error| opened.unwritten("remove", error))
+            })?;
         }
     }
 
@@ -436,10 +443,6 @@ impl AuditStore for SledStore {
         match Opened::open(&self.dir, self.cache_bytes) {
             Ok(opened) => *slot() = Some(Arc::new(opened)),
             Err(StoreOpenError::Damaged(reason)) => return self.set_aside(&reason),
-            Err(StoreOpenError::Unusable(reason)) if reason.contains(LOCKED) => {
-                let why = "it has not closed since its failed write; restart the agent";
-                return Err(StoreError::new("reopen", why));
-            }
             Err(error) => return Err(StoreError::new("reopen", error.to_string())),
         }
         Ok(())

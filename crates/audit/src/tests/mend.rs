@@ -159,11 +159,13 @@ fn a_lack_of_descriptors_is_known_in_the_copies_that_sled_makes_of_errors() {
 }
 
 #[test]
-fn a_store_that_cannot_close_after_a_failed_blob_asks_for_a_restart() {
+fn a_failed_blob_asks_for_a_restart_and_blocks_no_other_store() {
     let dir = tempfile::tempdir().expect("a directory");
-    let store = crate::SledStore::open(dir.path(), 1 << 20).unwrap_or_else(|why| panic!("{why}"));
-    std::fs::remove_dir(dir.path().join("blobs")).expect("it is empty");
-    store.write(&[(1, vec![7; 1 << 20])].into(), b"mark").expect_err("no blob can be made");
-    let error = store.reopen().expect_err("sled keeps its lock");
-    assert!(error.to_string().contains("restart the agent"), "{error}");
+    let open = |name| crate::SledStore::open(&dir.path().join(name), 1 << 20).expect("opens");
+    let (store, other, large) = (open("one"), open("other"), [(1, vec![7; 1 << 20])].into());
+    std::fs::remove_dir(dir.path().join("one/blobs")).expect("it is empty");
+    let error = store.write(&large, b"mark").expect_err("no blob can be made");
+    assert!(!error.is_full() && error.to_string().contains("restart the agent"), "{error}");
+    drop(store);
+    other.write(&large, b"mark").and_then(|()| other.sync()).expect("it goes on");
 }
