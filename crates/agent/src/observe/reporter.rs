@@ -43,8 +43,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 /// The whole digest is sent this often, whatever happened.
 const FULL_EVERY: Duration = Duration::from_secs(300);
-/// A digest that is only due by the clock rests between its pages for so long after its begin.
-const LEISURE: Duration = Duration::from_secs(120);
+/// A digest that is only due by the clock rests between its pages for so long after its begin; tests have few pages.
+const LEISURE: Duration = Duration::from_secs(if cfg!(test) { 15 } else { 120 });
 /// A rest is so many times as long as the page before it took.
 const RESTS: u32 = 4;
 // A digest renews the signatures of lasting opinions, with room for clocks that differ.

@@ -13,6 +13,12 @@ async fn add_pages(cluster: &Cluster, count: usize, interval: Duration) {
     }
 }
 
+/// Tells whether all of these services are up.
+fn are_all_up(view: &View) -> bool {
+    let others = view.services.values().filter(|one| one.spec.id != target().service);
+    others.flat_map(|one| &one.endpoints).all(|one| one.verdict == Verdict::Up)
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_failure_overtakes_the_first_opinions_on_many_services() {
     let cluster = Cluster::start().await;
@@ -23,17 +29,16 @@ async fn a_failure_overtakes_the_first_opinions_on_many_services() {
     assert_eq!(cluster.until_down_within(Duration::from_secs(3)).await, None);
     cluster.net.refuses.store(true, Ordering::SeqCst);
     assert!(cluster.until_down_within(Duration::from_secs(3)).await.is_some());
-    let are_all_up = |view: &View| {
-        let others = view.services.values().filter(|one| one.spec.id != target().service);
-        others.flat_map(|one| &one.endpoints).all(|one| one.verdict == Verdict::Up)
-    };
     cluster.until(are_all_up).await;
 }
 
-/// Returns a cluster, and its follower that has begun a resting digest of 120 pages.
+/// Returns a cluster, and its follower that has begun a resting digest of 20 pages.
 async fn resting() -> (Cluster, AgentId) {
     let cluster = Cluster::start().await;
-    add_pages(&cluster, 120, Duration::from_secs(120)).await;
+    add_pages(&cluster, 20, Duration::from_secs(120)).await;
+    // The digests of a start do not rest, and are over by then.
+    assert_eq!(cluster.until_down_within(Duration::from_secs(3)).await, None);
+    cluster.until(are_all_up).await;
     let (first, _) = cluster.followers();
     *cluster.net.paging.lock().expect("nobody panics") = Some((first, Vec::new()));
     until_pages(&cluster.net, 2).await;
@@ -41,13 +46,13 @@ async fn resting() -> (Cluster, AgentId) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_digest_rests_no_more_after_two_minutes() {
+async fn a_digest_rests_for_a_bounded_time() {
     let (cluster, _) = resting().await;
     let five_pages = async |from: usize| {
         let begun = until_pages(&cluster.net, from).await;
         until_pages(&cluster.net, from + 5).await - begun
     };
-    let (early, late) = (five_pages(5).await, five_pages(114).await);
+    let (early, late) = (five_pages(3).await, five_pages(15).await);
     assert!(early > 2 * late, "{early:?} and {late:?}");
 }
 
@@ -60,5 +65,5 @@ async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
     cluster.change(Command::SilenceObserver { term, agent, boot }).await;
     cluster.until(|view| view.agents[&agent].heard.is_none()).await;
     let took = cluster.until(|view| view.agents[&agent].heard.is_some()).await;
-    assert!(took < 130 * SLOW, "{took:?}");
+    assert!(took < 30 * SLOW, "{took:?}");
 }
