@@ -1,7 +1,7 @@
 //! What a group costs as it grows: services in equal parts, a failover among few, among new ones and among all, writers at once, then a
 //! large zone and one record of it; and whether the leader keeps its place meanwhile.
 //!
-//! The services share two listeners, and are probed rarely: what is measured is declaring and deciding, not probing. One
+//! The services share some listeners, and are probed rarely: what is measured is declaring and deciding, not probing. One
 //! more service, probed every second, is the one that fails over. It counts among them, since a group has at most 100,000.
 
 pub(super) mod manifest;
@@ -29,6 +29,9 @@ const PROBING: Probing = Probing {
     confirm: Duration::from_millis(100),
     fall: 3,
 };
+
+/// The pairs of addresses that the services share. With one pair, `probe.per_host` would make most probes late.
+const PAIRS: u8 = 32;
 
 /// The goal for declaring: a minute for 20,000 services, and five for 100,000.
 const MS_A_SERVICE: f64 = 3.0;
@@ -71,19 +74,22 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     anyhow::ensure!(!setup.tls, "this benchmark speaks clear text; leave --tls out");
     let mut stage = Stage::set(setup, PROBING).await?;
-    let hosts = [Ipv4Addr::new(127, 1, 0, 1), Ipv4Addr::new(127, 2, 0, 1)];
-    let port = port::common(&hosts)?;
-    let endpoints = hosts.map(|host| SocketAddr::from((host, port)));
-    let _site = site::start("endpoints", &endpoints, stage.cluster.dir()).await?;
+    let pair = |host| [1, 2].map(|pool| Ipv4Addr::new(127, pool, 0, host));
+    let hosts: Vec<[Ipv4Addr; 2]> = (1..=PAIRS).map(pair).collect();
+    let port = port::common(hosts.as_flattened())?;
+    let pairs: Vec<[SocketAddr; 2]> =
+        hosts.iter().map(|two| two.map(|host| (host, port).into())).collect();
+    let endpoints = pairs[0];
+    let _site = site::start("endpoints", pairs.as_flattened(), stage.cluster.dir()).await?;
     let term = term(&stage.cluster).await?;
 
     let mut report = Report::live("size");
     report.number("services", args.services as f64);
     let few = args.few.min(args.services.saturating_sub(1));
-    declare(setup, &stage.cluster, 0..few, endpoints).await?;
+    declare(setup, &stage.cluster, 0..few, &pairs).await?;
     let among_few = failovers(args, &mut stage).await?;
     report.series(&format!("failover_ms_among_{few}"), &among_few);
-    declare_all(args, setup, &stage.cluster, endpoints, &mut report).await?;
+    declare_all(args, setup, &stage.cluster, &pairs, &mut report).await?;
     let declared = Instant::now();
     compare("new", &failovers(args, &mut stage).await?, &among_few, &mut report);
     let written = writers::write(&stage.cluster.api, endpoints, args.writing).await?;
@@ -121,14 +127,14 @@ async fn declare_all(
     args: &Args,
     setup: &Setup,
     cluster: &Cluster,
-    endpoints: [SocketAddr; 2],
+    pairs: &[[SocketAddr; 2]],
     report: &mut Report,
 ) -> Result<()> {
     let size = args.services.div_ceil(args.parts.into());
     let (mut total, mut costs) = (Duration::ZERO, Vec::new());
     for part in 0..usize::from(args.parts) {
         let services = (part * size)..((part + 1) * size).min(args.services.saturating_sub(1));
-        let (took, cpu_ms) = declare(setup, cluster, services, endpoints).await?;
+        let (took, cpu_ms) = declare(setup, cluster, services, pairs).await?;
         report.number(&format!("part_{}_ms", part + 1), ms(took));
         report.number(&format!("part_{}_cpu_ms", part + 1), cpu_ms);
         total += took;
@@ -205,9 +211,10 @@ async fn declare(
     setup: &Setup,
     cluster: &Cluster,
     services: std::ops::Range<usize>,
-    endpoints: [SocketAddr; 2],
+    pairs: &[[SocketAddr; 2]],
 ) -> Result<(Duration, f64)> {
-    let text: String = services.map(|number| service(number, endpoints)).collect();
+    let text: String =
+        services.map(|number| service(number, pairs[number % pairs.len()])).collect();
     apply(setup, cluster, &text).await
 }
 
