@@ -30,9 +30,6 @@ const PROBING: Probing = Probing {
     fall: 3,
 };
 
-/// The pairs of addresses that the services share. With one pair, `probe.per_host` would make most probes late.
-const PAIRS: u8 = 32;
-
 /// The goal for declaring: a minute for 20,000 services, and five for 100,000.
 const MS_A_SERVICE: f64 = 3.0;
 
@@ -53,6 +50,9 @@ pub(crate) struct Args {
     /// In how many files of equal size they are declared, one after the other. With one file, parts are not compared.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     parts: u16,
+    /// How many pairs of addresses they share. With few, `probe.per_host` makes probes late, and these are left out.
+    #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u8).range(1..=254))]
+    pairs: u8,
     /// How many of them there are when the first failovers are measured.
     #[arg(long, default_value_t = 200)]
     few: usize,
@@ -75,7 +75,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     anyhow::ensure!(!setup.tls, "this benchmark speaks clear text; leave --tls out");
     let mut stage = Stage::set(setup, PROBING).await?;
     let pair = |host| [1, 2].map(|pool| Ipv4Addr::new(127, pool, 0, host));
-    let hosts: Vec<[Ipv4Addr; 2]> = (1..=PAIRS).map(pair).collect();
+    let hosts: Vec<[Ipv4Addr; 2]> = (1..=args.pairs).map(pair).collect();
     let port = port::common(hosts.as_flattened())?;
     let pairs: Vec<[SocketAddr; 2]> =
         hosts.iter().map(|two| two.map(|host| (host, port).into())).collect();
