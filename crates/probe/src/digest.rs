@@ -54,7 +54,14 @@ impl Digest {
         self.take_changes_after(None, usize::MAX)
     }
 
-    /// At most so many of these that follow a target.
+    /// Forgets which opinions changed, for a reporter that is about to send all.
+    pub fn forget_changes(&self) {
+        let mut latest = self.lock();
+        let old = (std::mem::take(&mut latest.changed), std::mem::take(&mut latest.urgent));
+        drop((latest, old));
+    }
+
+    /// At most so many changed opinions that follow a target.
     pub fn take_changes_after(&self, after: Option<&Target>, most: usize) -> Vec<Observation> {
         let mut latest = self.lock();
         let rest = latest.changed.range::<Target, _>(behind(after));

@@ -228,7 +228,8 @@ impl Reporter {
     ) -> Result<BulletinReply, String> {
         // The pages have all that has changed so far, but those of a resting digest come too late.
         if !may_rest {
-            drop((self.digest.take_changes(), self.redeclared(progress)));
+            self.digest.forget_changes();
+            drop(self.redeclared(progress));
         }
         let (begun, mut after) = (Instant::now(), None);
         loop {
