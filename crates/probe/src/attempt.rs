@@ -14,14 +14,18 @@ use holdfast_core::Timestamp;
 use holdfast_core::round::{ProbeRound, RoundPlan};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_core::seam::Clock;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::board::SlotId;
+use crate::gate::{Gate, Lane, Place, Rank};
 use crate::metrics::Meters;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
 use crate::sentinels::Sentinels;
+
+const OVERLOADED: &str = "this machine is overloaded: the probe could not begin in time";
+const HOST_FULL: &str = "the probe could not begin in time: other probes fill probe.per_host";
+const AGENT_FULL: &str = "the probe could not begin in time: other probes fill probe.max_concurrency, or their share of open files";
 
 /// What was known when a probe began.
 #[derive(Debug, Clone, Copy)]
@@ -49,7 +53,7 @@ pub(crate) struct Means {
     pub(crate) prober: Arc<dyn Prober>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) sentinels: Arc<dyn Sentinels>,
-    pub(crate) global: Semaphore,
+    pub(crate) global: Gate,
     pub(crate) meters: Meters,
     /// Takes the targets that all observers should look at.
     pub(crate) overdue: ConfirmHandle,
@@ -62,32 +66,52 @@ pub(crate) struct Attempt {
     pub(crate) plan: RoundPlan,
     pub(crate) due: Instant,
     pub(crate) patience: Duration,
-    pub(crate) host: Arc<Semaphore>,
+    pub(crate) lane: Lane,
+    pub(crate) rank: Rank,
+    pub(crate) host: Arc<Gate>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
     pub(crate) means: Arc<Means>,
 }
 
 /// A place at the gate of the host, and one at that of the agent.
-type Places<'a> = (SemaphorePermit<'a>, SemaphorePermit<'a>);
+type Places<'a> = (Place<'a>, Place<'a>);
 
 impl Attempt {
     pub(crate) async fn run(self) -> Done {
         let latest = self.due + self.patience;
-        let gates = async {
-            Some((self.host.acquire().await.ok()?, self.means.global.acquire().await.ok()?))
-        };
-        let places = timeout_at(latest, gates).await.ok().flatten();
+        let places = self.places(latest).await;
         let start = self.start();
         self.means.meters.started(start.at - self.due);
-        if let Some(places) = places.filter(|_| start.at <= latest) {
-            return self.round(start, places).await;
-        }
-        let why = "this machine is overloaded: the probe could not begin in time";
+        let why = match places {
+            Ok(places) => return self.round(start, places).await,
+            Err(why) => why,
+        };
         let sample = abstained(AbstentionKind::Late, why);
         self.means.meters.finished(self.spec.check.kind.label(), &sample);
         let samples = vec![(sample, start)];
         Done { id: self.id, samples, last_start: start.at, was_overdue: false }
+    }
+
+    /// Waits at both gates. Errors: what took until after `latest`.
+    async fn places(&self, latest: Instant) -> Result<Places<'_>, &'static str> {
+        if Instant::now() > latest {
+            return Err(OVERLOADED);
+        }
+        if let Some(places) = self.try_places(self.lane) {
+            return Ok(places);
+        }
+        let mut why = HOST_FULL;
+        let gates = async {
+            let host = self.host.enter(self.lane, self.rank).await;
+            if let Some(global) = self.means.global.try_enter(self.lane) {
+                return (host, global);
+            }
+            why = AGENT_FULL;
+            (host, self.means.global.enter(self.lane, self.rank).await)
+        };
+        let places = timeout_at(latest, gates).await;
+        places.ok().filter(|_| Instant::now() <= latest).ok_or(why)
     }
 
     async fn round(&self, first: Start, places: Places<'_>) -> Done {
@@ -130,7 +154,11 @@ impl Attempt {
     /// Places for a probe that joins; `None` if there is no room, or the target is removed.
     fn free_places(&self) -> Option<Places<'_>> {
         self.declared.upgrade()?;
-        Some((self.host.try_acquire().ok()?, self.means.global.try_acquire().ok()?))
+        self.try_places(if self.lane == Lane::Quick { Lane::Slow } else { self.lane })
+    }
+
+    fn try_places(&self, lane: Lane) -> Option<Places<'_>> {
+        Some((self.host.try_enter(lane)?, self.means.global.try_enter(lane)?))
     }
 
     fn start(&self) -> Start {

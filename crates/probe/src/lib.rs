@@ -25,6 +25,7 @@ mod digest;
 mod encoding;
 mod exchange;
 mod expect;
+mod gate;
 mod kind;
 mod line;
 pub mod lookup;

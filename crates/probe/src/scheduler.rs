@@ -24,7 +24,7 @@ use holdfast_core::seam::Clock;
 use holdfast_core::spec::Address;
 use holdfast_core::stagger::Stagger;
 use holdfast_core::{AgentName, View};
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
@@ -34,6 +34,7 @@ use crate::batch::Batches;
 use crate::board::{Board, Change, Services, SlotId};
 use crate::descriptors::Descriptors;
 use crate::digest::Digest;
+use crate::gate::Gate;
 use crate::metrics;
 use crate::prober::Prober;
 use crate::sentinels::{NoSentinels, SentinelSilence, Sentinels};
@@ -126,7 +127,7 @@ pub struct Scheduler {
     batches: Batches<Done>,
     /// No round begins before this.
     gathers_until: Instant,
-    hosts: BTreeMap<Address, Arc<Semaphore>>,
+    hosts: BTreeMap<Address, Arc<Gate>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
 }
@@ -196,7 +197,7 @@ impl Scheduler {
             prober: self.prober.clone(),
             clock: self.clock.clone(),
             sentinels: self.sentinels.clone(),
-            global: Semaphore::new(Descriptors::of_process().probes(self.config.max_concurrency)),
+            global: Gate::new(Descriptors::of_process().probes(self.config.max_concurrency)),
             meters: metrics::Meters::default(),
             overdue: overdue.clone(),
         });
@@ -258,13 +259,15 @@ impl Scheduler {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
         while let Some((id, slot)) = self.board.take_due(now) {
             let spec = slot.spec.clone();
-            let new_gate = || Arc::new(Semaphore::new(self.config.per_host.max(1)));
+            let new_gate = || Arc::new(Gate::new(self.config.per_host));
             let of_host =
                 || self.hosts.entry(spec.endpoint.address.clone()).or_insert_with(new_gate).clone();
             let host = slot.gate.get_or_insert_with(of_host).clone();
             let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
             let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());
-            let attempt = Attempt { id, spec, plan, due, patience, host, declared, means };
+            let (lane, rank) = (slot.lane, slot.rank());
+            let attempt =
+                Attempt { id, spec, plan, due, patience, lane, rank, host, declared, means };
             if slot.is_light() {
                 light.push(attempt);
             } else {

@@ -1,19 +1,20 @@
 //! One target on the schedule, with its check, its sampler and the time of its next probe.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::DnsName;
 use holdfast_core::observation::{Observation, ObserverState, Target};
 use holdfast_core::round::RoundPlan;
-use holdfast_core::sample::{Finding, Sample};
+use holdfast_core::sample::{AbstentionKind, FailureKind, Finding, Sample};
 use holdfast_core::sampler::{Recorded, Sampler};
 use holdfast_core::spec::{Check, Endpoint};
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
 use crate::batch;
+use crate::gate::{Gate, Lane, Rank};
 use crate::prober::ProbeSpec;
 use crate::rhythm::{Rhythm, Turn};
 use crate::sentinels::SentinelSilence;
@@ -26,6 +27,8 @@ const PROOFS: u8 = 2;
 /// An endpoint that works for this long after the sentinels fell silent does not depend on the
 /// failed network.
 const OUTLIVED: Duration = Duration::from_secs(5);
+/// A probe that takes this long is slow, and so is one that times out.
+const SLOW: Duration = Duration::from_millis(250);
 
 /// The declaration of a target: its endpoint and its check.
 #[derive(Debug, Clone)]
@@ -58,7 +61,10 @@ pub(crate) struct Slot {
     /// What its probes ask, which the round under way shares.
     pub(crate) spec: Arc<ProbeSpec>,
     /// The gate of its host, from its first probe on.
-    pub(crate) gate: Option<Arc<Semaphore>>,
+    pub(crate) gate: Option<Arc<Gate>>,
+    pub(crate) lane: Lane,
+    /// The rounds in a row that were late, or left a run undecided.
+    in_vain: u32,
     /// True from the end of its first round on, when the digest has its observation.
     pub(crate) is_shown: bool,
     fingerprint: u64,
@@ -94,6 +100,8 @@ impl Slot {
             spec: asked.into_probe(&target),
             target,
             gate: None,
+            lane: Lane::Quick,
+            in_vain: 0,
             is_shown: false,
             rhythm,
             steers: false,
@@ -140,6 +148,10 @@ impl Slot {
         self.spec.check.interval / 2
     }
 
+    pub(crate) fn rank(&self) -> Rank {
+        (Reverse(self.in_vain), self.due + self.patience())
+    }
+
     pub(crate) fn observation(&self) -> Observation {
         self.sampler.observation(self.target.clone(), self.fingerprint)
     }
@@ -170,6 +182,9 @@ impl Slot {
             all = Recorded { changed: changed.or(all.changed), suspect: suspect || all.suspect };
         }
         self.running = false;
+        let was_late = done.samples.iter().any(|(sample, _)| is_late(sample));
+        let is_open = was_late || self.sampler.hurry().is_some();
+        self.in_vain = if is_open { self.in_vain.saturating_add(1) } else { 0 };
         self.due = match self.sampler.hurry() {
             Some(gap) => now.max(done.last_start + gap),
             None => self.rhythm.following(self.due, now),
@@ -202,10 +217,24 @@ impl Slot {
         if let Some(state) = recorded.changed {
             self.down = state == ObserverState::Down;
         }
+        self.lane = self.lane_after(sample);
         if self.steers || !self.thresholds.is_empty() {
             self.sampler.follow_latency(&self.thresholds);
         }
         recorded
+    }
+
+    fn lane_after(&self, sample: &Sample) -> Lane {
+        let is_slow = sample.latency >= SLOW;
+        match &sample.finding {
+            _ if is_late(sample) => self.lane,
+            Finding::Fail(failure) if is_slow || failure.kind == FailureKind::Timeout => {
+                // One that was turned away too often has lost its opinion.
+                if self.down || self.lane == Lane::Hanging { Lane::Hanging } else { Lane::Slow }
+            }
+            _ if is_slow => Lane::Slow,
+            _ => Lane::Quick,
+        }
     }
 
     /// Tells whether the failure is proven to be the endpoint's, and not the network's.
@@ -225,4 +254,8 @@ impl Slot {
     pub(crate) fn reschedule(&mut self, now: Instant) {
         self.due = self.due.min(self.rhythm.after(now));
     }
+}
+
+fn is_late(sample: &Sample) -> bool {
+    matches!(&sample.finding, Finding::Abstain(why) if why.kind == AbstentionKind::Late)
 }

@@ -3,6 +3,7 @@
 
 mod crowd;
 mod cut_off;
+mod hanging;
 mod overdue;
 
 use std::collections::BTreeMap;
