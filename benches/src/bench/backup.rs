@@ -46,7 +46,8 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let _site = site::start("endpoints", &endpoints, cluster.dir()).await?;
     cluster.api.apply_zone(spec::zone()).await?;
     let count = args.services as usize;
-    apply(setup, &cluster, &(0..count).map(|n| service(n, endpoints)).collect::<String>()).await?;
+    let services = (0..count).map(|n| service(n, endpoints, Duration::from_secs(60)));
+    apply(setup, &cluster, &services.collect::<String>()).await?;
     cluster.api.await_up(2, LIMIT).await?;
     let name = Name::from_ascii(format!("s{}.{}.", count - 1, spec::ZONE))?;
     let answer = Asker::new(cluster.dns()[0]).await?.ask(&name).await?;

@@ -53,6 +53,9 @@ pub(crate) struct Args {
     /// How many pairs of addresses they share. With few, `probe.per_host` makes probes late, and these are left out.
     #[arg(long, default_value_t = 32, value_parser = clap::value_parser!(u8).range(1..=254))]
     pairs: u8,
+    /// How often each of their endpoints is probed.
+    #[arg(long, default_value = "60s", value_parser = super::duration)]
+    interval: Duration,
     /// How many of them there are when the first failovers are measured.
     #[arg(long, default_value_t = 200)]
     few: usize,
@@ -86,7 +89,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let mut report = Report::live("size");
     report.number("services", args.services as f64);
     let few = args.few.min(args.services.saturating_sub(1));
-    declare(setup, &stage.cluster, 0..few, &pairs).await?;
+    declare(args, setup, &stage.cluster, 0..few, &pairs).await?;
     let among_few = failovers(args, &mut stage).await?;
     report.series(&format!("failover_ms_among_{few}"), &among_few);
     declare_all(args, setup, &stage.cluster, &pairs, &mut report).await?;
@@ -134,7 +137,7 @@ async fn declare_all(
     let (mut total, mut costs) = (Duration::ZERO, Vec::new());
     for part in 0..usize::from(args.parts) {
         let services = (part * size)..((part + 1) * size).min(args.services.saturating_sub(1));
-        let (took, cpu_ms) = declare(setup, cluster, services, pairs).await?;
+        let (took, cpu_ms) = declare(args, setup, cluster, services, pairs).await?;
         report.number(&format!("part_{}_ms", part + 1), ms(took));
         report.number(&format!("part_{}_cpu_ms", part + 1), cpu_ms);
         total += took;
@@ -150,7 +153,7 @@ async fn declare_all(
     Ok(())
 }
 
-/// Waits until the audit log is quiet: the first probes of new services spread over their interval.
+/// Waits until the audit log is quiet: the first opinions on new services follow their declaration.
 async fn await_quiet(cluster: &Cluster) -> Result<()> {
     let (deadline, mut before) = (Instant::now() + LONGEST_WAIT, None);
     loop {
@@ -208,13 +211,15 @@ async fn silence(
 }
 
 async fn declare(
+    args: &Args,
     setup: &Setup,
     cluster: &Cluster,
     services: std::ops::Range<usize>,
     pairs: &[[SocketAddr; 2]],
 ) -> Result<(Duration, f64)> {
-    let text: String =
-        services.map(|number| service(number, pairs[number % pairs.len()])).collect();
+    let text: String = services
+        .map(|number| service(number, pairs[number % pairs.len()], args.interval))
+        .collect();
     apply(setup, cluster, &text).await
 }
 

@@ -56,13 +56,14 @@ async fn run_apply(binary: &Path, cluster: &Cluster, file: &Path) -> Result<()> 
 }
 
 /// A service of two pools that is probed rarely.
-pub(crate) fn service(number: usize, [one, two]: [SocketAddr; 2]) -> String {
+pub(crate) fn service(number: usize, [one, two]: [SocketAddr; 2], interval: Duration) -> String {
+    let interval = interval.as_millis();
     format!(
         "---\napiVersion: holdfast/v1\nkind: Service\nmetadata: {{ name: s{number} }}\nspec:\n  \
          dns: {{ name: s{number}.{} }}\n  pools:\n    \
          - {{ name: one, endpoints: [{{ name: one-1, address: \"{one}\" }}] }}\n    \
          - {{ name: two, endpoints: [{{ name: two-1, address: \"{two}\" }}] }}\n  \
-         checks: [{{ name: tcp, type: tcp, interval: 60s, timeout: 1s }}]\n",
+         checks: [{{ name: tcp, type: tcp, interval: {interval}ms, timeout: 1s }}]\n",
         spec::ZONE
     )
 }
