@@ -190,8 +190,8 @@ impl Succession {
         let Some(heir) = self.heir(status, is_deaf).await else {
             tracing::error!(
                 why,
-                "this leader is in trouble, and no other voter could take its place; make room on the disk of the audit \
-                 store, or bring another voter back"
+                "this leader is in trouble, and no other voter could take its place; mend the cause that `why` names, \
+                 or bring another voter back"
             );
             return;
         };

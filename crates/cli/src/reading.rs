@@ -168,6 +168,18 @@ pub(crate) async fn report_age(client: &Client) {
     }
 }
 
+/// Warns if the audit store of the member asked last is halted, or lacks records.
+pub(crate) async fn report_audit_problem(client: &Client) {
+    let seen = look(client, client.last_asked()).await;
+    if let Some(seen) = seen.filter(|seen| !seen.audit_problem.is_empty()) {
+        let node = seen.node.as_ref().map_or("", |node| &node.name);
+        note(&format!(
+            "warning: the audit log of {node} may lack records: {}; ask another agent, or see: holdfast doctor",
+            seen.audit_problem
+        ));
+    }
+}
+
 /// The time up to which the member asked last knows what happened: now, or its last contact with a quorum.
 pub(crate) async fn known_until(client: &Client) -> Timestamp {
     let (seen, now) = (look(client, client.last_asked()).await, clock::now());

@@ -82,7 +82,7 @@ pub enum ReportError {
     #[error("the audit log has no record from before the end of {0}")]
     NoRecords(String),
     /// None of the services of a scope was declared in the period.
-    #[error("no such service was declared in {0}")]
+    #[error("this group had no such service in {0}")]
     NoServices(String),
     /// There is more than the memory of a report is bounded to.
     #[error("there are more than {most} {what}")]

@@ -30,10 +30,11 @@ pub enum KeyFileError {
                  chgrp GROUP {0} && chmod 640 {0}",
                 path.display()
             ),
-            _ => format!(
+            io::ErrorKind::NotFound => format!(
                 "copy the file of the other agents to it, or where none has one make a key with `holdfast secret new-key {0}`",
                 path.display()
             ),
+            _ => "mend that cause, and make no new key".to_owned(),
         }
     )]
     Unreadable {
@@ -179,6 +180,7 @@ mod tests {
         assert!(denied.contains("chgrp GROUP /k && chmod 640 /k"), "{denied}");
         assert!(!denied.contains("new-key"), "{denied}");
         assert!(told(io::ErrorKind::NotFound).contains("new-key /k"));
+        assert!(!told(io::ErrorKind::Other).contains("new-key"), "the key may be there");
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::durable;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, Page, json, note};
-use crate::reading::{report_age, seek_quorum};
+use crate::reading::{report_age, report_audit_problem, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -249,6 +249,9 @@ async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
     client.begin_again();
     let answer = verify_of(&client, args.first, args.last).await?;
     report_age(&client).await;
+    if !answer.intact {
+        report_audit_problem(&client).await;
+    }
     if answer.intact && (args.votes || !args.checkpoint.is_empty()) {
         return anchored::live(&mut client, signed, args, session).await;
     }
@@ -299,6 +302,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
         audit(channel).export_log(client.request(message.clone())).await
     });
     let mut stream = stream.await?.value;
+    report_audit_problem(&client).await;
     let mut file = args.out.as_deref().map(create).transpose()?;
     let mut lines = 0;
     while let Some(part) = stream.next().await {

@@ -23,12 +23,16 @@ use crate::client::Client;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, note};
-use crate::reading::{known_until, report_age, seek_quorum};
+use crate::reading::{known_until, report_age, report_audit_problem, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::{clock, durable, saved, words};
 
 /// Warning of a report that lacks the log of a group.
 const UNKNOWN: &str = "warning: some time in other groups is unknown, and the report lists it; report again when they answer, or give logs that cover that time: --group-audit GROUP=FILE";
+
+/// Next step for a service that the log of this group does not have.
+const ELSEWHERE: &str =
+    "check the name and its group: holdfast service list; --in GROUP reports on another group";
 
 /// Arguments of `report`.
 #[derive(Debug, clap::Args)]
@@ -121,6 +125,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     }
     if let Some(client) = source.client() {
         report_age(client).await;
+        report_audit_problem(client).await;
     }
     let mut doubts = others.iter().filter_map(|other| other.reporting.doubt());
     warnings.extend(reporting.doubt().or(doubts.next()).map(|doubt| format!("warning: {doubt}")));
@@ -131,7 +136,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
     if !undeclared.is_empty() {
         let names = words::first(&undeclared, scope::MOST_NAMED);
-        note(&format!("warning: not declared in the period, and so left out: {names}"));
+        note(&format!(
+            "warning: not in this group in the period, and so left out: {names}; {ELSEWHERE}"
+        ));
     }
     match &args.out {
         Some(path) => {
@@ -257,7 +264,7 @@ pub(super) fn refused(error: ReportError) -> Failure {
             "check each GROUP of --group-audit; --audit takes the log of the group in the report's title: holdfast audit export --in GROUP",
         ),
         ReportError::NoRecords(_) => (Exit::Error, "name a later period: --period this-month"),
-        ReportError::NoServices(_) => (Exit::Error, "check the name: holdfast service list"),
+        ReportError::NoServices(_) => (Exit::Error, ELSEWHERE),
         ReportError::TooMany { .. } => (Exit::Error, "ask for a shorter time or fewer services"),
         ReportError::NoRecipe => (Exit::Error, "name a whole file that `holdfast report` wrote"),
         ReportError::OtherFormulas(_) => (Exit::Error, "verify it with the release that wrote it"),

@@ -180,8 +180,11 @@ pub(super) fn versions(survey: &Survey) -> Vec<Finding> {
 }
 
 /// What to do about a part of a member that is not ready.
-fn next_step(part: &str, member: &str) -> String {
+fn next_step(part: &str, detail: &str, member: &str) -> String {
     match part {
+        _ if detail.contains("Too many open files") => format!(
+            "raise the limit of open files of {member}: prlimit --pid PID --nofile=65536, and LimitNOFILE in its unit"
+        ),
         "signing" => format!(
             "where a key is missing, copy the sealing keys of a member that signs to {member}, name them in its [secrets] \
              keys, restart it; where its clock is behind, check its time synchronisation: timedatectl, chronyc tracking"
@@ -207,7 +210,11 @@ pub(super) fn readiness(survey: &Survey) -> Vec<Finding> {
         let unready = node.readiness.iter().filter(|part| !part.ready && !follows(&part.name));
         for part in unready {
             let text = format!("{name}: {} is not ready: {}", part.name, part.detail);
-            findings.push(Finding::bad("readiness", text, next_step(&part.name, name)));
+            findings.push(Finding::bad(
+                "readiness",
+                text,
+                next_step(&part.name, &part.detail, name),
+            ));
         }
         for task in node.tasks.iter().filter(|task| task.state != "running") {
             let text = format!("{name}: task {} is {}: {}", task.name, task.state, task.last_error);
@@ -376,13 +383,27 @@ pub(super) async fn audit(client: &Client, survey: &Survey) -> Vec<Finding> {
         };
         let name = member.listed.name.as_str();
         let is_full = answer.node.as_ref().is_some_and(|node| !node.disk_problem.is_empty());
-        let next = match is_full {
-            true => room_on(name),
-            false => format!("holdfast audit verify, with --endpoint of {name}"),
+        let mut parts = answer.node.iter().flat_map(|node| &node.readiness);
+        let halt = parts.find(|part| part.name == "audit" && !part.ready).map(|part| &*part.detail);
+        let next = match halt {
+            _ if is_full => room_on(name),
+            Some(why) => next_step("audit", why, name),
+            None => format!("holdfast audit verify, with --endpoint of {name}"),
         };
+        let result = result.and_then(|answer| unless_behind(answer, halt));
         (name, result.map_err(|failure| (failure, next)))
     }));
     judge_audit(&verified.await)
+}
+
+/// Errors: the chain only lacks its end, because the store is halted.
+fn unless_behind(
+    answer: pb::VerifyLogResponse,
+    halt: Option<&str>,
+) -> Result<pb::VerifyLogResponse, Failure> {
+    let kind = answer.finding.as_ref().map(pb::Tampering::kind);
+    let halt = halt.filter(|_| kind == Some(pb::TamperingKind::TruncatedTail));
+    halt.map_or(Ok(answer), |why| Err(Failure::error(why)))
 }
 
 /// What a member says of its chain, or why it does not and what to do then.
@@ -407,7 +428,13 @@ fn judge_audit(verified: &[Verified<'_>]) -> Vec<Finding> {
         if let Some(head) = &answer.head {
             heads.entry(head.length).or_default().insert(&head.hash);
         }
-        if !answer.intact {
+        let missing = answer.missing_first.zip(answer.missing_last);
+        if let Some((first, last)) = missing.filter(|_| answer.finding.is_none()) {
+            let text =
+                format!("{name} lacks records {first}..{last}, and asks the others for them");
+            let next = "if it lasts, bring the other agents back; if all lack them, restart one";
+            findings.push(Finding::bad("audit", text, next));
+        } else if !answer.intact {
             let text = answer.finding.as_ref().map_or_else(
                 || format!("the chain of {name} is not intact"),
                 |bad| {

@@ -114,7 +114,16 @@ fn other_logs(
             logs.push(OtherLog { known_until: *known_until, ..log });
         }
     }
+    let is_used = |file: &GroupFile| stated.iter().any(|log| log.group == file.group);
+    warnings.extend(files.iter().filter(|file| !is_used(file)).map(unused));
     Ok(([stated, whole], warnings))
+}
+
+fn unused(file: &GroupFile) -> String {
+    let group = shown(&file.group);
+    format!(
+        "the report does not rest on the log of group {group}, so that was not read; if it lists unknown time there, write it again"
+    )
 }
 
 impl Findings {

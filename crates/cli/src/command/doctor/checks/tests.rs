@@ -249,3 +249,19 @@ fn chains_that_the_caller_may_not_verify_are_no_fault() {
     let verified = ["a1", "a2"].map(|name| (name, Err((denied(), String::new()))));
     assert_eq!(judge_audit(&verified), [Finding::unchecked("audit", Verb::Audit)]);
 }
+
+#[test]
+fn a_store_that_is_halted_or_awaits_records_is_not_called_damaged() {
+    let with = |kind: pb::TamperingKind| pb::VerifyLogResponse {
+        finding: Some(pb::Tampering { kind: kind as i32, ..pb::Tampering::default() }),
+        ..pb::VerifyLogResponse::default()
+    };
+    let halt = "halted: Too many open files (os error 24)";
+    assert!(unless_behind(with(pb::TamperingKind::TruncatedTail), Some(halt)).is_err());
+    assert!(unless_behind(with(pb::TamperingKind::TruncatedTail), None).is_ok());
+    assert!(unless_behind(with(pb::TamperingKind::Flip), Some(halt)).is_ok());
+    assert!(next_step("audit", halt, "a1").contains("limit of open files"));
+    let (missing_first, missing_last) = (Some(4), Some(6));
+    let holed = pb::VerifyLogResponse { missing_first, missing_last, ..Default::default() };
+    assert!(judge_audit(&[("a1", Ok(holed))])[0].text.contains("lacks records 4..6"));
+}
