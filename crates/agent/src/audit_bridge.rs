@@ -10,6 +10,9 @@
 //! is a hole of the chain, so no record is lost: peers hold it, or the log, which is kept until then, derives it again
 //! after a restart. DNS knows nothing of all this.
 //!
+//! A halted store drops what it has not synced, and all agents may halt at once. So the bridge keeps what it handed over
+//! until that is durable, and hands it over again after a mend.
+//!
 //! Nothing waits for the store, so records wait for each other: what arrives within [`LINGER`] shares one sync, which
 //! leaves the disk to the log, for which everybody waits. While records never stop, the time grows to
 //! [`LONGEST_LINGER`].
@@ -65,6 +68,21 @@ impl Parcel {
             Self::Reach(_) | Self::Skipped(_) => &[],
         }
     }
+
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Records(_, bytes) => *bytes,
+            Self::Reach(_) | Self::Skipped(_) => 0,
+        }
+    }
+
+    /// Where the chain stands after it.
+    fn end(&self) -> Option<Head> {
+        match self {
+            Self::Records(records, _) => records.last().map(Record::head),
+            Self::Reach(head) | Self::Skipped(head) => Some(*head),
+        }
+    }
 }
 
 fn records_of(parcels: &[Parcel]) -> Vec<Record> {
@@ -85,6 +103,8 @@ struct Buffer {
     skipped: Option<Head>,
     /// The end of what was handed to the store.
     handed: Head,
+    /// What was handed over, and may not be durable yet. The queue of the store bounds it.
+    unsynced: VecDeque<Parcel>,
     /// Nothing is carried any more.
     closed: bool,
 }
@@ -167,7 +187,8 @@ impl AuditBridge {
                 return Ok(());
             }
             self.carry(&parcels).await?;
-            self.lock().carried(parcels.len());
+            let durable = self.log.head();
+            self.lock().carried(parcels.len(), durable);
         }
     }
 
@@ -223,13 +244,9 @@ impl AuditBridge {
                 }
             }
         }
-        tracing::info!(head = self.log.head().length, "the audit store goes on");
-        let mut buffer = self.lock();
-        // What was handed over and did not reach the disk.
-        if self.log.head().length < buffer.handed.length {
-            let handed = buffer.handed;
-            buffer.parcels.push_front(Parcel::Skipped(handed));
-        }
+        let durable = self.log.head();
+        tracing::info!(head = durable.length, "the audit store goes on");
+        self.lock().take_back(durable);
     }
 
     /// Counts decisions that did not settle. After a restart the log repeats records that the store has.
@@ -256,7 +273,8 @@ impl AuditBridge {
 
 impl Buffer {
     fn after(handed: Head) -> Self {
-        Self { parcels: VecDeque::new(), bytes: 0, skipped: None, handed, closed: false }
+        let (parcels, unsynced) = (VecDeque::new(), VecDeque::new());
+        Self { parcels, bytes: 0, skipped: None, handed, unsynced, closed: false }
     }
 
     fn close(&mut self) {
@@ -315,18 +333,35 @@ impl Buffer {
         next
     }
 
-    /// The first parcels, this many, are stored.
-    fn carried(&mut self, parcels: usize) {
-        for _ in 0..parcels {
-            let end = match self.parcels.pop_front() {
-                Some(Parcel::Records(records, bytes)) => {
-                    self.bytes = self.bytes.saturating_sub(bytes);
-                    records.last().map(Record::head)
-                }
-                Some(Parcel::Reach(head) | Parcel::Skipped(head)) => Some(head),
-                None => None,
-            };
-            self.handed = end.filter(|end| end.length > self.handed.length).unwrap_or(self.handed);
+    /// The first parcels, this many, are handed over.
+    fn carried(&mut self, parcels: usize, durable: Head) {
+        for parcel in self.parcels.drain(..parcels.min(self.parcels.len())) {
+            self.bytes = self.bytes.saturating_sub(parcel.bytes());
+            let end = parcel.end().filter(|end| end.length > self.handed.length);
+            self.handed = end.unwrap_or(self.handed);
+            self.unsynced.push_back(parcel);
+        }
+        self.forget(durable);
+        self.show();
+    }
+
+    fn forget(&mut self, durable: Head) {
+        let is_durable = |one: &Parcel| one.end().is_none_or(|end| end.length <= durable.length);
+        while self.unsynced.front().is_some_and(is_durable) {
+            self.unsynced.pop_front();
+        }
+    }
+
+    /// Puts first again what was handed over and did not reach the disk.
+    fn take_back(&mut self, durable: Head) {
+        self.forget(durable);
+        // A store that was set aside has also lost what was durable.
+        if self.unsynced.is_empty() && durable.length < self.handed.length {
+            self.parcels.push_front(Parcel::Skipped(self.handed));
+        }
+        while let Some(parcel) = self.unsynced.pop_back() {
+            self.bytes += parcel.bytes();
+            self.parcels.push_front(parcel);
         }
         self.show();
     }

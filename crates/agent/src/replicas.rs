@@ -21,6 +21,7 @@ use holdfast_core::state::Sum;
 use holdfast_core::{AgentId, Timestamp};
 use holdfast_wire::agent::{ReplicaStatus, decode_audit_records, encode_audit_range};
 use holdfast_wire::peer::MessageKind;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit_bridge::AuditBridge;
@@ -36,6 +37,8 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after a back-fill that brought nothing.
 const FILL_PAUSE: Duration = Duration::from_millis(500);
+/// Missing records that nobody gives for so long are a trouble.
+const LONGEST_HOLE: Duration = Duration::from_secs(60);
 
 /// What is compared, for people.
 const AUDIT_CHAIN: &str = "audit chain";
@@ -82,6 +85,8 @@ pub(crate) struct Replicas {
     pub(crate) doubts: AtomicBool,
     /// The first missing record for which stores that were set aside were looked into; 0 for none.
     looked_aside: AtomicU64,
+    /// Since when missing records are asked for in vain.
+    unfilled_since: Mutex<Option<Instant>>,
 }
 
 impl Replicas {
@@ -98,6 +103,7 @@ impl Replicas {
             sums,
             lag,
             doubts: AtomicBool::new(false),
+            unfilled_since: Mutex::default(),
             looked_aside,
         }
     }
@@ -238,6 +244,7 @@ impl Replicas {
             };
             if let Some(range) = missing {
                 let filled = self.fill_once(*range.start(), *range.end()).await;
+                self.note_unfilled(!filled);
                 if filled {
                     continue;
                 }
@@ -247,12 +254,24 @@ impl Replicas {
                     () = tokio::time::sleep(FILL_PAUSE) => continue,
                 }
             }
+            self.note_unfilled(false);
             tokio::select! {
                 biased;
                 () = cancel.cancelled() => return,
                 changed = health.changed() => if changed.is_err() { return },
             }
         }
+    }
+
+    fn note_unfilled(&self, is_unfilled: bool) {
+        let mut since = self.unfilled_since.lock().unwrap_or_else(PoisonError::into_inner);
+        *since = is_unfilled.then(|| since.unwrap_or_else(Instant::now));
+    }
+
+    /// Tells whether the audit log has long lacked records that no peer gives.
+    pub(crate) fn has_lasting_hole(&self) -> bool {
+        let since = self.unfilled_since.lock().unwrap_or_else(PoisonError::into_inner);
+        since.is_some_and(|since| since.elapsed() >= LONGEST_HOLE)
     }
 
     /// Asks each peer for the low end of what is missing; returns whether one brought something.

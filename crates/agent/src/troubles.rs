@@ -55,7 +55,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(30);
 struct Health {
     /// Severity of the certificate's end, if that is near.
     certificate: Option<Severity>,
-    /// The audit store takes no records.
+    /// The audit store takes no records, or lacks some that no peer gives.
     audit_halted: bool,
     /// The audit store was found altered a short while ago.
     audit_altered: bool,
@@ -113,7 +113,7 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
         certificate: facts
             .certificate_expires()
             .and_then(|ends| severity_of_end(ends.since(now), group.logic_version())),
-        audit_halted: facts.audit_halted(),
+        audit_halted: facts.audit_halted() || facts.replicas().has_lasting_hole(),
         audit_altered: group.logic_version() >= Attestation::FROM
             && crate::alterations::latest(&facts.replicas().audit, now).is_some(),
         // A disk that hangs could also hold up this question.

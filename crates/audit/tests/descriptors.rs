@@ -44,5 +44,13 @@ async fn the_log_goes_on_when_descriptors_are_free_again() {
         chain.push(record);
         assert!(log.read(1..=log.head().length, usize::MAX).expect("reads") == chain);
     }
+    for limit in [0, 3] {
+        let record = record_after(log.head(), 1);
+        setrlimit(Resource::Nofile, Rlimit { current: Some(limit), ..low }).expect("it is lower");
+        assert!(!is_stored(&log, &record).await);
+        setrlimit(Resource::Nofile, low).expect("it is within the hard limit");
+        log.mend().await.expect("descriptors are free");
+        assert!(is_stored(&log, &record).await);
+    }
     assert!(!dir.path().join("audit.broken-1").exists(), "it was never damaged");
 }

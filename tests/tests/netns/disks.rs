@@ -93,12 +93,32 @@ fn a_damaged_audit_store_is_set_aside_and_filled_again() -> Result<()> {
     })
 }
 
+#[test]
+fn records_that_no_agent_has_raise_an_alert_long() -> Result<()> {
+    scenario_as(&Build { snapshot_every: SNAPSHOT_EVERY, ..Build::under_test()? }, |scene| {
+        let cluster = &mut scene.cluster;
+        store_all(cluster)?;
+        (0..3).try_for_each(|place| cluster.kill9(place))?;
+        for place in 0..3 {
+            std::fs::remove_dir_all(cluster.nodes()[place].data().join("audit"))?;
+            cluster.start_node(place)?;
+        }
+        poll::until("the alert", 4 * LIMIT, || {
+            let alerts = cluster.cli(&["alert", "list"])?.stdout;
+            if alerts.contains("AuditStoreFails") { Ok(()) } else { bail!("{alerts}") }
+        })?;
+        let warned = cluster.cli(&["audit", "export"])?.stderr;
+        ensure!(warned.contains("may lack records"), "{warned}");
+        await_word_of_doctor(cluster, &["lacks records 1.."])
+    })
+}
+
 /// Waits until every agent's chain is whole from the first record on.
 fn await_whole_chain(cluster: &Cluster) -> Result<()> {
     (0..3).try_for_each(|place| await_whole_chain_at(cluster, place))
 }
 
-fn await_whole_chain_at(cluster: &Cluster, place: usize) -> Result<()> {
+pub(crate) fn await_whole_chain_at(cluster: &Cluster, place: usize) -> Result<()> {
     poll::until("a chain that is whole again", LIMIT, || {
         let verified = cluster.cli_at(place, &["audit", "verify", "-o", "json"])?.json()?;
         let whole = verified["intact"] == true && verified["missing_first"].is_null();

@@ -18,6 +18,7 @@ mod console;
 mod copies;
 mod custody;
 mod dashboards;
+mod descriptors;
 mod disks;
 mod endpoints;
 mod first_drill;

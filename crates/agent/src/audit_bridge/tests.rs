@@ -75,7 +75,7 @@ async fn records_that_follow_each_other_are_handed_over_together() {
             break;
         }
         bridge.carry(&parcels).await.expect("the store is well");
-        bridge.lock().carried(parcels.len());
+        bridge.lock().carried(parcels.len(), log.head());
         together.push(parcels.len());
     }
     assert_eq!(together, [4, 1, 3, 2]);
@@ -123,7 +123,25 @@ async fn records_wait_while_there_is_no_room_and_are_stored_afterwards() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_was_handed_over_and_never_reached_the_disk_comes_from_a_peer() {
+async fn what_was_handed_over_and_never_reached_the_disk_needs_no_peer() {
+    let (store, log, bridge) = bridge();
+    let chain = chain(9);
+    hand(&bridge, &chain, 1..=4);
+    bridge.drain().await.expect("the store is well");
+    hand(&bridge, &chain, 5..=9);
+    // As behind a queue: 5 to 8 were taken, and were in it when the disk filled up.
+    bridge.lock().carried(4, log.head());
+    store.fill_up(true);
+    bridge.drain().await.expect_err("there is no room");
+    store.fill_up(false);
+    bridge.mend().await;
+    bridge.drain().await.expect("there is room");
+    assert_eq!((log.health(), log.head()), (Health::Writable, chain[8].head()));
+    assert!(bridge.lock().unsynced.is_empty(), "nothing durable is kept");
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_a_mended_store_has_lost_comes_from_a_peer() {
     let (store, log, bridge) = bridge();
     let chain = chain(9);
     hand(&bridge, &chain, 1..=4);
@@ -131,7 +149,7 @@ async fn what_was_handed_over_and_never_reached_the_disk_comes_from_a_peer() {
     store.fill_up(true);
     hand(&bridge, &chain, 9..=9);
     bridge.drain().await.expect_err("there is no room");
-    // As behind a queue: 5 to 8 were taken, and were in it when the disk filled up.
+    // As if 5 to 8 had been durable.
     bridge.lock().handed = chain[7].head();
     store.fill_up(false);
     bridge.mend().await;

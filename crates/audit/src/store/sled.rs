@@ -24,6 +24,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rustix::fs::fstatvfs;
+use rustix::io::{Errno, fcntl_dupfd_cloexec};
 
 use super::caught::{Guarded, caught};
 use super::{AuditStore, ScanOrder, Visit};
@@ -278,7 +279,12 @@ fn check_means(file: &File, room: u64) -> io::Result<()> {
     if disk.f_blocks > 0 && disk.f_bavail * disk.f_frsize < room {
         return Err(io::Error::new(io::ErrorKind::StorageFull, "its disk is full"));
     }
-    (0..LEAST_DESCRIPTORS).map(|_| file.try_clone()).collect::<io::Result<Vec<File>>>().map(drop)
+    let copies = (0..LEAST_DESCRIPTORS).map(|_| fcntl_dupfd_cloexec(file, 0));
+    match copies.collect::<Result<Vec<_>, _>>() {
+        // The limit allows no descriptor at all.
+        Err(Errno::INVAL) => Err(Errno::MFILE.into()),
+        copies => Ok(copies.map(drop)?),
+    }
 }
 
 /// Removes unfinished snapshots of sled. True if there were any.
@@ -416,6 +422,7 @@ impl AuditStore for SledStore {
                 return Ok(());
             }
             let opened = self.opened()?;
+            check_means(&opened.file, 0).map_err(|error| StoreError::new("remove", error))?;
             guarded("remove", || {
                 opened.records.apply_batch(batch).map_err(|error| opened.unwritten("remove", error))
             })?;
