@@ -1,6 +1,6 @@
 //! Runs one round of probes (`core::round`) of a target that is due.
 //!
-//! The first probe waits at the gates, for half an interval at most. A probe that joins it needs
+//! The first probe waits at the gates for as long as its slot has patience. A probe that joins it needs
 //! places of its own and does not wait for them. So where the gates are full, probes follow one
 //! another.
 
@@ -46,6 +46,8 @@ pub(crate) struct Done {
     pub(crate) last_start: Instant,
     /// True if its first probe was overdue. Then all observers have been asked to look.
     pub(crate) was_overdue: bool,
+    /// The reason, if a gate had no place for it.
+    pub(crate) turned_away: Option<&'static str>,
 }
 
 /// What all attempts of a scheduler use.
@@ -90,7 +92,8 @@ impl Attempt {
         let sample = abstained(AbstentionKind::Late, why);
         self.means.meters.finished(self.spec.check.kind.label(), &sample);
         let samples = vec![(sample, start)];
-        Done { id: self.id, samples, last_start: start.at, was_overdue: false }
+        let turned_away = Some(why).filter(|why| *why != OVERLOADED);
+        Done { id: self.id, samples, last_start: start.at, was_overdue: false, turned_away }
     }
 
     /// Waits at both gates. Errors: what took until after `latest`.
@@ -128,7 +131,7 @@ impl Attempt {
                 biased;
                 (place, sample, start) = next_of(&mut open) => {
                     if let Some(samples) = round.end(place, sample, start) {
-                        return Done { id: self.id, samples, last_start, was_overdue };
+                        return Done { id: self.id, samples, last_start, was_overdue, turned_away: None };
                     }
                 }
                 () = fairly_at(overdue) => {

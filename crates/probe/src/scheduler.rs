@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  view ─▶ Board ─ due ─▶ gate (per host, then global) ─▶ Prober ─▶ Sampler ─▶ Digest
-//!            ▲                 waits at most half an interval,          │
+//!            ▲                 waits for an interval at most,           │
 //!            └──── next due ◀──── else the sample is Abstain(Late) ◀────┘
 //! ```
 //!
@@ -67,6 +67,8 @@ const SENTINEL_PERIOD: Duration = Duration::from_millis(100);
 const CROWD: usize = 8;
 /// By how much they do.
 const GATHER: Duration = Duration::from_millis(4);
+/// How often the log says that a gate is full.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Asks a scheduler for immediate bursts.
 #[derive(Debug, Clone)]
@@ -130,6 +132,8 @@ pub struct Scheduler {
     hosts: BTreeMap<Address, Arc<Gate>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
+    /// When the log last said that a gate is full.
+    warned_at: Option<Instant>,
 }
 
 impl fmt::Debug for Scheduler {
@@ -168,6 +172,7 @@ impl Scheduler {
             gathers_until: Instant::now(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
+            warned_at: None,
             config,
         }
     }
@@ -295,7 +300,17 @@ impl Scheduler {
         }
     }
 
+    fn warn_of_limit(&mut self, why: &str) {
+        if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(why, "probes are left out, and failovers may be late; raise that limit");
+        }
+    }
+
     fn finish(&mut self, done: &Done) {
+        if let Some(why) = done.turned_away {
+            self.warn_of_limit(why);
+        }
         let Some(slot) = self.board.slot_mut(done.id) else { return };
         let now = Instant::now();
         let proven = slot.is_proven();

@@ -29,6 +29,10 @@ const PROOFS: u8 = 2;
 const OUTLIVED: Duration = Duration::from_secs(5);
 /// A probe that takes this long is slow, and so is one that times out.
 const SLOW: Duration = Duration::from_millis(250);
+/// For so long after a failure, a round that finds no place is no abstention.
+///
+/// Abstentions would erase a run of failures, or a down before other observers share it.
+const FAILURE_STANDS: Duration = Duration::from_secs(30);
 
 /// The declaration of a target: its endpoint and its check.
 #[derive(Debug, Clone)]
@@ -65,6 +69,8 @@ pub(crate) struct Slot {
     pub(crate) lane: Lane,
     /// The rounds in a row that were late, or left a run undecided.
     in_vain: u32,
+    /// Then it waits on without a pause, because places may always come free within that pause.
+    was_turned_away: bool,
     /// True from the end of its first round on, when the digest has its observation.
     pub(crate) is_shown: bool,
     fingerprint: u64,
@@ -86,6 +92,8 @@ pub(crate) struct Slot {
     pub(crate) failing_since: Option<Instant>,
     /// The number of failures that count as proofs, see [`PROOFS`].
     proofs: u8,
+    /// The end of the last probe that failed, unless one has passed since.
+    failed_at: Option<Instant>,
     /// The start of the last probe that passed.
     passed_at: Option<Instant>,
     /// The start of the last probe that passed before this outage.
@@ -102,6 +110,7 @@ impl Slot {
             gate: None,
             lane: Lane::Quick,
             in_vain: 0,
+            was_turned_away: false,
             is_shown: false,
             rhythm,
             steers: false,
@@ -112,6 +121,7 @@ impl Slot {
             down: false,
             failing_since: None,
             proofs: 0,
+            failed_at: None,
             passed_at: None,
             worked_until: None,
         }
@@ -145,7 +155,7 @@ impl Slot {
 
     /// The longest delay of a probe after which its result still counts.
     pub(crate) fn patience(&self) -> Duration {
-        self.spec.check.interval / 2
+        self.spec.check.interval / if self.was_turned_away { 1 } else { 2 }
     }
 
     pub(crate) fn rank(&self) -> Rank {
@@ -177,7 +187,9 @@ impl Slot {
     /// Records the samples of the round that has ended, and schedules the next one.
     pub(crate) fn record(&mut self, done: &Done, now: Instant) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
-        for (sample, start) in &done.samples {
+        let is_recent = |failed: Instant| now < failed + FAILURE_STANDS;
+        let stands = done.turned_away.is_some() && self.failed_at.is_some_and(is_recent);
+        for (sample, start) in done.samples.iter().filter(|_| !stands) {
             let Recorded { changed, suspect } = self.count(sample, start);
             all = Recorded { changed: changed.or(all.changed), suspect: suspect || all.suspect };
         }
@@ -185,7 +197,9 @@ impl Slot {
         let was_late = done.samples.iter().any(|(sample, _)| is_late(sample));
         let is_open = was_late || self.sampler.hurry().is_some();
         self.in_vain = if is_open { self.in_vain.saturating_add(1) } else { 0 };
+        self.was_turned_away = done.turned_away.is_some();
         self.due = match self.sampler.hurry() {
+            _ if self.was_turned_away => now,
             Some(gap) => now.max(done.last_start + gap),
             None => self.rhythm.following(self.due, now),
         };
@@ -199,12 +213,13 @@ impl Slot {
                 if self.sampler.state() != ObserverState::Down {
                     (self.failing_since, self.proofs) = (None, 0);
                 }
-                self.passed_at = Some(began);
+                (self.passed_at, self.failed_at) = (Some(began), None);
             }
             Finding::Fail(failure) => {
                 if self.failing_since.is_none() {
                     self.worked_until = self.passed_at;
                 }
+                self.failed_at = Some(began + sample.latency);
                 let first = *self.failing_since.get_or_insert(began);
                 if failure.kind.is_answer() {
                     self.proofs = PROOFS;

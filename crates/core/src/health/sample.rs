@@ -172,7 +172,7 @@ impl AbstentionKind {
     pub fn next_step(self) -> &'static str {
         match self {
             Self::Late => {
-                "give the observer more processor time, raise the limit that it names, or give the check longer times"
+                "raise the limit that the observer names; if it names none, give it more processor time, or the check a longer timeout"
             }
             Self::ClockStep => {
                 "check the time synchronisation of the observer's machine: timedatectl, chronyc tracking"

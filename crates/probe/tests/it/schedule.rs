@@ -534,7 +534,7 @@ async fn heartbeats_are_not_probed_and_agents_that_are_no_observers_do_not_probe
 }
 
 #[tokio::test(start_paused = true)]
-async fn concurrency_is_bounded_and_what_waits_too_long_abstains() {
+async fn concurrency_is_bounded_and_each_gets_its_turn() {
     let places = |n: u8| (0..n).map(|n| place(&format!("e{n}"), n + 1)).collect();
     let config = SchedulerConfig { max_concurrency: 3, ..SchedulerConfig::default() };
     let spread = service("shop", places(20), vec![tcp_check()]);
@@ -542,8 +542,8 @@ async fn concurrency_is_bounded_and_what_waits_too_long_abstains() {
     stage.script.set_all(Does::Hang);
     sleep(30 * SECOND).await;
     assert_eq!(stage.script.most_active.load(Ordering::Relaxed), 3);
-    // Three at a time for up to 500 ms cannot serve 20 in a second: those that are late are not told as down.
-    assert!(stage.count(ObserverState::Unknown) > 0, "some never get their turn");
+    // Three at a time for up to 500 ms cannot serve 20 in a second.
+    assert_eq!(stage.count(ObserverState::Down), 20);
 
     let config = SchedulerConfig { per_host: 2, ..SchedulerConfig::default() };
     let mut same_host: Vec<Endpoint> = places(20);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// 200 endpoints want 100 places of 32, beside the service of [`one`]. All work at first.
+/// 200 endpoints want 100 places of 16, beside the service of [`one`]. All work at first.
 async fn crowded(on_its_host: bool) -> Stage {
     let other = |n: u8| {
         let host = if on_its_host { 1 } else { n + 2 };
@@ -10,8 +10,8 @@ async fn crowded(on_its_host: bool) -> Stage {
     };
     let rare = Check { interval: 10 * SECOND, timeout: 5 * SECOND, ..tcp_check() };
     let many = service("many", (0..200).map(other).collect(), vec![rare]);
-    let max_concurrency = if on_its_host { 512 } else { 32 };
-    let config = SchedulerConfig { max_concurrency, per_host: 32, ..SchedulerConfig::default() };
+    let max_concurrency = if on_its_host { 512 } else { 16 };
+    let config = SchedulerConfig { max_concurrency, per_host: 16, ..SchedulerConfig::default() };
     let stage = Stage::new(view(&[one(), many]), config);
     stage.script.set("a", Does::Pass);
     sleep(30 * SECOND).await;
@@ -33,14 +33,14 @@ async fn becomes(stage: &Stage, state: ObserverState, within: Duration) -> bool 
 async fn endpoints_that_hang_delay_no_verdict_on_another() {
     for on_its_host in [false, true] {
         let stage = crowded(on_its_host).await;
-        sleep(200 * SECOND).await;
+        sleep(400 * SECOND).await;
         for fault in [Does::Refuse, Does::Hang] {
             assert!(becomes(&stage, ObserverState::Up, 2 * SECOND).await);
             stage.script.set("a", fault);
             assert!(becomes(&stage, ObserverState::Down, 3 * SECOND).await, "{fault:?}");
             stage.script.set("a", Does::Pass);
         }
-        assert!(stage.script.most_active.load(Ordering::Relaxed) <= 32);
+        assert!(stage.script.most_active.load(Ordering::Relaxed) <= 16);
     }
 }
 
@@ -55,7 +55,7 @@ async fn each_endpoint_that_hangs_is_found_down_in_its_turn() {
             );
         }
     };
-    assert!(timeout(200 * SECOND, all).await.is_ok(), "{} are down", down.len());
+    assert!(timeout(400 * SECOND, all).await.is_ok(), "{} are down", down.len());
     stage.script.set_all(Does::Pass);
     sleep(20 * SECOND).await;
     assert_eq!(stage.count(ObserverState::Up), 201);
@@ -65,7 +65,7 @@ async fn each_endpoint_that_hangs_is_found_down_in_its_turn() {
 async fn a_probe_without_a_place_names_the_limit() {
     for (on_its_host, limit) in [(false, "probe.max_concurrency"), (true, "probe.per_host")] {
         let stage = crowded(on_its_host).await;
-        sleep(200 * SECOND).await;
+        sleep(400 * SECOND).await;
         let reasons =
             Vec::from_iter(stage.digest.full().into_iter().filter_map(|one| one.abstention));
         assert!(!reasons.is_empty());
@@ -79,6 +79,17 @@ async fn a_failure_is_found_while_the_others_begin_to_hang() {
         let stage = crowded(false).await;
         sleep(after * SECOND).await;
         stage.script.set("a", Does::Refuse);
-        assert!(becomes(&stage, ObserverState::Down, 5 * SECOND).await, "after {after} s");
+        assert!(becomes(&stage, ObserverState::Down, 15 * SECOND).await, "after {after} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_more_that_hangs_is_found_down_and_stays_so() {
+    for after in [0, 3, 8, 20, 45, 90] {
+        let stage = crowded(true).await;
+        sleep(after * SECOND).await;
+        stage.script.set("a", Does::Hang);
+        assert!(becomes(&stage, ObserverState::Down, 20 * SECOND).await, "after {after} s");
+        assert!(!becomes(&stage, ObserverState::Unknown, 60 * SECOND).await, "after {after} s");
     }
 }
