@@ -69,6 +69,6 @@ pub(crate) fn unreadable(why: &str) -> Refusal {
         Code::Internal,
         "AUDIT_UNREADABLE",
         format!("the audit log of this node cannot be read: {why}"),
-        "run `holdfast audit verify`, and ask another node meanwhile",
+        "`holdfast doctor` names the cause; ask another node meanwhile, if there is one",
     )
 }

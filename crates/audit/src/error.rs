@@ -34,6 +34,14 @@ impl StoreError {
     }
 }
 
+/// Returns the system's error, if sled has passed it on as its debug text.
+pub(crate) fn original(error: io::Error) -> io::Error {
+    let text = error.to_string();
+    let code =
+        text.split_once("Os { code: ").and_then(|(_, rest)| rest.split(',').next()?.parse().ok());
+    code.map_or(error, io::Error::from_raw_os_error)
+}
+
 /// Whether the disk or the table of open files was full.
 pub(crate) fn is_full(error: &io::Error) -> bool {
     let is = |errno: Errno| {
@@ -201,4 +209,17 @@ pub enum ExportError {
         /// What is wrong.
         reason: String,
     },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_error_that_sled_has_copied_reads_like_the_first() {
+        let full = io::Error::from(Errno::NOSPC);
+        let copy = ::sled::Error::Io(Errno::NOSPC.into()).clone();
+        let ::sled::Error::Io(copy) = copy else { panic!("{copy:?}") };
+        assert_eq!(original(copy).to_string(), full.to_string());
+    }
 }

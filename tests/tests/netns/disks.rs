@@ -99,8 +99,9 @@ fn records_that_no_agent_has_raise_an_alert_long() -> Result<()> {
         let cluster = &mut scene.cluster;
         store_all(cluster)?;
         (0..3).try_for_each(|place| cluster.kill9(place))?;
-        for place in 0..3 {
-            std::fs::remove_dir_all(cluster.nodes()[place].data().join("audit"))?;
+        let stores = [0, 1, 2].map(|place| cluster.nodes()[place].data().join("audit"));
+        for (place, store) in stores.iter().enumerate() {
+            std::fs::rename(store, store.with_file_name("away"))?;
             cluster.start_node(place)?;
         }
         poll::until("the alert", 4 * LIMIT, || {
@@ -109,7 +110,13 @@ fn records_that_no_agent_has_raise_an_alert_long() -> Result<()> {
         })?;
         let warned = cluster.cli(&["audit", "export"])?.stderr;
         ensure!(warned.contains("may lack records"), "{warned}");
-        await_word_of_doctor(cluster, &["lacks records 1.."])
+        await_word_of_doctor(cluster, &["lacks records 1.."])?;
+
+        cluster.kill9(HURT)?;
+        std::fs::remove_dir_all(&stores[HURT])?;
+        std::fs::rename(stores[HURT].with_file_name("away"), &stores[HURT])?;
+        cluster.start_node(HURT)?;
+        await_whole_chain(cluster)
     })
 }
 

@@ -29,7 +29,7 @@ use rustix::io::{Errno, fcntl_dupfd_cloexec};
 use super::caught::{Guarded, caught};
 use super::{AuditStore, ScanOrder, Visit};
 use crate::StoreError;
-use crate::error::is_full;
+use crate::error::{is_full, original};
 use crate::log::KEPT_BROKEN;
 
 const RECORDS: &str = "records";
@@ -326,7 +326,7 @@ fn guarded<T>(
 
 fn failed(operation: &'static str) -> impl FnOnce(::sled::Error) -> StoreError {
     move |error| match error {
-        ::sled::Error::Io(source) => StoreError::new(operation, source),
+        ::sled::Error::Io(source) => StoreError::new(operation, original(source)),
         other => StoreError::new(operation, other),
     }
 }

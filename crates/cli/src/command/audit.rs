@@ -304,6 +304,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     let mut stream = stream.await?.value;
     report_audit_problem(&client).await;
     let mut file = args.out.as_deref().map(create).transpose()?;
+    let mut unfinished = Unfinished(args.out.as_deref());
     let mut lines = 0;
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused("export the audit chain", &status))?;
@@ -317,6 +318,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     }
     if let (Some(file), Some(path)) = (file, &args.out) {
         durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
+        unfinished.0.take();
         let file = path.display().to_string();
         note(&format!("{} written to {file}", words::count(lines, "record")));
         if session.out.format == Format::Json {
@@ -324,6 +326,16 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
         }
     }
     Ok(Exit::Success)
+}
+
+/// A new file that is removed if the command fails: a part of the log would look like all of it.
+pub(super) struct Unfinished<'a>(pub(super) Option<&'a Path>);
+
+impl Drop for Unfinished<'_> {
+    fn drop(&mut self) {
+        // The command tells its first failure.
+        let _ = self.0.map(std::fs::remove_file);
+    }
 }
 
 /// Creates a new file for records.

@@ -128,7 +128,7 @@ fn spare(survey: &Survey) -> Finding {
             let is_silent = |member: &Member| member.listed.voter && member.answer.is_err();
             let all_run = !survey.members.iter().any(is_silent);
             let unheard = hearing::deaf(survey).first().filter(|_| all_run).map(Deaf::next_step);
-            let missing = "bring the missing voters back, or add members: holdfast cluster add";
+            let missing = "bring back any missing voter, or add members: holdfast cluster add";
             Finding::warning("quorum", text, unheard.unwrap_or_else(|| missing.to_owned()))
         }
         None => Finding::warning(

@@ -64,7 +64,7 @@ fn keys(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
     let mut findings: Vec<Finding> = missing.collect();
     if findings.is_empty() {
         let zones = words::count(zones.len(), "zone");
-        findings.push(Finding::ok("keys", format!("{zones} name no TSIG key that does not exist")));
+        findings.push(Finding::ok("keys", format!("no TSIG key is missing in {zones}")));
     }
     findings
 }

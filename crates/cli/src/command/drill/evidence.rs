@@ -22,7 +22,7 @@ use tokio_stream::StreamExt as _;
 
 use super::{get, report};
 use crate::client::{Client, audit};
-use crate::command::audit::{create, list, unwritable};
+use crate::command::audit::{Unfinished, create, list, unwritable};
 use crate::events::detail_of;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -240,11 +240,13 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
     });
     let mut stream = stream.await?.value;
     let mut file = create(path)?;
+    let mut unfinished = Unfinished(Some(path));
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused(what, &status))?;
         file.write_all(part.lines.as_bytes()).map_err(|error| unwritable(path, &error))?;
     }
     durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
+    unfinished.0.take();
     let Evidence { records, head, .. } = open(path, None)?;
     let (file, hash) = (path.display().to_string(), head.hash.to_string());
     let text = format!(
