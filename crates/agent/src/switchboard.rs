@@ -5,8 +5,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_consensus::{Group, Groups};
 use holdfast_core::AgentId;
@@ -125,79 +125,87 @@ async fn of_drill(drilling: &Drilling, message: &Message) -> Result<Bytes, PeerR
     Ok(drilling.look_at_self(&lookup).await.encode().into())
 }
 
-#[async_trait]
 impl PeerHandler for Switchboard {
-    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-        self.admit(&message)?;
-        match message.kind {
-            MessageKind::DrillLease | MessageKind::OwnLookup => {
-                of_drill(&self.check(sender, &message)?.drilling, &message).await
-            }
-            MessageKind::Lane | MessageKind::Applied => self.of_feed(sender, &message).await,
-            MessageKind::Report => {
-                let parts = self.check(sender, &message)?;
-                let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;
-                let reporter = bulletin.report.as_ref().map_or(bulletin.agent, |r| r.agent);
-                if (bulletin.agent, reporter) != (message.from, message.from) {
-                    return Err(malformed("an observer reports for itself only"));
+    fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            self.admit(&message)?;
+            match message.kind {
+                MessageKind::DrillLease | MessageKind::OwnLookup => {
+                    of_drill(&self.check(sender, &message)?.drilling, &message).await
                 }
-                Ok(parts.hub.take(bulletin).await?.encode().into())
-            }
-            MessageKind::Relay => {
-                let parts = self.check(sender, &message)?;
-                let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;
-                if bulletin.report.as_ref().is_some_and(|report| report.agent != bulletin.agent) {
-                    return Err(malformed("a bulletin is of one observer"));
+                MessageKind::Lane | MessageKind::Applied => self.of_feed(sender, &message).await,
+                MessageKind::Report => {
+                    let parts = self.check(sender, &message)?;
+                    let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;
+                    let reporter = bulletin.report.as_ref().map_or(bulletin.agent, |r| r.agent);
+                    if (bulletin.agent, reporter) != (message.from, message.from) {
+                        return Err(malformed("an observer reports for itself only"));
+                    }
+                    Ok(parts.hub.take(bulletin).await?.encode().into())
                 }
-                Ok(parts.hub.pass_on(message.from, bulletin).await?.encode().into())
+                MessageKind::Relay => {
+                    let parts = self.check(sender, &message)?;
+                    let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;
+                    if bulletin.report.as_ref().is_some_and(|report| report.agent != bulletin.agent)
+                    {
+                        return Err(malformed("a bulletin is of one observer"));
+                    }
+                    Ok(parts.hub.pass_on(message.from, bulletin).await?.encode().into())
+                }
+                MessageKind::Confirm => {
+                    let parts = self.check(sender, &message)?;
+                    parts.confirm.confirm(&decode_confirm(&message.body).map_err(malformed)?);
+                    Ok(Bytes::new())
+                }
+                MessageKind::Heartbeat => {
+                    let parts = self.check(sender, &message)?;
+                    let targets = decode_beats(&message.body).map_err(malformed)?;
+                    parts.heartbeats.take(message.from, targets).await?;
+                    Ok(Bytes::new())
+                }
+                MessageKind::ZoneNotice => {
+                    let parts = self.check(sender, &message)?;
+                    parts.notices.note(decode_zone_notice(&message.body).map_err(malformed)?);
+                    Ok(Bytes::new())
+                }
+                MessageKind::Lookup => {
+                    let parts = self.check(sender, &message)?;
+                    let lookup = Lookup::decode(&message.body).map_err(malformed)?;
+                    Ok(parts.observatory.look_here(&lookup).await.encode().into())
+                }
+                MessageKind::AuditHead => {
+                    let parts = self.check(sender, &message)?;
+                    Ok(parts.replicas.standing().encode().into())
+                }
+                MessageKind::AuditRead => {
+                    let parts = self.check(sender, &message)?;
+                    let (from, to) = decode_audit_range(&message.body).map_err(malformed)?;
+                    let records =
+                        parts.replicas.audit.read(from..=to, AUDIT_BYTES).map_err(|error| {
+                            PeerRefusal::new(RefusalReason::Internal, error.to_string())
+                        })?;
+                    let records = records.iter().map(|record| record.as_bytes().to_vec()).collect();
+                    Ok(encode_audit_records(records).into())
+                }
+                _ => self.groups.handle(sender, message).await,
             }
-            MessageKind::Confirm => {
-                let parts = self.check(sender, &message)?;
-                parts.confirm.confirm(&decode_confirm(&message.body).map_err(malformed)?);
-                Ok(Bytes::new())
-            }
-            MessageKind::Heartbeat => {
-                let parts = self.check(sender, &message)?;
-                let targets = decode_beats(&message.body).map_err(malformed)?;
-                parts.heartbeats.take(message.from, targets).await?;
-                Ok(Bytes::new())
-            }
-            MessageKind::ZoneNotice => {
-                let parts = self.check(sender, &message)?;
-                parts.notices.note(decode_zone_notice(&message.body).map_err(malformed)?);
-                Ok(Bytes::new())
-            }
-            MessageKind::Lookup => {
-                let parts = self.check(sender, &message)?;
-                let lookup = Lookup::decode(&message.body).map_err(malformed)?;
-                Ok(parts.observatory.look_here(&lookup).await.encode().into())
-            }
-            MessageKind::AuditHead => {
-                let parts = self.check(sender, &message)?;
-                Ok(parts.replicas.standing().encode().into())
-            }
-            MessageKind::AuditRead => {
-                let parts = self.check(sender, &message)?;
-                let (from, to) = decode_audit_range(&message.body).map_err(malformed)?;
-                let records =
-                    parts.replicas.audit.read(from..=to, AUDIT_BYTES).map_err(|error| {
-                        PeerRefusal::new(RefusalReason::Internal, error.to_string())
-                    })?;
-                let records = records.iter().map(|record| record.as_bytes().to_vec()).collect();
-                Ok(encode_audit_records(records).into())
-            }
-            _ => self.groups.handle(sender, message).await,
-        }
+        })
     }
 
-    async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal> {
-        self.admit(&head)?;
-        self.groups.handle_snapshot(sender, head, chunks).await
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            self.admit(&head)?;
+            self.groups.handle_snapshot(sender, head, chunks).await
+        })
     }
 }
 

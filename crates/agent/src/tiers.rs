@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_audit::AuditLog;
 use holdfast_consensus::{Group, Storage};
@@ -150,18 +150,21 @@ impl ByGroup {
     }
 }
 
-#[async_trait]
 impl PeerHandler for ByGroup {
-    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-        self.of(&message).handle(sender, message).await
+    fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move { self.of(&message).handle(sender, message).await })
     }
 
-    async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal> {
-        self.of(&head).handle_snapshot(sender, head, chunks).await
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move { self.of(&head).handle_snapshot(sender, head, chunks).await })
     }
 }

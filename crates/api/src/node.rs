@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_audit::AuditCheckpoint;
 use holdfast_core::observation::Target;
 use holdfast_core::propagation::{ParentSighting, Sighting};
@@ -200,10 +201,9 @@ pub struct AgentProgress {
 }
 
 /// Knows what the lanes of DNS answer from.
-#[async_trait]
 pub trait Answering: Send + Sync + 'static {
     /// Waits until the agents answer from an index, or the wait is over; `None` if there is no such group.
-    async fn wait(&self, awaited: Awaited) -> Option<Vec<AgentProgress>>;
+    fn wait(&self, awaited: Awaited) -> BoxFuture<'_, Option<Vec<AgentProgress>>>;
     /// A sentence for each region group whose answers here may be old.
     fn problems(&self) -> Vec<String>;
 }

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_core::offline::{OfflineOrder, StandingOrder};
 use holdfast_core::spool::Deed;
 use holdfast_core::view::NameAnswers;
@@ -14,14 +14,13 @@ use tonic::Code;
 use crate::refusal::Refusal;
 
 /// The node's own orders and its spool.
-#[async_trait]
 pub trait OfflineDesk: Send + Sync + 'static {
     /// Follows an order, durably. Errors: it does not, and nothing has changed.
-    async fn take(&self, delivery: OrderDelivery) -> Result<OrderReceipt, OfflineRefusal>;
+    fn take(&self, delivery: OrderDelivery) -> BoxFuture<'_, Result<OrderReceipt, OfflineRefusal>>;
 
     /// Keeps an event durably until the group has recorded it; before logic version 14 it keeps
     /// nothing. Errors: the spool is full or cannot be written.
-    async fn record(&self, actor: Actor, deed: Deed) -> Result<(), OfflineRefusal>;
+    fn record(&self, actor: Actor, deed: Deed) -> BoxFuture<'_, Result<(), OfflineRefusal>>;
 
     /// What the node holds now.
     fn holdings(&self) -> OfflineHoldings;

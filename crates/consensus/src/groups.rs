@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_core::GroupId;
 use holdfast_wire::peer::{
@@ -51,18 +51,21 @@ impl Groups {
     }
 }
 
-#[async_trait]
 impl PeerHandler for Groups {
-    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-        self.find(message.group)?.handle(sender, message).await
+    fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move { self.find(message.group)?.handle(sender, message).await })
     }
 
-    async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal> {
-        self.find(head.group)?.handle_snapshot(sender, head, chunks).await
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move { self.find(head.group)?.handle_snapshot(sender, head, chunks).await })
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_core::alert::{Destination, Outbox, OutboxChange};
 use holdfast_core::{ResourceName, Timestamp, View};
 use holdfast_notify::{Courier, Delivery, MessageRef, Notification, OpenReceiver};
@@ -32,16 +33,19 @@ pub(super) enum Unchanged {
 }
 
 /// The group, as far as sending needs it.
-#[async_trait]
 pub(super) trait Agreement: Clone + Send + Sync + 'static {
     /// Returns the outbox after the last entry that this agent applied.
     fn latest(&mut self) -> Latest;
 
     /// Waits until [`Agreement::latest`] has something new.
-    async fn changed(&mut self);
+    fn changed(&mut self) -> BoxFuture<'_, ()>;
 
     /// Changes a place by an entry in the log, and returns the outbox after it.
-    async fn change(&self, to: &Destination, change: OutboxChange) -> Result<Latest, Unchanged>;
+    fn change<'a>(
+        &'a self,
+        to: &'a Destination,
+        change: OutboxChange,
+    ) -> BoxFuture<'a, Result<Latest, Unchanged>>;
 
     /// Returns a receiver with its secrets opened. Errors: the outcome of each delivery to it.
     fn receiver(&self, name: &ResourceName) -> Result<OpenReceiver, Delivery>;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_core::alert::{Destination, OutboxChange};
 use holdfast_core::{Actor, Command, ResourceName, View};
@@ -36,42 +36,49 @@ impl Replicated {
     }
 }
 
-#[async_trait]
 impl Agreement for Replicated {
     fn latest(&mut self) -> Latest {
         self.term = led_term(&self.status.borrow_and_update());
         latest_of(&self.view.borrow_and_update(), self.term)
     }
 
-    async fn changed(&mut self) {
-        let Self { view, status, term, .. } = self;
-        let other_term = async {
-            let changed = status.wait_for(|status| led_term(status) != *term).await;
-            changed.is_ok()
-        };
-        let goes_on = tokio::select! {
-            biased;
-            goes_on = other_term => goes_on,
-            changed = view.changed() => changed.is_ok(),
-        };
-        if !goes_on {
-            // The group has ended on this agent, and the task soon ends too.
-            std::future::pending::<()>().await;
-        }
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Self { view, status, term, .. } = self;
+            let other_term = async {
+                let changed = status.wait_for(|status| led_term(status) != *term).await;
+                changed.is_ok()
+            };
+            let goes_on = tokio::select! {
+                biased;
+                goes_on = other_term => goes_on,
+                changed = view.changed() => changed.is_ok(),
+            };
+            if !goes_on {
+                // The group has ended on this agent, and the task soon ends too.
+                std::future::pending::<()>().await;
+            }
+        })
     }
 
-    async fn change(&self, to: &Destination, change: OutboxChange) -> Result<Latest, Unchanged> {
-        let command = Command::ChangeOutbox { to: to.clone(), change };
-        let proposal = Proposal { request_id: None, actor: Actor::system(), command };
-        let proposed = self.group.propose_within(proposal, PATIENCE).await;
-        let outcome = proposed.map_err(|error| Unchanged::Undecided(error.to_string()))?;
-        if let Err(rejection) = outcome.result {
-            return Err(Unchanged::Refused(outcome.index, rejection.to_string()));
-        }
-        let mut views = self.group.view();
-        let applied = views.wait_for(|view| view.answers.index >= outcome.index).await;
-        let ended = |_| Unchanged::Undecided("the group has ended on this agent".to_owned());
-        applied.map(|view| latest_of(&view, self.term)).map_err(ended)
+    fn change<'a>(
+        &'a self,
+        to: &'a Destination,
+        change: OutboxChange,
+    ) -> BoxFuture<'a, Result<Latest, Unchanged>> {
+        Box::pin(async move {
+            let command = Command::ChangeOutbox { to: to.clone(), change };
+            let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+            let proposed = self.group.propose_within(proposal, PATIENCE).await;
+            let outcome = proposed.map_err(|error| Unchanged::Undecided(error.to_string()))?;
+            if let Err(rejection) = outcome.result {
+                return Err(Unchanged::Refused(outcome.index, rejection.to_string()));
+            }
+            let mut views = self.group.view();
+            let applied = views.wait_for(|view| view.answers.index >= outcome.index).await;
+            let ended = |_| Unchanged::Undecided("the group has ended on this agent".to_owned());
+            applied.map(|view| latest_of(&view, self.term)).map_err(ended)
+        })
     }
 
     fn receiver(&self, name: &ResourceName) -> Result<OpenReceiver, Delivery> {

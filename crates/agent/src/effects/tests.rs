@@ -1,6 +1,7 @@
 //! Leaders, receivers and an outbox, in time that leaps to whatever happens next.
 
 use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_core::alert::{
     AlertKey, Destination, GroupKey, Labels, Letter, Outbox, OutboxChange, OutboxPlace, Severity,
 };
@@ -96,25 +97,32 @@ impl Agreed {
     }
 }
 
-#[async_trait]
 impl Agreement for Member {
     fn latest(&mut self) -> Latest {
         self.seen.borrow_and_update().latest(self.number)
     }
 
-    async fn changed(&mut self) {
-        self.seen.changed().await.expect("the group goes on");
+    fn changed(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.seen.changed().await.expect("the group goes on");
+        })
     }
 
-    async fn change(&self, to: &Destination, change: OutboxChange) -> Result<Latest, Unchanged> {
-        let at = time(self.begun);
-        let mut result = Ok(());
-        self.agreed.send_modify(|agreed| result = agreed.change(at, to, change));
-        let latest = self.agreed.borrow().latest(self.number);
-        match result {
-            Ok(()) => Ok(latest),
-            Err(why) => Err(Unchanged::Refused(latest.index, why.to_owned())),
-        }
+    fn change<'a>(
+        &'a self,
+        to: &'a Destination,
+        change: OutboxChange,
+    ) -> BoxFuture<'a, Result<Latest, Unchanged>> {
+        Box::pin(async move {
+            let at = time(self.begun);
+            let mut result = Ok(());
+            self.agreed.send_modify(|agreed| result = agreed.change(at, to, change));
+            let latest = self.agreed.borrow().latest(self.number);
+            match result {
+                Ok(()) => Ok(latest),
+                Err(why) => Err(Unchanged::Refused(latest.index, why.to_owned())),
+            }
+        })
     }
 
     fn receiver(&self, name: &ResourceName) -> Result<OpenReceiver, Delivery> {

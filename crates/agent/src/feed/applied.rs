@@ -8,8 +8,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use futures_util::future::join_all;
+use futures_util::future::{BoxFuture, join_all};
 use holdfast_api::node::{AgentProgress, Answering, Awaited, DnsProgress};
 use holdfast_consensus::MemberStatus;
 use holdfast_core::regions::GLOBAL_NAME;
@@ -119,38 +118,39 @@ pub(crate) struct Waits {
     pub(crate) group: GroupId,
 }
 
-#[async_trait]
 impl Answering for Waits {
-    async fn wait(&self, awaited: Awaited) -> Option<Vec<AgentProgress>> {
-        let Awaited { group, index, all, wait, within } = awaited;
-        let feed = &*self.feed;
-        let group = group.map_or(Some(self.group), |name| feed.group_named(&name))?;
-        let served = feed.answers.of_group(group).and_then(|lane| lane.current());
-        let generation = served.map_or(0, |served| served.position().generation);
-        let ask = AskApplied { group, place: (generation, index), wait };
-        let extra = PATIENCE.min(within.saturating_sub(wait) / 2);
-        let mut members = feed.group.status().borrow().members.clone();
-        if all && members.is_empty() {
+    fn wait(&self, awaited: Awaited) -> BoxFuture<'_, Option<Vec<AgentProgress>>> {
+        Box::pin(async move {
+            let Awaited { group, index, all, wait, within } = awaited;
+            let feed = &*self.feed;
+            let group = group.map_or(Some(self.group), |name| feed.group_named(&name))?;
+            let served = feed.answers.of_group(group).and_then(|lane| lane.current());
+            let generation = served.map_or(0, |served| served.position().generation);
+            let ask = AskApplied { group, place: (generation, index), wait };
+            let extra = PATIENCE.min(within.saturating_sub(wait) / 2);
+            let mut members = feed.group.status().borrow().members.clone();
+            if all && members.is_empty() {
+                let (name, region) = feed.me.clone();
+                let progress = DnsProgress::Unknown("it does not know the other agents".to_owned());
+                return Some(vec![AgentProgress { name, region, progress }]);
+            }
+            members.retain(|member| all && !feed.peers.is_self(member.id));
+            let mut others = Vec::new();
+            for MemberStatus { id, name, region, .. } in members {
+                others.push(async move {
+                    AgentProgress { name, region, progress: feed.progress_of(id, ask, extra).await }
+                });
+            }
+            let waiting = async { tokio::join!(feed.applied(ask), join_all(others)) };
+            let (own, mut agents) = match feed.cancel.run_until_cancelled(waiting).await {
+                Some((own, others)) => (progress(own, ask.place), others),
+                None => (DnsProgress::Unknown("the agent stops".to_owned()), Vec::new()),
+            };
             let (name, region) = feed.me.clone();
-            let progress = DnsProgress::Unknown("it does not know the other agents".to_owned());
-            return Some(vec![AgentProgress { name, region, progress }]);
-        }
-        members.retain(|member| all && !feed.peers.is_self(member.id));
-        let mut others = Vec::new();
-        for MemberStatus { id, name, region, .. } in members {
-            others.push(async move {
-                AgentProgress { name, region, progress: feed.progress_of(id, ask, extra).await }
-            });
-        }
-        let waiting = async { tokio::join!(feed.applied(ask), join_all(others)) };
-        let (own, mut agents) = match feed.cancel.run_until_cancelled(waiting).await {
-            Some((own, others)) => (progress(own, ask.place), others),
-            None => (DnsProgress::Unknown("the agent stops".to_owned()), Vec::new()),
-        };
-        let (name, region) = feed.me.clone();
-        agents.push(AgentProgress { name, region, progress: own });
-        agents.sort_by(|one, other| one.name.cmp(&other.name));
-        Some(agents)
+            agents.push(AgentProgress { name, region, progress: own });
+            agents.sort_by(|one, other| one.name.cmp(&other.name));
+            Some(agents)
+        })
     }
 
     fn problems(&self) -> Vec<String> {

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_api::Guests;
 use holdfast_consensus::{GroupScope, Storage};
 use holdfast_core::seam::Clock;
@@ -147,67 +147,80 @@ impl Drop for Served<'_> {
     }
 }
 
-#[async_trait]
 impl RegionHost for Host<'_> {
-    async fn seams(&self, config: &AgentConfig) -> Result<AgentSeams, AgentError> {
-        self.look_away().await;
-        prepare_data_dir(config)?;
-        // Without its name in the data directory, the log in it would not outlast a power cut.
-        let path = self.global.config.node.data_dir.clone();
-        let named = File::open(&path).and_then(|folder| folder.sync_all());
-        named.map_err(|source| AgentError::DataDir { path, source })?;
-        Ok(self.inside(config).seams(self.tls.as_deref()))
+    fn seams<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+    ) -> BoxFuture<'a, Result<AgentSeams, AgentError>> {
+        Box::pin(async move {
+            self.look_away().await;
+            prepare_data_dir(config)?;
+            // Without its name in the data directory, the log in it would not outlast a power cut.
+            let path = self.global.config.node.data_dir.clone();
+            let named = File::open(&path).and_then(|folder| folder.sync_all());
+            named.map_err(|source| AgentError::DataDir { path, source })?;
+            Ok(self.inside(config).seams(self.tls.as_deref()))
+        })
     }
 
-    async fn serve(
-        &self,
-        config: &AgentConfig,
-        agent: &RunningAgent,
+    fn serve<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+        agent: &'a RunningAgent,
         stop: CancellationToken,
-    ) -> Result<(), AgentError> {
-        let (inside, _served) = (self.inside(config), Served(self.global, config));
-        self.global.region.keep_time();
-        let facts = inside.begin_work(agent, self.tls.clone(), &self.sealer);
-        self.global.region.facts.note(config, Ok(facts.clone()));
-        let parts = ApiParts {
-            tls: self.tls.as_deref(),
-            clock: inside.clock.clone(),
-            sealer: self.sealer.clone(),
-            guests: Guests::default(),
-        };
-        let (api, deps) = api_of(agent, &facts, parts, &stop);
-        let (name, id) = (config.node.region.as_str(), config.cluster.group);
-        self.guests.host(name, id, api, deps, stop.cancelled_owned()).await;
-        Ok(())
+    ) -> BoxFuture<'a, Result<(), AgentError>> {
+        Box::pin(async move {
+            let (inside, _served) = (self.inside(config), Served(self.global, config));
+            self.global.region.keep_time();
+            let facts = inside.begin_work(agent, self.tls.clone(), &self.sealer);
+            self.global.region.facts.note(config, Ok(facts.clone()));
+            let parts = ApiParts {
+                tls: self.tls.as_deref(),
+                clock: inside.clock.clone(),
+                sealer: self.sealer.clone(),
+                guests: Guests::default(),
+            };
+            let (api, deps) = api_of(agent, &facts, parts, &stop);
+            let (name, id) = (config.node.region.as_str(), config.cluster.group);
+            self.guests.host(name, id, api, deps, stop.cancelled_owned()).await;
+            Ok(())
+        })
     }
 
-    async fn rests(&self, config: &AgentConfig, why: &str) {
-        self.global.region.facts.note(config, Err(why.to_owned()));
-        let mut onlooker = self.onlooker.lock().await;
-        if onlooker.is_none() {
-            let seams = (wire(self.tls.as_deref()), self.global.clock.clone() as Arc<dyn Clock>);
-            *onlooker = look_on(config, seams, &self.global.publisher, why);
-        }
+    fn rests<'a>(&'a self, config: &'a AgentConfig, why: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            self.global.region.facts.note(config, Err(why.to_owned()));
+            let mut onlooker = self.onlooker.lock().await;
+            if onlooker.is_none() {
+                let seams =
+                    (wire(self.tls.as_deref()), self.global.clock.clone() as Arc<dyn Clock>);
+                *onlooker = look_on(config, seams, &self.global.publisher, why);
+            }
+        })
     }
 
-    async fn released(&self, config: &AgentConfig) {
-        if let Err(error) = released(&config.node.data_dir).await {
-            tracing::warn!(%error, "the stores are opened again and may be in use");
-        }
+    fn released<'a>(&'a self, config: &'a AgentConfig) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Err(error) = released(&config.node.data_dir).await {
+                tracing::warn!(%error, "the stores are opened again and may be in use");
+            }
+        })
     }
 
-    async fn set_aside(&self, config: &AgentConfig) -> io::Result<()> {
-        self.look_away().await;
-        let (folder, group) = (&config.node.data_dir, config.cluster.group);
-        let aside = format!("{FOLDER}.ended-{}-{}", group.0, self.global.clock.now().0);
-        match fs::rename(folder, folder.with_file_name(aside)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-            _ => File::open(&self.global.config.node.data_dir)?.sync_all()?,
-        }
-        if let Some(orders) = self.global.region.lock().take() {
-            orders.publisher.lay(Vec::new());
-        }
-        self.global.region.facts.end(group);
-        Ok(())
+    fn set_aside<'a>(&'a self, config: &'a AgentConfig) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.look_away().await;
+            let (folder, group) = (&config.node.data_dir, config.cluster.group);
+            let aside = format!("{FOLDER}.ended-{}-{}", group.0, self.global.clock.now().0);
+            match fs::rename(folder, folder.with_file_name(aside)) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => File::open(&self.global.config.node.data_dir)?.sync_all()?,
+            }
+            if let Some(orders) = self.global.region.lock().take() {
+                orders.publisher.lay(Vec::new());
+            }
+            self.global.region.facts.end(group);
+            Ok(())
+        })
     }
 }

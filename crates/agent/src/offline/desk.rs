@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_api::Consensus;
 use holdfast_api::offline::{
     OfflineDesk, OfflineHoldings, OfflineRefusal, OrderDelivery, OrderReceipt,
@@ -139,70 +139,79 @@ impl Desk {
     }
 }
 
-#[async_trait]
 impl OfflineDesk for Desk {
-    async fn take(&self, delivery: OrderDelivery) -> Result<OrderReceipt, OfflineRefusal> {
-        let OrderDelivery { order, key, by, dry_run } = delivery;
-        if !self.offline.keys.contains(&key) {
-            return Err(OfflineRefusal::Untrusted(key));
-        }
-        let book = self.offline.kept().book;
-        // Whoever ends an order is never sent to a group that has yet to hear of it.
-        let ends_one = order.order.is_none() && book.held.contains_key(&order.service);
-        if !ends_one && self.has_quorum().await {
-            return Err(OfflineRefusal::HasQuorum);
-        }
-        let (view, now) = (self.view(), self.offline.clock.now());
-        // The group's time has been, so a clock that is behind it revives no order.
-        let known_now = now.max(view.answers.at);
-        book.admit(&order, known_now, &view.offline)?;
-        if !ends_one {
-            self.check_able(&view)?;
-            if !view.services.contains_key(&order.service) {
-                let (kind, name) = ("service".into(), order.service.to_string());
-                return Err(OfflineRefusal::Rejected(Rejection::NotFound { kind, name }));
+    fn take(&self, delivery: OrderDelivery) -> BoxFuture<'_, Result<OrderReceipt, OfflineRefusal>> {
+        Box::pin(async move {
+            let OrderDelivery { order, key, by, dry_run } = delivery;
+            if !self.offline.keys.contains(&key) {
+                return Err(OfflineRefusal::Untrusted(key));
             }
-        }
-        let (computed_at, names) = self.compute(&order);
-        let names = names.map_err(OfflineRefusal::Rejected)?;
-        let mut left = order.ends_at().since(known_now).min(order.lasting);
-        if order.order.is_none() {
-            left = Duration::ZERO;
-        }
-        if !dry_run {
-            let (key, name) = (key.to_string(), by.name.clone());
-            let standing =
-                StandingOrder { order: order.clone(), key, by: name, taken_at: now, left };
-            let hold = OfflineHold { standing, counted_at: now, computed_at, names: names.clone() };
-            let marks = view.offline.clone();
-            let taking = self.offline.change(move |book| {
-                match book.admit(&hold.standing.order, known_now, &marks)? {
-                    Some(left) => Ok(left),
-                    None => book.take(hold, &by).map(|()| left),
+            let book = self.offline.kept().book;
+            // Whoever ends an order is never sent to a group that has yet to hear of it.
+            let ends_one = order.order.is_none() && book.held.contains_key(&order.service);
+            if !ends_one && self.has_quorum().await {
+                return Err(OfflineRefusal::HasQuorum);
+            }
+            let (view, now) = (self.view(), self.offline.clock.now());
+            // The group's time has been, so a clock that is behind it revives no order.
+            let known_now = now.max(view.answers.at);
+            book.admit(&order, known_now, &view.offline)?;
+            if !ends_one {
+                self.check_able(&view)?;
+                if !view.services.contains_key(&order.service) {
+                    let (kind, name) = ("service".into(), order.service.to_string());
+                    return Err(OfflineRefusal::Rejected(Rejection::NotFound { kind, name }));
                 }
-            });
-            left = taking.await?;
-        }
-        Ok(self.receipt(&view, &order, (&names, left)))
+            }
+            let (computed_at, names) = self.compute(&order);
+            let names = names.map_err(OfflineRefusal::Rejected)?;
+            let mut left = order.ends_at().since(known_now).min(order.lasting);
+            if order.order.is_none() {
+                left = Duration::ZERO;
+            }
+            if !dry_run {
+                let (key, name) = (key.to_string(), by.name.clone());
+                let standing =
+                    StandingOrder { order: order.clone(), key, by: name, taken_at: now, left };
+                let hold =
+                    OfflineHold { standing, counted_at: now, computed_at, names: names.clone() };
+                let marks = view.offline.clone();
+                let taking = self.offline.change(move |book| {
+                    match book.admit(&hold.standing.order, known_now, &marks)? {
+                        Some(left) => Ok(left),
+                        None => book.take(hold, &by).map(|()| left),
+                    }
+                });
+                left = taking.await?;
+            }
+            Ok(self.receipt(&view, &order, (&names, left)))
+        })
     }
 
-    async fn record(&self, actor: Actor, deed: Deed) -> Result<(), OfflineRefusal> {
-        // A book that was written before shows the version to an agent without its log.
-        if self.view().answers.logic_version < OFFLINE && self.offline.kept().book.sequence == 0 {
-            return Ok(());
-        }
-        let (is_refusal, now) = (matches!(deed, Deed::Refused { .. }), self.offline.clock.now());
-        let event = SpooledEvent { sequence: 1, at: now, actor: actor.clone(), deed: deed.clone() };
-        let recorded = match is_refusal.then(|| self.waiting.try_acquire()).transpose() {
-            Ok(_place) => self.offline.change(move |book| book.record((now, actor), deed)).await,
-            Err(_) => Err(OfflineRefusal::Full),
-        };
-        if recorded.is_err() && is_refusal {
-            self.offline.dropped.fetch_add(1, Ordering::Relaxed);
-        } else if recorded.is_err() && self.record_directly(event).await {
-            return Ok(());
-        }
-        recorded
+    fn record(&self, actor: Actor, deed: Deed) -> BoxFuture<'_, Result<(), OfflineRefusal>> {
+        Box::pin(async move {
+            // A book that was written before shows the version to an agent without its log.
+            if self.view().answers.logic_version < OFFLINE && self.offline.kept().book.sequence == 0
+            {
+                return Ok(());
+            }
+            let (is_refusal, now) =
+                (matches!(deed, Deed::Refused { .. }), self.offline.clock.now());
+            let event =
+                SpooledEvent { sequence: 1, at: now, actor: actor.clone(), deed: deed.clone() };
+            let recorded = match is_refusal.then(|| self.waiting.try_acquire()).transpose() {
+                Ok(_place) => {
+                    self.offline.change(move |book| book.record((now, actor), deed)).await
+                }
+                Err(_) => Err(OfflineRefusal::Full),
+            };
+            if recorded.is_err() && is_refusal {
+                self.offline.dropped.fetch_add(1, Ordering::Relaxed);
+            } else if recorded.is_err() && self.record_directly(event).await {
+                return Ok(());
+            }
+            recorded
+        })
     }
 
     fn holdings(&self) -> OfflineHoldings {

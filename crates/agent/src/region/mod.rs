@@ -22,7 +22,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_consensus::{GroupScope, StartError};
 use holdfast_core::View;
 use tokio::time::{Instant, sleep, timeout};
@@ -46,27 +46,29 @@ const LAST_VOTES: Duration = Duration::from_secs(60);
 const RELEASE: Duration = Duration::from_secs(10);
 
 /// The world of a region tier. Each method gets the tier's own configuration.
-#[async_trait]
 pub trait RegionHost: Send + Sync {
     /// Prepares the tier's storage, and returns its seams. Errors: the storage cannot be used.
-    async fn seams(&self, config: &AgentConfig) -> Result<AgentSeams, AgentError>;
+    fn seams<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+    ) -> BoxFuture<'a, Result<AgentSeams, AgentError>>;
 
     /// Serves clients of a started tier until `stop`. Errors: that ended by itself.
-    async fn serve(
-        &self,
-        config: &AgentConfig,
-        agent: &RunningAgent,
+    fn serve<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+        agent: &'a RunningAgent,
         stop: CancellationToken,
-    ) -> Result<(), AgentError>;
+    ) -> BoxFuture<'a, Result<(), AgentError>>;
 
     /// Learns that the tier does not run, and why.
-    async fn rests(&self, config: &AgentConfig, why: &str);
+    fn rests<'a>(&'a self, config: &'a AgentConfig, why: &'a str) -> BoxFuture<'a, ()>;
 
     /// Waits until the stores of a stopped tier can be opened again.
-    async fn released(&self, config: &AgentConfig);
+    fn released<'a>(&'a self, config: &'a AgentConfig) -> BoxFuture<'a, ()>;
 
     /// Moves the data of a group that has ended out of the way, if it is still there.
-    async fn set_aside(&self, config: &AgentConfig) -> io::Result<()>;
+    fn set_aside<'a>(&'a self, config: &'a AgentConfig) -> BoxFuture<'a, io::Result<()>>;
 }
 
 /// Runs the region tier under a global one until `stop`, and returns when it has stopped.

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_core::Actor;
 use holdfast_core::spool::Deed;
 
@@ -12,15 +12,16 @@ use crate::offline::{OfflineDesk, OfflineHoldings, OfflineRefusal, OrderDelivery
 #[derive(Debug, Default)]
 pub(super) struct Desk(pub(super) Mutex<Vec<(Actor, Deed)>>);
 
-#[async_trait]
 impl OfflineDesk for Desk {
-    async fn take(&self, delivery: OrderDelivery) -> Result<OrderReceipt, OfflineRefusal> {
-        Err(OfflineRefusal::Untrusted(delivery.key))
+    fn take(&self, delivery: OrderDelivery) -> BoxFuture<'_, Result<OrderReceipt, OfflineRefusal>> {
+        Box::pin(async move { Err(OfflineRefusal::Untrusted(delivery.key)) })
     }
 
-    async fn record(&self, actor: Actor, deed: Deed) -> Result<(), OfflineRefusal> {
-        self.0.lock().expect("no test panics with it").push((actor, deed));
-        Ok(())
+    fn record(&self, actor: Actor, deed: Deed) -> BoxFuture<'_, Result<(), OfflineRefusal>> {
+        Box::pin(async move {
+            self.0.lock().expect("no test panics with it").push((actor, deed));
+            Ok(())
+        })
     }
 
     fn holdings(&self) -> OfflineHoldings {

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures_util::future::BoxFuture;
 use holdfast_agent::world::Publisher;
 use holdfast_agent::{
     AgentConfig, AgentError, AgentSeams, AuditStorage, RegionHost, RunningAgent, keep_region,
@@ -43,65 +43,77 @@ impl Host {
     }
 }
 
-#[async_trait]
 impl RegionHost for Host {
-    async fn seams(&self, config: &AgentConfig) -> Result<AgentSeams, AgentError> {
-        let (id, stage) = (config.node.id, &self.stage);
-        if self.gone.is_cancelled() {
-            return Err(AgentError::Ended("the machine has stopped".into()));
-        }
-        note!(stage.trace, "start {id} in group {}", config.cluster.group);
-        let (publisher, answers) = self.publisher.lane(config.cluster.group);
-        let (oracle, gone) = (stage.oracle.clone(), self.gone.clone());
-        let purpose = format!("region tier {id} {}", self.incarnation);
-        Ok(AgentSeams {
-            certificate: None,
-            wire: Arc::new(self.wire.clone()),
-            clock: stage.clocks.of(id),
-            entropy: Arc::new(Dice::new(stage.plan.seed, &purpose)),
-            prober: Arc::new(stage.world.prober(id, &stage.plan)),
-            storage: Storage::Memory(self.disk.log()),
-            audit: AuditStorage::Store(self.disk.audit()),
-            fatal: Fatal::hook(move |why| {
-                if !gone.is_cancelled() {
-                    oracle.fail(format!("agent {id}: a region's storage failed: {why}"));
-                }
-            }),
-            publisher,
-            answers,
+    fn seams<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+    ) -> BoxFuture<'a, Result<AgentSeams, AgentError>> {
+        Box::pin(async move {
+            let (id, stage) = (config.node.id, &self.stage);
+            if self.gone.is_cancelled() {
+                return Err(AgentError::Ended("the machine has stopped".into()));
+            }
+            note!(stage.trace, "start {id} in group {}", config.cluster.group);
+            let (publisher, answers) = self.publisher.lane(config.cluster.group);
+            let (oracle, gone) = (stage.oracle.clone(), self.gone.clone());
+            let purpose = format!("region tier {id} {}", self.incarnation);
+            Ok(AgentSeams {
+                certificate: None,
+                wire: Arc::new(self.wire.clone()),
+                clock: stage.clocks.of(id),
+                entropy: Arc::new(Dice::new(stage.plan.seed, &purpose)),
+                prober: Arc::new(stage.world.prober(id, &stage.plan)),
+                storage: Storage::Memory(self.disk.log()),
+                audit: AuditStorage::Store(self.disk.audit()),
+                fatal: Fatal::hook(move |why| {
+                    if !gone.is_cancelled() {
+                        oracle.fail(format!("agent {id}: a region's storage failed: {why}"));
+                    }
+                }),
+                publisher,
+                answers,
+            })
         })
     }
 
-    async fn serve(
-        &self,
-        config: &AgentConfig,
-        agent: &RunningAgent,
+    fn serve<'a>(
+        &'a self,
+        config: &'a AgentConfig,
+        agent: &'a RunningAgent,
         stop: CancellationToken,
-    ) -> Result<(), AgentError> {
-        let id = config.node.id;
-        if self.is_spoilt || self.gone.is_cancelled() {
+    ) -> BoxFuture<'a, Result<(), AgentError>> {
+        Box::pin(async move {
+            let id = config.node.id;
+            if self.is_spoilt || self.gone.is_cancelled() {
+                stop.cancelled().await;
+                return Ok(());
+            }
+            let purpose = format!("resolver of a region {id} {}", self.incarnation);
+            let _watchers = watch_on(&self.stage, (id, agent), &self.disk, &purpose);
             stop.cancelled().await;
-            return Ok(());
-        }
-        let purpose = format!("resolver of a region {id} {}", self.incarnation);
-        let _watchers = watch_on(&self.stage, (id, agent), &self.disk, &purpose);
-        stop.cancelled().await;
-        // A machine that stops has left the stage already, and may be back.
-        if !self.gone.is_cancelled() {
-            self.stage.leave(id);
-        }
-        Ok(())
+            // A machine that stops has left the stage already, and may be back.
+            if !self.gone.is_cancelled() {
+                self.stage.leave(id);
+            }
+            Ok(())
+        })
     }
 
-    async fn rests(&self, config: &AgentConfig, why: &str) {
-        note!(self.stage.trace, "the region tier of {} rests: {why}", config.node.id);
+    fn rests<'a>(&'a self, config: &'a AgentConfig, why: &'a str) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            note!(self.stage.trace, "the region tier of {} rests: {why}", config.node.id);
+        })
     }
 
-    async fn released(&self, _: &AgentConfig) {}
+    fn released<'a>(&'a self, _: &'a AgentConfig) -> BoxFuture<'a, ()> {
+        Box::pin(async move {})
+    }
 
-    async fn set_aside(&self, config: &AgentConfig) -> io::Result<()> {
-        let why = format!("S11: agent {} gives up a group that nobody removed", config.node.id);
-        self.stage.oracle.fail(why);
-        Ok(())
+    fn set_aside<'a>(&'a self, config: &'a AgentConfig) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let why = format!("S11: agent {} gives up a group that nobody removed", config.node.id);
+            self.stage.oracle.fail(why);
+            Ok(())
+        })
     }
 }

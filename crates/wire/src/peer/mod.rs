@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_core::{AgentId, GroupId};
 
@@ -229,16 +230,19 @@ pub trait Wire: Send + Sync + 'static {
 }
 
 /// Answers the messages of other agents.
-#[async_trait]
 pub trait PeerHandler: Send + Sync + 'static {
     /// Answers a message. The handler must check whether `message.from` names the `sender`.
-    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal>;
+    fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>>;
 
     /// Installs a snapshot. `sender` must be checked as in [`PeerHandler::handle`].
-    async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal>;
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>>;
 }

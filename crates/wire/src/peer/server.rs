@@ -331,8 +331,8 @@ fn reply(result: Result<bytes::Bytes, PeerRefusal>) -> pb::PeerReply {
 
 #[cfg(test)]
 mod tests {
-    use async_trait::async_trait;
     use bytes::Bytes;
+    use futures_util::future::BoxFuture;
     use holdfast_core::{AgentId, GroupId};
     use tokio::sync::mpsc;
     use tokio::task::JoinHandle;
@@ -358,25 +358,32 @@ mod tests {
         gate: watch::Sender<bool>,
     }
 
-    #[async_trait]
     impl PeerHandler for GatedHandler {
-        async fn handle(&self, _: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-            if message.body != "at once" {
-                let _place = self.places.acquire().await.expect("it is never closed");
-                self.inside.send_modify(|inside| *inside += 1);
-                drop(self.gate.subscribe().wait_for(|open| *open).await);
-            }
-            self.answered.send_modify(|answered| *answered += 1);
-            Ok(message.body)
+        fn handle<'a>(
+            &'a self,
+            _: &'a Sender,
+            message: Message,
+        ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+            Box::pin(async move {
+                if message.body != "at once" {
+                    let _place = self.places.acquire().await.expect("it is never closed");
+                    self.inside.send_modify(|inside| *inside += 1);
+                    drop(self.gate.subscribe().wait_for(|open| *open).await);
+                }
+                self.answered.send_modify(|answered| *answered += 1);
+                Ok(message.body)
+            })
         }
 
-        async fn handle_snapshot(
-            &self,
-            _: &Sender,
+        fn handle_snapshot<'a>(
+            &'a self,
+            _: &'a Sender,
             _: Message,
             _: BoxStream<'static, Result<Bytes, WireError>>,
-        ) -> Result<Bytes, PeerRefusal> {
-            Err(PeerRefusal::new(RefusalReason::UnknownKind, "nobody sends one"))
+        ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+            Box::pin(async move {
+                Err(PeerRefusal::new(RefusalReason::UnknownKind, "nobody sends one"))
+            })
         }
     }
 

@@ -6,9 +6,9 @@ mod trust;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_core::{AgentId, GroupId};
 use tokio::net::TcpListener;
@@ -33,30 +33,38 @@ struct Echo {
     refuse: Mutex<Option<PeerRefusal>>,
 }
 
-#[async_trait]
 impl PeerHandler for Echo {
-    async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-        let refuse = self.refuse.lock().expect("not poisoned").clone();
-        match refuse {
-            Some(refusal) => Err(refusal),
-            None if message.body == "wait" => std::future::pending().await,
-            None if message.body == "who" => Ok(format!("{sender:?}").into()),
-            None => Ok(message.body),
-        }
+    fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            let refuse = self.refuse.lock().expect("not poisoned").clone();
+            match refuse {
+                Some(refusal) => Err(refusal),
+                None if message.body == "wait" => std::future::pending().await,
+                None if message.body == "who" => Ok(format!("{sender:?}").into()),
+                None => Ok(message.body),
+            }
+        })
     }
 
-    async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         mut chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal> {
-        let mut bytes = 0;
-        while let Some(chunk) = chunks.next().await {
-            let broken = |e: WireError| PeerRefusal::new(RefusalReason::Internal, e.to_string());
-            bytes += chunk.map_err(broken)?.len();
-        }
-        Ok(Bytes::from(format!("{}: {bytes} of {sender:?}", head.generation)))
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            let mut bytes = 0;
+            while let Some(chunk) = chunks.next().await {
+                let broken =
+                    |e: WireError| PeerRefusal::new(RefusalReason::Internal, e.to_string());
+                bytes += chunk.map_err(broken)?.len();
+            }
+            Ok(Bytes::from(format!("{}: {bytes} of {sender:?}", head.generation)))
+        })
     }
 }
 

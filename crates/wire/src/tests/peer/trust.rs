@@ -95,7 +95,7 @@ fn an_authority_that_has_ended_is_left_out_of_a_bundle() {
 #[derive(Debug, Default)]
 struct OpenDesk(Mutex<Vec<Hash>>);
 
-#[async_trait]
+#[async_trait::async_trait]
 impl JoinDesk for OpenDesk {
     async fn redeem(&self, digest: Hash, _: Hash) -> Result<JoinGrant, JoinRefusal> {
         self.0.lock().expect("not poisoned").push(digest);
