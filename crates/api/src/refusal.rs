@@ -314,7 +314,7 @@ impl From<AgreementError> for Refusal {
             AgreementErrorKind::AuditUnavailable => (
                 Code::Unavailable,
                 "AUDIT_UNAVAILABLE",
-                "changes go on once the audit store does: look at its disk, and at `holdfast cluster status`",
+                "`holdfast doctor` says what halts the audit store; ask again 30 s after that is mended",
             ),
             AgreementErrorKind::Unknown => (
                 Code::Unavailable,

@@ -537,7 +537,10 @@ impl Client {
             {
                 "the member may expect TLS: give --ca, --cert and --key instead of --plaintext"
             }
-            _ if any(&[SILENCE]) => return self.repeat_with_number(),
+            _ if any(&[SILENCE]) => {
+                let look = "check the network, and a silent agent's log and limit of open files";
+                return format!("{look}; for a change, {}", self.repeat_with_number());
+            }
             _ => "check that the agents run and listen there: systemctl status holdfast",
         };
         next.to_owned()

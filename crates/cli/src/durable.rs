@@ -6,8 +6,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+use tempfile::NamedTempFile;
 
 /// Writes a new file with this mode, in a directory that is made where it is missing; durable when it returns. Errors:
 /// it exists, or the system's; then there is no new file.
@@ -15,7 +17,40 @@ pub(crate) fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()
     write_with(path, content, mode, &mut |_, file| file.sync_all())
 }
 
-/// Makes a new file durable that was written as a stream.
+/// A new file that is written as a stream, and gets its name only when it is whole.
+///
+/// So a command that fails or is killed leaves no part under that name.
+#[derive(Debug)]
+pub(crate) struct Draft {
+    path: PathBuf,
+    beside: NamedTempFile,
+}
+
+impl Draft {
+    /// Errors: the file exists, or nothing can be written beside it.
+    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+        if path.symlink_metadata().is_ok() {
+            return Err(io::Error::new(io::ErrorKind::AlreadyExists, "it exists"));
+        }
+        let mut beside = tempfile::Builder::new();
+        beside.prefix(".holdfast-").suffix(".part").permissions(fs::Permissions::from_mode(0o666));
+        // The full error names the temporary file.
+        let beside = beside.tempfile_in(directory_of(path)).map_err(|error| error.kind())?;
+        Ok(Self { path: path.to_owned(), beside })
+    }
+
+    pub(crate) fn append(&mut self, text: &str) -> io::Result<()> {
+        self.beside.as_file_mut().write_all(text.as_bytes())
+    }
+
+    /// Makes the file durable under its name.
+    pub(crate) fn finish(self) -> io::Result<()> {
+        self.beside.as_file().sync_all()?;
+        settle(&self.path, &self.beside.persist_noclobber(&self.path)?)
+    }
+}
+
+/// Makes a file durable, with its entry in its directory.
 pub(crate) fn settle(path: &Path, file: &File) -> io::Result<()> {
     file.sync_all()?;
     File::open(directory_of(path))?.sync_all()
@@ -61,15 +96,13 @@ fn exists(directory: &Path) -> bool {
 }
 
 /// The directory whose entry a file is: of a bare name, the present one.
-fn directory_of(path: &Path) -> &Path {
+pub(crate) fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::PermissionsExt as _;
-    use std::path::PathBuf;
 
     /// What is made durable by writing `path` below a directory, relative to it.
     fn synced(dir: &Path, path: &str) -> Vec<PathBuf> {
@@ -128,5 +161,24 @@ mod tests {
         ] {
             assert_eq!(directory_of(Path::new(path)), Path::new(directory), "{path}");
         }
+    }
+
+    #[test]
+    fn a_draft_has_its_name_only_when_it_is_whole() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("audit.jsonl");
+        let begun = |text| {
+            let mut draft = Draft::of(&path).expect("it is new");
+            draft.append(text).expect("there is room");
+            draft
+        };
+        drop(begun("failed"));
+        assert_eq!(fs::read_dir(dir.path()).expect("there").count(), 0);
+        let (first, second) = (begun("first"), begun("second"));
+        assert!(!path.exists());
+        first.finish().expect("it is new");
+        assert_eq!(second.finish().expect_err("it exists").kind(), io::ErrorKind::AlreadyExists);
+        Draft::of(&path).expect_err("it exists");
+        assert_eq!(fs::read(&path).expect("there"), b"first");
     }
 }

@@ -72,6 +72,11 @@ fn an_imported_objective_is_simulated_reported_and_verified() {
     let spare = data(&sandbox, "report verify a.md --audit audit.jsonl --group-audit eu=eu.jsonl");
     assert!(spare["warnings"].to_string().contains("not rest on the log of group eu"), "{spare}");
     fails(&sandbox, "report --period this-year --audit audit.jsonl --service far", "--in GROUP");
+    run("report --period this-year --audit audit.jsonl --service far --service shop --out mix.md");
+    assert!(
+        saved(&sandbox, "mix.md").lines().next().is_some_and(|top| top.contains("without far"))
+    );
+    run("report verify mix.md --audit audit.jsonl");
     let log = saved(&sandbox, "audit.jsonl");
     let windows = format!("\u{feff}{}", log.replace('\n', "\r\n"));
     save(&sandbox, "16.jsonl", Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes)));

@@ -187,6 +187,13 @@ impl Reporting {
         self.request.scope.services.iter().flatten().filter(is_missing).collect()
     }
 
+    /// Says in the title that the report lacks these [`Self::undeclared`] services, unless it lacks all.
+    pub fn own_up_to(&mut self, names: &str) {
+        if self.undeclared().len() < self.request.scope.services.iter().flatten().count() {
+            self.request.scope.title += &format!(", without {names}");
+        }
+    }
+
     /// Returns the report of the records so far. Errors: none is old enough, or of the scope.
     pub fn report(&self) -> Result<AvailabilityReport, ReportError> {
         self.report_with(&[])

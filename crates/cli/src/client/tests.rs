@@ -129,7 +129,11 @@ async fn a_member_that_hangs_is_passed_over_in_time_for_the_next() {
     assert!(failure.is_open(), "it may have done it");
     let text = failure.to_string();
     assert!(text.contains(&format!("tried:   {hangs} (no answer within ")), "{text}");
-    assert!(text.contains("next:    repeat the command with --request-id 00000000-"), "{text}");
+    assert!(text.contains("next:    check the network, and a silent agent's log"), "{text}");
+    assert!(
+        text.contains("; for a change, repeat the command with --request-id 00000000-"),
+        "{text}"
+    );
 }
 
 #[tokio::test]
@@ -248,7 +252,7 @@ async fn what_one_member_may_have_done_a_busy_one_does_not_refuse() {
         let failure = settle(members, second).await.expect_err("nobody knows");
         assert_eq!((failure.exit(), failure.is_open()), (Exit::Unavailable, true), "{failure}");
         let text = failure.to_string();
-        assert!(text.contains("next:    repeat the command with --request-id 00000000-"), "{text}");
+        assert!(text.contains("repeat the command with --request-id 00000000-"), "{text}");
     }
 }
 

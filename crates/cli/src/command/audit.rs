@@ -10,7 +10,6 @@ pub(crate) mod recent;
 pub(crate) mod retention;
 mod votes;
 
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_wire::pb::v1 as pb;
@@ -18,7 +17,7 @@ use tokio_stream::StreamExt as _;
 
 use crate::client::{Client, audit};
 use crate::command::events::{self, FilterArgs};
-use crate::durable;
+use crate::durable::Draft;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, Page, json, note};
@@ -304,21 +303,19 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     let mut stream = stream.await?.value;
     report_audit_problem(&client).await;
     let mut file = args.out.as_deref().map(create).transpose()?;
-    let mut unfinished = Unfinished(args.out.as_deref());
     let mut lines = 0;
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused("export the audit chain", &status))?;
         lines += part.lines.lines().count();
         match (&mut file, &args.out) {
             (Some(file), Some(path)) => {
-                file.write_all(part.lines.as_bytes()).map_err(|error| unwritable(path, &error))?
+                file.append(&part.lines).map_err(|error| unwritable(path, &error))?
             }
             _ => session.out.raw(&part.lines)?,
         }
     }
     if let (Some(file), Some(path)) = (file, &args.out) {
-        durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
-        unfinished.0.take();
+        file.finish().map_err(|error| unwritable(path, &error))?;
         let file = path.display().to_string();
         note(&format!("{} written to {file}", words::count(lines, "record")));
         if session.out.format == Format::Json {
@@ -328,20 +325,9 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
-/// A new file that is removed if the command fails: a part of the log would look like all of it.
-pub(super) struct Unfinished<'a>(pub(super) Option<&'a Path>);
-
-impl Drop for Unfinished<'_> {
-    fn drop(&mut self) {
-        // The command tells its first failure.
-        let _ = self.0.map(std::fs::remove_file);
-    }
-}
-
-/// Creates a new file for records.
-pub(super) fn create(path: &Path) -> Result<std::fs::File, Failure> {
-    let options = std::fs::OpenOptions::new().write(true).create_new(true).open(path);
-    options.map_err(|error| unwritable(path, &error))
+/// Begins a new file for records: a part of the log would look like all of it.
+pub(super) fn create(path: &Path) -> Result<Draft, Failure> {
+    Draft::of(path).map_err(|error| unwritable(path, &error))
 }
 
 /// Returns the failure to write such a file.

@@ -129,13 +129,16 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     }
     let mut doubts = others.iter().filter_map(|other| other.reporting.doubt());
     warnings.extend(reporting.doubt().or(doubts.next()).map(|doubt| format!("warning: {doubt}")));
+    let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
+    let left_out = (!undeclared.is_empty()).then(|| words::first(&undeclared, scope::MOST_NAMED));
+    if let Some(names) = &left_out {
+        reporting.own_up_to(names);
+    }
     let report = reporting.report_with(&others);
     warnings.extend(report.as_ref().is_ok_and(|one| one.has_gap).then(|| UNKNOWN.to_owned()));
     warnings.iter().for_each(|warning| note(warning));
     let text = report.map_err(refused)?.written(form);
-    let undeclared: Vec<String> = reporting.undeclared().iter().map(ToString::to_string).collect();
-    if !undeclared.is_empty() {
-        let names = words::first(&undeclared, scope::MOST_NAMED);
+    if let Some(names) = left_out {
         note(&format!(
             "warning: not in this group in the period, and so left out: {names}; {ELSEWHERE}"
         ));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
+use crate::durable::directory_of;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::Session;
@@ -17,10 +18,6 @@ pub(super) struct Destination {
     overwrite: bool,
     /// A file beside `path`, which is removed unless it is finished. `None` for standard output.
     beside: Option<NamedTempFile>,
-}
-
-fn directory_of(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 impl Destination {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{Read, Write as _};
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
@@ -22,14 +22,14 @@ use tokio_stream::StreamExt as _;
 
 use super::{get, report};
 use crate::client::{Client, audit};
-use crate::command::audit::{Unfinished, create, list, unwritable};
+use crate::command::audit::{create, list, unwritable};
 use crate::events::detail_of;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json};
 use crate::polling::Polling;
 use crate::session::{Outcome, Session};
-use crate::{durable, words};
+use crate::words;
 
 /// Most records in the timeline of a report.
 const MOST_SHOWN: usize = 200;
@@ -240,13 +240,11 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
     });
     let mut stream = stream.await?.value;
     let mut file = create(path)?;
-    let mut unfinished = Unfinished(Some(path));
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused(what, &status))?;
-        file.write_all(part.lines.as_bytes()).map_err(|error| unwritable(path, &error))?;
+        file.append(&part.lines).map_err(|error| unwritable(path, &error))?;
     }
-    durable::settle(path, &file).map_err(|error| unwritable(path, &error))?;
-    unfinished.0.take();
+    file.finish().map_err(|error| unwritable(path, &error))?;
     let Evidence { records, head, .. } = open(path, None)?;
     let (file, hash) = (path.display().to_string(), head.hash.to_string());
     let text = format!(
