@@ -97,7 +97,7 @@ impl Wire for Barred {
 }
 
 impl Prober for Barred {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let port = spec.endpoint.port;
         if !matches!(spec.endpoint.address, Address::Ip(ip) if self.barrier.bars((ip, port).into()))
         {

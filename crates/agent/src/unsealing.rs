@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_probe::{ProbeSpec, Prober};
-use holdfast_seal::{SealingKeys, change_secrets, check_context};
+use holdfast_seal::{SealingKeys, change_secrets, check_context, has_sealed};
 
 /// A prober that gets checks with their secrets in clear.
 pub(crate) struct Unsealing {
@@ -15,9 +15,13 @@ pub(crate) struct Unsealing {
 }
 
 impl Prober for Unsealing {
-    fn probe(&self, mut spec: ProbeSpec) -> BoxFuture<'_, Sample> {
-        let service = &spec.target.service;
-        let opened = change_secrets(&mut spec.check, |field, value| {
+    fn probe(&self, mut spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
+        if !has_sealed(&spec.check.kind) {
+            return self.prober.probe(spec);
+        }
+        let ProbeSpec { target, check, .. } = Arc::make_mut(&mut spec);
+        let service = &target.service;
+        let opened = change_secrets(check, |field, value| {
             let text = std::str::from_utf8(value).unwrap_or_default();
             let opened = self.keys.open_text(text, &check_context(service)).transpose();
             opened.map_err(|error| format!("{field}: {error}"))

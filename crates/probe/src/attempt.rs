@@ -175,8 +175,10 @@ impl Attempt {
         start: Start,
         places: Places<'_>,
     ) -> (usize, Sample, Start) {
-        let (kind, spec) =
-            (self.spec.check.kind.label(), ProbeSpec { timeout, ..ProbeSpec::clone(&self.spec) });
+        let (kind, mut spec) = (self.spec.check.kind.label(), self.spec.clone());
+        if timeout != spec.timeout {
+            Arc::make_mut(&mut spec).timeout = timeout;
+        }
         let probe = AssertUnwindSafe(self.means.prober.probe(spec));
         let sample = probe.catch_unwind().await.unwrap_or_else(|_| {
             tracing::error!(

@@ -4,7 +4,7 @@
 //! a new target without a state. A waiting target is in the queue once, and a running one is not in
 //! it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ const CLOCK_STEP_MS: u64 = 100;
 
 /// The number of a target on the schedule. It is never reused, so a late sample of a removed target
 /// is ignored.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct SlotId(pub(crate) u64);
 
 /// A change of the targets by a new view.
@@ -51,7 +51,8 @@ pub(crate) struct Board {
     origin: Instant,
     turn: Option<Turn>,
     max_targets: usize,
-    slots: BTreeMap<SlotId, Slot>,
+    /// Nothing depends on their order. A tree would cost each probe several misses of the cache.
+    slots: HashMap<SlotId, Box<Slot>>,
     ids: BTreeMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
@@ -71,7 +72,7 @@ impl Board {
             origin: Instant::now(),
             turn: None,
             max_targets,
-            slots: BTreeMap::new(),
+            slots: HashMap::new(),
             ids: BTreeMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
@@ -201,7 +202,7 @@ impl Board {
         let slot = Slot::new(target.clone(), asked, rhythm.in_turn(self.turn, &target));
         self.queue.insert((slot.due, id));
         self.ids.insert(target, id);
-        self.slots.insert(id, slot);
+        self.slots.insert(id, Box::new(slot));
         changes.push(Change::Added);
         true
     }
@@ -261,16 +262,16 @@ impl Board {
     }
 
     pub(crate) fn slot(&self, id: SlotId) -> Option<&Slot> {
-        self.slots.get(&id)
+        self.slots.get(&id).map(Box::as_ref)
     }
 
     pub(crate) fn slot_mut(&mut self, id: SlotId) -> Option<&mut Slot> {
-        self.slots.get_mut(&id)
+        self.slots.get_mut(&id).map(Box::as_mut)
     }
 
     /// The targets whose sampler says down.
     pub(crate) fn down(&self) -> impl Iterator<Item = &Slot> {
-        self.down.iter().filter_map(|id| self.slots.get(id))
+        self.down.iter().filter_map(|id| self.slot(*id))
     }
 
     /// The number of targets that are probed, and of those that are refused for lack of room.

@@ -47,7 +47,7 @@ pub struct ProbeSpec {
 /// Carries out probes, over the network or in a simulation.
 pub trait Prober: Send + Sync + 'static {
     /// Carries out one probe. It always ends within a few times `spec.timeout`.
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample>;
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample>;
 }
 
 /// The time by which a probe may exceed its deadline before this machine counts as overloaded.
@@ -172,7 +172,7 @@ async fn within(
 }
 
 impl Prober for NetProber {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         async move { self.run(&spec, false).await.sample }.boxed()
     }
 }

@@ -34,7 +34,9 @@ use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::{digest, hmac};
 
 pub use anew::SealedAnew;
-pub use checks::{change_secrets, change_texts, check_context, hidden_in_path, secrets_of};
+pub use checks::{
+    change_secrets, change_texts, check_context, has_sealed, hidden_in_path, secrets_of,
+};
 pub use file::{KeyFileError, new_key};
 pub use places::{former_context, resource_context, secret_context};
 pub use text::{is_sealed, longest_secret};

@@ -46,6 +46,9 @@ mod tests {
     use std::sync::Arc;
 
     use holdfast_core::seam::Entropy;
+    use holdfast_core::spec::{
+        CheckKind, GrpcCheck, HttpCheck, HttpVersion, TcpCheck, TlsCheck, TlsOptions,
+    };
 
     use super::*;
 
@@ -104,5 +107,39 @@ mod tests {
             assert!(length(&secret) > most);
         }
         assert_eq!(longest_secret(0), 0);
+    }
+
+    #[test]
+    fn a_sealed_text_is_found_in_each_field_of_a_check() {
+        let sealer = Sealer::new(SealingKeys::new([[9; 32]]), Arc::new(Four));
+        let sealed = sealer.seal_text(b"secret", "shop").expect("there is a key");
+        let http = HttpCheck {
+            tls: None,
+            version: HttpVersion::Http11,
+            method: String::new(),
+            path: String::new(),
+            host: None,
+            headers: Vec::new(),
+            port: None,
+            expect_status: Vec::new(),
+            expect_body: None,
+            max_latency: None,
+            follow_redirects: 0,
+            reuse_connection: false,
+        };
+        for text in [sealed.clone(), "clear".to_owned()] {
+            let options = TlsOptions { client_pem: Some(text.clone()), ..TlsOptions::default() };
+            let (port, tls) = (None, Some(options.clone()));
+            let headers = vec![("a".to_owned(), "b".to_owned()), ("c".to_owned(), text.clone())];
+            for kind in [
+                CheckKind::Http(HttpCheck { headers, ..http.clone() }),
+                CheckKind::Http(HttpCheck { tls: tls.clone(), ..http.clone() }),
+                CheckKind::Tcp(TcpCheck { port, send: text.clone().into(), expect: Vec::new() }),
+                CheckKind::Grpc(GrpcCheck { port, service: String::new(), tls }),
+                CheckKind::Tls(TlsCheck { port, options }),
+            ] {
+                assert_eq!(crate::has_sealed(&kind), text == sealed, "{kind:?}");
+            }
+        }
     }
 }

@@ -139,7 +139,7 @@ impl SimProber {
 }
 
 impl Prober for SimProber {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let (soonest, latest) = ROUND_TRIP_MICROS;
         let latency = Duration::from_micros(self.world.0.dice.between(soonest, latest));
         let work = async move {

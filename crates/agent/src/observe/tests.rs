@@ -113,7 +113,7 @@ impl Net {
 struct Way(Arc<Net>);
 
 impl Prober for Way {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let is_shop = spec.target.service == target().service;
         let finding = match is_shop && self.0.refuses.load(Ordering::SeqCst) {
             true => Finding::Fail(Failure::new(Phase::Connect, FailureKind::Refused, "")),

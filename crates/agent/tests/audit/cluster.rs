@@ -136,7 +136,7 @@ impl Endpoints {
 }
 
 impl Prober for Endpoints {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         Box::pin(async move {
             let latency = DELAY;
             tokio::time::sleep(latency).await;

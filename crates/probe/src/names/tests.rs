@@ -237,7 +237,7 @@ async fn probed(names: Arc<Names>, port: u16) -> Finding {
     let mut prober = NetProber::new(policy, Arc::new(At(Mutex::new(Timestamp(1)))));
     prober.names = names;
     let timeout = Duration::from_millis(500);
-    let sample = prober.probe(ProbeSpec {
+    let sample = prober.probe(Arc::new(ProbeSpec {
         target: Target {
             service: ServiceId::new("shop").expect("valid"),
             endpoint: endpoint.clone(),
@@ -260,7 +260,7 @@ async fn probed(names: Arc<Names>, port: u16) -> Finding {
             confirm: timeout,
         },
         timeout,
-    });
+    }));
     sample.await.finding
 }
 

@@ -54,7 +54,7 @@ struct Script {
     does: Mutex<BTreeMap<EndpointName, Does>>,
     all: Mutex<Option<Does>>,
     latency: Mutex<Duration>,
-    probes: Mutex<Vec<(Instant, ProbeSpec)>>,
+    probes: Mutex<Vec<(Instant, Arc<ProbeSpec>)>>,
     active: AtomicUsize,
     most_active: AtomicUsize,
 }
@@ -96,7 +96,7 @@ impl Drop for Open<'_> {
 }
 
 impl Prober for Script {
-    fn probe(&self, spec: ProbeSpec) -> BoxFuture<'_, Sample> {
+    fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         async move {
             let started = Instant::now();
             let does =
