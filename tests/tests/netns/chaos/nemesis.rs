@@ -343,7 +343,10 @@ impl<'a> Nemesis<'a> {
         places.iter().try_for_each(|&place| disks[place].copy())?;
         places.iter().try_for_each(|&place| scene.cluster.kill9(place))?;
         places.iter().try_for_each(|&place| disks[place].restore())?;
-        self.restart(places, self.failed_calls(places, since))
+        let evidence = poll::until("the power cut to show", LIMIT, || {
+            self.failed_calls(places, since).ok_or_else(|| anyhow::anyhow!("no call has failed"))
+        })?;
+        self.restart(places, Some(evidence))
     }
 
     /// An agent starts under its old name without its disk, and later with it again.

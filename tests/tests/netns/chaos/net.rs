@@ -72,9 +72,11 @@ impl Drops {
     }
 }
 
-/// Lets a host send 64 kbit/s.
+/// Lets a host send 64 kbit/s, or as much as `HOLDFAST_THROTTLE` says in the units of `tc`.
 pub(super) fn narrow(host: &Host) -> Result<()> {
-    does(host, "tc", "qdisc add dev eth0 root tbf rate 64kbit burst 4kb latency 400ms").map(drop)
+    let rate = std::env::var("HOLDFAST_THROTTLE").unwrap_or_else(|_| "64kbit".to_owned());
+    does(host, "tc", &format!("qdisc add dev eth0 root tbf rate {rate} burst 4kb latency 400ms"))
+        .map(drop)
 }
 
 /// Ends that. Returns how often a packet had to wait.
