@@ -82,8 +82,11 @@ impl Timings {
     /// nobody else may stand meanwhile.
     #[must_use]
     pub fn for_disk(self, sync: Duration) -> Self {
-        let election_min = self.election_min.max((sync * 4).min(SLOWEST_ELECTION));
-        Self { election_min, election_max: self.election_max.max(election_min * 2), ..self }
+        let needed = (sync * 4).min(SLOWEST_ELECTION);
+        if needed <= self.election_min {
+            return self;
+        }
+        Self { election_min: needed, election_max: self.election_max.max(needed * 2), ..self }
     }
 
     /// How long a restarted member takes part in nothing: until no promise of its earlier life can be in force.
@@ -158,8 +161,6 @@ impl GroupConfig {
             heartbeat_interval: millis(timings.heartbeat),
             election_timeout_min: millis(timings.election_min),
             election_timeout_max: millis(timings.election_max),
-            // The lease equals the longest election timeout, and openraft wants one phase to outlast both.
-            quorum_loss_probe_interval: Some(2 * millis(timings.election_max)),
             enable_pre_vote: Some(true),
             enable_leader_restore: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_every),
@@ -201,5 +202,17 @@ pub struct Seams {
 impl std::fmt::Debug for Seams {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Seams")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn configured_timers_change_only_for_a_slow_disk() {
+        let set = Timings::from_millis(400, 2000, 3000);
+        assert_eq!(set.for_disk(Duration::from_millis(500)), set);
+        assert_eq!(set.for_disk(Duration::from_millis(600)), Timings::from_millis(400, 2400, 4800));
     }
 }

@@ -42,6 +42,8 @@ struct NetState {
     delay: Duration,
     /// By how much more the answers of these agents are.
     slow: BTreeMap<AgentId, Duration>,
+    /// By how much more the answers to these agents are.
+    waiting: BTreeMap<AgentId, Duration>,
     /// Whether Raft's answers say that the log is empty.
     hides_ends: bool,
     /// How many snapshots are lost on their way from now on; nobody tells their senders.
@@ -112,6 +114,11 @@ impl Net {
     /// From now on, each answer of `agent` takes so much longer.
     pub(crate) fn slow_down(&self, agent: u64, by: Duration) {
         self.lock().slow.insert(AgentId(agent), by);
+    }
+
+    /// From now on, each answer to `agent` takes so much longer.
+    pub(crate) fn keep_waiting(&self, agent: u64, by: Duration) {
+        self.lock().waiting.insert(AgentId(agent), by);
     }
 
     /// From now on, no answer says where a log ends.
@@ -217,7 +224,8 @@ impl Net {
     async fn back(&self, from: AgentId, to: AgentId) -> Result<(), WireError> {
         let delay = self.lock().delay;
         let more = self.lock().slow.get(&to).copied().unwrap_or_default();
-        tokio::time::sleep(LATENCY + delay + more).await;
+        let wait = self.lock().waiting.get(&from).copied().unwrap_or_default();
+        tokio::time::sleep(LATENCY + delay + more + wait).await;
         self.pass(to, from).await
     }
 }

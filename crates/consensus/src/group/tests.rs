@@ -1,6 +1,7 @@
 //! Groups of three and more in one process, on simulated disks and a paused clock.
 
 mod far;
+mod late;
 mod links;
 mod proposals;
 mod starts;

@@ -2,11 +2,14 @@
 //! timeout stops replicating and heart-beating, so that the members it still reaches can elect another one.
 //!
 //! ```text
-//! open ──no quorum for election_max──▶ shut (one probe per peer and election_max) ──quorum acknowledges──▶ open
+//! open ──no quorum for election_max──▶ shut (a round of probes, then silence) ──quorum acknowledges──▶ open
 //! ```
 //!
-//! openraft has such a rule of its own; this one holds whatever openraft does. Only appends pass here: votes, which
-//! end the situation, are never held back.
+//! A probe that arrives keeps its receiver from standing, even if the answer is late or lost. So all peers are probed
+//! together, and the silence after that outlasts an election.
+//!
+//! openraft's own rule is off, because it holds back heartbeats and lets entries pass. Only appends pass here: votes,
+//! which end the situation, are never held back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -14,10 +17,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+/// The election timeouts between two rounds of probes: a follower's lease, its own timeout, and one for late messages.
+const SILENCE: u32 = 3;
+
 /// Whether this node's appends may leave.
 pub(crate) struct Gate {
     me: u64,
-    /// For how long a leader may do without a quorum, and the pause between probes.
+    /// For how long a leader may do without a quorum.
     patience: Duration,
     inner: Mutex<Inner>,
 }
@@ -30,7 +36,8 @@ struct Inner {
     hangs: bool,
     /// When the last append that each peer acknowledged was sent.
     acknowledged: BTreeMap<u64, Instant>,
-    probed: BTreeMap<u64, Instant>,
+    /// While the gate is shut: when the latest round of probes began, and whom it has probed.
+    round: Option<(Instant, BTreeSet<u64>)>,
     /// When this node last granted a pre-vote to a member with a lower id.
     gave_way: Option<Instant>,
 }
@@ -58,15 +65,13 @@ impl Gate {
     /// Whether an append to `peer` may leave.
     pub(crate) fn permits(&self, peer: u64) -> bool {
         if self.has_quorum() {
+            self.lock().round = None;
             return true;
         }
-        let now = Instant::now();
-        let mut inner = self.lock();
-        let due = inner.probed.get(&peer).is_none_or(|last| now - *last >= self.patience);
-        if due {
-            inner.probed.insert(peer, now);
-        }
-        due
+        let round = &mut self.lock().round;
+        round.take_if(|(began, _)| began.elapsed() >= self.patience * SILENCE);
+        let (_, probed) = round.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
+        probed.insert(peer)
     }
 
     /// Whether a quorum acknowledged lately; true for a node that does not lead.
@@ -132,10 +137,14 @@ mod tests {
         assert!(gate.permits(2), "a probe");
         assert!(!gate.permits(2), "one only");
         assert!(gate.permits(3), "one per peer");
+        tokio::time::advance(PATIENCE * 2).await;
+        assert!(!gate.permits(2), "the others may be electing");
         tokio::time::advance(PATIENCE).await;
         assert!(gate.permits(2), "the next probe");
         gate.acknowledge(2, Instant::now());
         assert!(gate.permits(2) && gate.permits(3), "two of three are a quorum");
+        tokio::time::advance(PATIENCE * 2).await;
+        assert!(gate.permits(2) && !gate.permits(2), "each loss begins with a probe");
         gate.lead(None, false);
         tokio::time::advance(PATIENCE * 2).await;
         assert!(gate.permits(2), "only leaders are gated");

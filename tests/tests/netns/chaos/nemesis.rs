@@ -295,7 +295,9 @@ impl<'a> Nemesis<'a> {
     fn throttle(&self, place: usize) -> Result<FaultSpan> {
         let host = &self.stage.scene.cluster.nodes()[place].host;
         net::narrow(host)?;
-        let_pass(HOLD);
+        // The link has to fill first, and a lag has to outlast the bound of S5.
+        let_pass(HOLD * 2);
+        self.hold(&REGIONS)?;
         let evidence = counted(net::widen(host)?, "waits of packets");
         // Its answers share the narrow link.
         self.await_dns(&[place])?;

@@ -72,9 +72,9 @@ impl Drops {
     }
 }
 
-/// Lets a host send 64 kB/s, or as much as `HOLDFAST_THROTTLE` says in the units of `tc`.
+/// Lets a host send 64 kbit/s, or as much as `HOLDFAST_THROTTLE` says in the units of `tc`.
 pub(super) fn narrow(host: &Host) -> Result<()> {
-    let rate = std::env::var("HOLDFAST_THROTTLE").unwrap_or_else(|_| "512kbit".to_owned());
+    let rate = std::env::var("HOLDFAST_THROTTLE").unwrap_or_else(|_| "64kbit".to_owned());
     does(host, "tc", &format!("qdisc add dev eth0 root tbf rate {rate} burst 4kb latency 400ms"))
         .map(drop)
 }

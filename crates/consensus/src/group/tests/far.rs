@@ -11,11 +11,22 @@ use crate::testing_net::asked;
 
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 /// The timers that agents choose at this round trip.
-const FAR: Timings = Timings::from_millis(250, 750, 1500);
+pub(super) const FAR: Timings = Timings::from_millis(250, 750, 1500);
 
 async fn start(cluster: &mut Cluster, id: u64) {
     let config = GroupConfig { timings: FAR, ..cluster.config(id) };
     cluster.try_start(config).await.expect("it starts");
+}
+
+/// A group of so many members with these timers.
+pub(super) async fn formed(count: u64) -> Cluster {
+    let mut cluster = Cluster::new(count, SyncPolicy::Immediate);
+    for id in 1..=count {
+        start(&mut cluster, id).await;
+    }
+    let members: Vec<_> = (1..=count).map(member).collect();
+    cluster.group(1).initialize(&members).await.expect("it forms");
+    cluster
 }
 
 /// Adds so many hundred entries to the log.
@@ -30,11 +41,7 @@ async fn fill(cluster: &Cluster, leader: u64, hundreds: u64) {
 
 /// Three members with 4,000 entries, and their leader. Without `tells_ends`, leaders have to bisect.
 async fn far_apart(tells_ends: bool) -> (Cluster, u64) {
-    let mut cluster = Cluster::new(3, SyncPolicy::Immediate);
-    for id in 1..=3 {
-        start(&mut cluster, id).await;
-    }
-    cluster.group(1).initialize(&[1, 2, 3].map(member)).await.expect("it forms");
+    let cluster = formed(3).await;
     let leader = cluster.leader().await;
     fill(&cluster, leader, 40).await;
     cluster.agree().await;
