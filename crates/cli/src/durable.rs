@@ -1,12 +1,11 @@
 //! New files that outlast a power cut: keys and certificates that were made here, and exports.
 //!
 //! A file is durable when its content is, and its entry in its directory, and that of each directory that was made for
-//! it. Nothing is ever overwritten. What replaces a file is not made here: who keeps state (the Raft log, the audit
-//! store, the last-known-good file) writes beside and renames.
+//! it. A file gets its name only when it is whole, and only [`Draft::over`] replaces one.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
@@ -24,29 +23,49 @@ pub(crate) fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()
 pub(crate) struct Draft {
     path: PathBuf,
     beside: NamedTempFile,
+    replaces: bool,
 }
 
 impl Draft {
     /// Errors: the file exists, or nothing can be written beside it.
-    pub(crate) fn of(path: &Path) -> io::Result<Self> {
+    pub(crate) fn of(path: &Path, mode: u32) -> io::Result<Self> {
         if path.symlink_metadata().is_ok() {
             return Err(io::Error::new(io::ErrorKind::AlreadyExists, "it exists"));
         }
-        let mut beside = tempfile::Builder::new();
-        beside.prefix(".holdfast-").suffix(".part").permissions(fs::Permissions::from_mode(0o666));
-        // The full error names the temporary file.
-        let beside = beside.tempfile_in(directory_of(path)).map_err(|error| error.kind())?;
-        Ok(Self { path: path.to_owned(), beside })
+        Ok(Self { replaces: false, ..Self::over(path, mode)? })
     }
 
-    pub(crate) fn append(&mut self, text: &str) -> io::Result<()> {
-        self.beside.as_file_mut().write_all(text.as_bytes())
+    /// A draft that replaces the file, if there is one.
+    pub(crate) fn over(path: &Path, mode: u32) -> io::Result<Self> {
+        let open =
+            |name: &Path| OpenOptions::new().write(true).create_new(true).mode(mode).open(name);
+        let mut names = tempfile::Builder::new();
+        let beside =
+            names.prefix(".holdfast-").suffix(".part").make_in(directory_of(path), open)?;
+        Ok(Self { path: path.to_owned(), beside, replaces: true })
+    }
+
+    pub(crate) fn append(&mut self, content: impl AsRef<[u8]>) -> io::Result<()> {
+        self.beside.as_file_mut().write_all(content.as_ref())
     }
 
     /// Makes the file durable under its name.
     pub(crate) fn finish(self) -> io::Result<()> {
         self.beside.as_file().sync_all()?;
-        settle(&self.path, &self.beside.persist_noclobber(&self.path)?)
+        File::open(directory_of(&self.name()?))?.sync_all()
+    }
+
+    /// Gives the file its name, and returns that.
+    fn name(self) -> io::Result<PathBuf> {
+        let Self { path, beside, replaces } = self;
+        match beside.persist_noclobber(&path) {
+            // Some shared folders can neither link a file, nor rename it without replacing.
+            Err(refused) if replaces || path.symlink_metadata().is_err() => {
+                refused.file.persist(&path)?
+            }
+            named => named?,
+        };
+        Ok(path)
     }
 }
 
@@ -67,28 +86,19 @@ fn write_with(
     let directory = directory_of(path);
     let made = directory.ancestors().take_while(|above| !exists(above)).count();
     fs::create_dir_all(directory)?;
-    let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path)?;
-    let written = fill(path, file, content, sync).and_then(|()| {
-        let mut entry = path;
-        (0..=made).try_for_each(|_| {
-            entry = directory_of(entry);
-            sync(entry, &File::open(entry)?)
-        })
+    let mut draft = Draft::of(path, mode)?;
+    draft.append(content)?;
+    sync(path, draft.beside.as_file())?;
+    draft.name()?;
+    let mut entry = path;
+    let written = (0..=made).try_for_each(|_| {
+        entry = directory_of(entry);
+        sync(entry, &File::open(entry)?)
     });
     written.inspect_err(|_| {
         // The failure to write is what is told.
         let _ = fs::remove_file(path);
     })
-}
-
-fn fill(
-    path: &Path,
-    mut file: File,
-    content: &[u8],
-    sync: &mut impl FnMut(&Path, &File) -> io::Result<()>,
-) -> io::Result<()> {
-    file.write_all(content)?;
-    sync(path, &file)
 }
 
 fn exists(directory: &Path) -> bool {
@@ -102,12 +112,15 @@ pub(crate) fn directory_of(path: &Path) -> &Path {
 
 #[cfg(test)]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     /// What is made durable by writing `path` below a directory, relative to it.
     fn synced(dir: &Path, path: &str) -> Vec<PathBuf> {
         let mut seen = Vec::new();
         let told = &mut |path: &Path, file: &File| {
+            assert_eq!(path.exists(), !seen.is_empty(), "a file is durable before it has its name");
             seen.push(path.strip_prefix(dir).expect("below the directory").to_owned());
             file.sync_all()
         };
@@ -167,8 +180,8 @@ mod tests {
     fn a_draft_has_its_name_only_when_it_is_whole() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("audit.jsonl");
-        let begun = |text| {
-            let mut draft = Draft::of(&path).expect("it is new");
+        let begun = |text: &str| {
+            let mut draft = Draft::of(&path, 0o644).expect("it is new");
             draft.append(text).expect("there is room");
             draft
         };
@@ -178,7 +191,7 @@ mod tests {
         assert!(!path.exists());
         first.finish().expect("it is new");
         assert_eq!(second.finish().expect_err("it exists").kind(), io::ErrorKind::AlreadyExists);
-        Draft::of(&path).expect_err("it exists");
+        Draft::of(&path, 0o644).expect_err("it exists");
         assert_eq!(fs::read(&path).expect("there"), b"first");
     }
 }

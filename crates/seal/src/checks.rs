@@ -157,6 +157,8 @@ pub fn change_secrets<E>(
 }
 
 /// The same; with `all`, also for texts that are no secrets, in the fields that may have one.
+///
+/// [`has_sealed`] has to read the same fields.
 pub fn change_texts<E>(
     check: &mut Check,
     all: bool,

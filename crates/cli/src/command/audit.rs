@@ -327,7 +327,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
 
 /// Begins a new file for records: a part of the log would look like all of it.
 pub(super) fn create(path: &Path) -> Result<Draft, Failure> {
-    Draft::of(path).map_err(|error| unwritable(path, &error))
+    Draft::of(path, 0o666).map_err(|error| unwritable(path, &error))
 }
 
 /// Returns the failure to write such a file.

@@ -1,12 +1,9 @@
 //! Where an encrypted file goes: standard output, or a private file that is whole or absent.
 
-use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
-
-use crate::durable::directory_of;
+use crate::durable::Draft;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::Session;
@@ -15,15 +12,14 @@ use crate::session::Session;
 #[derive(Debug)]
 pub(super) struct Destination {
     path: PathBuf,
-    overwrite: bool,
     /// A file beside `path`, which is removed unless it is finished. `None` for standard output.
-    beside: Option<NamedTempFile>,
+    beside: Option<Draft>,
 }
 
 impl Destination {
     /// Errors: the file exists, or nothing can be written beside it.
     pub(super) fn open(path: &Path, overwrite: bool) -> Result<Self, Failure> {
-        let mut this = Self { path: path.to_owned(), overwrite, beside: None };
+        let mut this = Self { path: path.to_owned(), beside: None };
         if path == Path::new("-") {
             if io::stdout().is_terminal() {
                 return Err(Failure::usage("an encrypted file is not written to a terminal")
@@ -37,11 +33,7 @@ impl Destination {
             return Err(Failure::error(format!("{} is no regular file", path.display()))
                 .next("name a new file, or `-` for standard output"));
         }
-        if found.is_some() && !overwrite {
-            return Err(this.failure(&ErrorKind::AlreadyExists.into()));
-        }
-        // Its mode is 0600.
-        let beside = tempfile::Builder::new().prefix(".holdfast-").tempfile_in(directory_of(path));
+        let beside = if overwrite { Draft::over(path, 0o600) } else { Draft::of(path, 0o600) };
         this.beside = Some(beside.map_err(|error| this.failure(&error))?);
         Ok(this)
     }
@@ -86,21 +78,14 @@ impl Destination {
         let Some(beside) = self.beside.take() else {
             return io::stdout().flush().map(|()| false);
         };
-        beside.as_file().sync_all()?;
-        let kept = if self.overwrite {
-            beside.persist(&self.path)
-        } else {
-            beside.persist_noclobber(&self.path)
-        };
-        kept.map_err(|failed| failed.error)?;
-        File::open(directory_of(&self.path))?.sync_all().map(|()| true)
+        beside.finish().map(|()| true)
     }
 }
 
 impl Write for Destination {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match &mut self.beside {
-            Some(beside) => beside.as_file_mut().write(bytes),
+            Some(beside) => beside.append(bytes).map(|()| bytes.len()),
             None => io::stdout().write(bytes),
         }
     }
