@@ -159,6 +159,12 @@ impl Reporter {
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);
             crate::metrics::status(&self.config.group.to_string(), &status);
             self.status.send_if_modified(|published| {
+                if status.role == RaftRole::Leader && published.quorum_ok && !status.quorum_ok {
+                    tracing::warn!(
+                        group = %self.config.group,
+                        "no quorum answers this leader in time, so it refuses changes; check its link and the other voters"
+                    );
+                }
                 let changed = *published != status;
                 *published = status;
                 changed
