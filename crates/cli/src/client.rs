@@ -532,14 +532,14 @@ impl Client {
             Security::Mutual(_) if any(&["certificate", "handshake", "Certificate"]) => {
                 "check that --ca, --cert and --key are of the cluster's own authority"
             }
+            _ if any(&[SILENCE, "keep-alive timed out"]) && !any(&[EXPECTS_TLS]) => {
+                let look = "check the network, and a silent agent's log and limit of open files";
+                return format!("{look}; for a change, {}", self.repeat_with_number());
+            }
             Security::Plaintext
                 if any(&["broken pipe", "http2 error", "connection reset", EXPECTS_TLS]) =>
             {
                 "the member may expect TLS: give --ca, --cert and --key instead of --plaintext"
-            }
-            _ if any(&[SILENCE]) => {
-                let look = "check the network, and a silent agent's log and limit of open files";
-                return format!("{look}; for a change, {}", self.repeat_with_number());
             }
             _ => "check that the agents run and listen there: systemctl status holdfast",
         };

@@ -50,7 +50,7 @@ pub(crate) struct Options {
     /// Connect without TLS, which is allowed for loopback addresses only.
     #[arg(long, global = true)]
     pub plaintext: bool,
-    /// Longest time that the command waits for answers [default: 10s, and longer for slow operations].
+    /// Longest time that the command waits for each answer [default: 10s, and longer for slow operations].
     #[arg(long, global = true, value_parser = parse_timeout, value_name = "DURATION")]
     pub timeout: Option<Duration>,
     /// UUID of the request; a repeated command with the same one changes nothing again [default: a random one].

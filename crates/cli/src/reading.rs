@@ -68,6 +68,7 @@ pub(crate) async fn read_in_silence<T>(
             answer = fresh => match answer {
                 Ok(answer) => return Ok((answer.value, false)),
                 Err(failure) if failure.exit() != Exit::Unavailable => return Err(failure),
+                Err(failure) if all_are_silent(client, &failure).await => return Err(failure),
                 Err(_) => {}
             },
             () = no_quorum(client) => {}
@@ -78,6 +79,13 @@ pub(crate) async fn read_in_silence<T>(
     let answer =
         client.call(what, async |channel| attempt(channel, pb::Consistency::Stale as i32).await);
     Ok((answer.await?.value, true))
+}
+
+/// Tells whether a call used up its time because no member answers anything. A second try would only double the wait.
+pub(crate) async fn all_are_silent(client: &Client, failure: &Failure) -> bool {
+    client.remaining() < LOOK
+        && failure.reason().is_none()
+        && look_everywhere(client).await.iter().all(Option::is_none)
 }
 
 /// What is stored, or nothing where there is nothing yet.

@@ -301,3 +301,21 @@ fn parts_of_a_request_have_numbers_of_their_own() {
     assert_eq!(client.request_id_of_part(0), client.request_id());
     assert_eq!(client.request_id_of_part(2), "00000000-0000-0000-0000-000000000001");
 }
+
+#[tokio::test]
+async fn a_read_waits_once_for_a_silent_member() {
+    let hanging = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let members = vec![hanging.local_addr().expect("bound").to_string()];
+    let connection = Connection { members, security: Security::Plaintext, group: None };
+    let client = Client::new(connection, RequestId(7), LEAST_ATTEMPT).expect("usable");
+    let calls = Cell::new(0);
+    let read = crate::reading::read(&client, "show the status", false, async |channel, _| {
+        calls.set(calls.get() + 1);
+        status(channel).get_status(client.request(pb::GetStatusRequest::default())).await
+    });
+    assert_eq!(read.await.expect_err("it hangs").exit(), Exit::Unavailable);
+    assert_eq!(calls.get(), 1);
+    // With a longer limit, the transport notices the silence first.
+    let tried = Tried { member: "a1".into(), problem: "http2 error: keep-alive timed out".into() };
+    assert!(client.next_when_unanswered(&[tried]).contains("a silent agent's log"));
+}

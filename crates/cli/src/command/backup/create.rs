@@ -19,6 +19,7 @@ use crate::client::{Client, backups};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
+use crate::reading::all_are_silent;
 use crate::session::{Outcome, Session};
 use crate::survey::survey;
 
@@ -64,6 +65,9 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let mut destination = Destination::open(&args.file, args.overwrite)?;
     let stream = match ask(&client, &request).await {
         Err(failure) if failure.exit() == Exit::Unavailable && !args.require_quorum => {
+            if all_are_silent(&client, &failure).await {
+                return Err(failure);
+            }
             prefer_the_newest(&client).await;
             ask(&client, &pb::CreateBackupRequest { without_quorum: true, ..request }).await?
         }
