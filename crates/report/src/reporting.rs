@@ -190,7 +190,7 @@ impl Reporting {
     /// Says in the title that the report lacks these [`Self::undeclared`] services, unless it lacks all.
     pub fn own_up_to(&mut self, names: &str) {
         if self.undeclared().len() < self.request.scope.services.iter().flatten().count() {
-            self.request.scope.title += &format!(", without {names}");
+            self.request.scope.title += &format!(" (no records of {names})");
         }
     }
 

@@ -388,7 +388,11 @@ fn a_mistyped_service_gets_no_faultless_report() {
     assert_eq!(report.err(), Some(ReportError::NoServices("2027-03".into())));
     let scope = ReportScope::of("two".into(), [read("shpo"), read("web")]);
     let reporting = fed(ReportRequest { scope, ..march() }, &Group::new().records);
-    assert_eq!(reporting.expect("the chain is whole").undeclared(), [&read::<ServiceId>("shpo")]);
+    let mut reporting = reporting.expect("the chain is whole");
+    assert_eq!(reporting.undeclared(), [&read::<ServiceId>("shpo")]);
+    reporting.own_up_to("shpo");
+    let title = reporting.report().expect("one is declared").title;
+    assert!(title.contains("two (no records of shpo)"), "{title}");
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::words;
 /// What is said of a cluster without a schedule, and the next step.
 pub(crate) const UNPLANNED: (&str, &str) = (
     "no backup is scheduled",
-    "add [backup] to the configuration of the agents; backups begin once a zone is declared",
+    "add [backup] to the configuration of the agents; they back up only a cluster that has a zone",
 );
 
 /// Arguments of `backup list`.

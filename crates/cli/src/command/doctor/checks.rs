@@ -240,6 +240,20 @@ pub(super) fn disks(survey: &Survey) -> Vec<Finding> {
         (!problem.is_empty()).then(|| Finding::warning("disks", text, room_on(name)))
     };
     let mut findings: Vec<Finding> = answered(survey).filter_map(problem).collect();
+    // The audit store may have a disk of its own.
+    let is_full = |(_, answer): &(&Member, &pb::GetClusterResponse)| {
+        answer.audit_problem.contains("No space left")
+    };
+    if findings.is_empty() {
+        findings.extend(answered(survey).filter(is_full).map(|(member, _)| {
+            let name = &member.listed.name;
+            Finding::warning(
+                "disks",
+                format!("the disk of the audit store of {name} is full"),
+                room_on(name),
+            )
+        }));
+    }
     if findings.is_empty() {
         findings.push(Finding::ok("disks", "every data disk has room"));
     }

@@ -78,7 +78,7 @@ fn a_healthy_cluster_has_nothing_but_ok() {
 fn each_fault_is_found_by_its_check() {
     type Check = fn(&Survey) -> Vec<Finding>;
     type PlantedFault = fn(u64, &mut pb::GetClusterResponse);
-    let faults: [(&str, Level, Check, PlantedFault); 13] = [
+    let faults: [(&str, Level, Check, PlantedFault); 14] = [
         ("asked of a former member", Level::Bad, quorum, |_, a| a.dismissed = true),
         ("no quorum", Level::Bad, quorum, |_, a| a.quorum = false),
         ("two leaders of one term", Level::Bad, quorum, |id, a| a.leader = id),
@@ -100,6 +100,9 @@ fn each_fault_is_found_by_its_check() {
         }),
         ("a disk nearly full", Level::Warning, disks, |_, a| {
             node(a).disk_problem = "3 of 90 MiB are free".into();
+        }),
+        ("a full disk of the audit store", Level::Warning, disks, |_, a| {
+            a.audit_problem = "No space left on device (os error 28)".into();
         }),
         ("another state", Level::Bad, replicas, |id, a| a.state_hash = format!("s{id}")),
         ("another chain", Level::Bad, replicas, |id, a| {
