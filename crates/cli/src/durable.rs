@@ -5,10 +5,14 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat};
+use tempfile::TempPath;
+
+use crate::failure::Failure;
 
 /// Writes a new file with this mode, in a directory that is made where it is missing; durable when it returns. Errors:
 /// it exists, or the system's; then there is no new file.
@@ -22,7 +26,9 @@ pub(crate) fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()
 #[derive(Debug)]
 pub(crate) struct Draft {
     path: PathBuf,
-    beside: NamedTempFile,
+    file: File,
+    /// Its name meanwhile, on a file system that has no files without one.
+    hidden: Option<TempPath>,
     replaces: bool,
 }
 
@@ -37,36 +43,82 @@ impl Draft {
 
     /// A draft that replaces the file, if there is one.
     pub(crate) fn over(path: &Path, mode: u32) -> io::Result<Self> {
+        if let Some(file) = nameless(directory_of(path), mode) {
+            return Ok(Self { path: path.to_owned(), file, hidden: None, replaces: true });
+        }
+        Self::hidden(path, mode)
+    }
+
+    fn hidden(path: &Path, mode: u32) -> io::Result<Self> {
         let open =
             |name: &Path| OpenOptions::new().write(true).create_new(true).mode(mode).open(name);
-        let mut names = tempfile::Builder::new();
-        let beside =
-            names.prefix(".holdfast-").suffix(".part").make_in(directory_of(path), open)?;
-        Ok(Self { path: path.to_owned(), beside, replaces: true })
+        let (file, hidden) = beside(path, open)?;
+        Ok(Self { path: path.to_owned(), file, hidden: Some(hidden), replaces: true })
     }
 
     pub(crate) fn append(&mut self, content: impl AsRef<[u8]>) -> io::Result<()> {
-        self.beside.as_file_mut().write_all(content.as_ref())
+        self.file.write_all(content.as_ref())
     }
 
     /// Makes the file durable under its name.
-    pub(crate) fn finish(self) -> io::Result<()> {
-        self.beside.as_file().sync_all()?;
-        File::open(directory_of(&self.name()?))?.sync_all()
+    pub(crate) fn finish(mut self) -> io::Result<()> {
+        self.file.sync_all()?;
+        self.name()?;
+        // A name also changes the file's own count of links.
+        settle(&self.path, &self.file)
     }
 
-    /// Gives the file its name, and returns that.
-    fn name(self) -> io::Result<PathBuf> {
-        let Self { path, beside, replaces } = self;
-        match beside.persist_noclobber(&path) {
-            // Some shared folders can neither link a file, nor rename it without replacing.
-            Err(refused) if replaces || path.symlink_metadata().is_err() => {
-                refused.file.persist(&path)?
-            }
-            named => named?,
+    fn name(&mut self) -> io::Result<()> {
+        let (path, open) = (&self.path, descriptor(&self.file));
+        let link = |name: &Path| Ok(linkat(CWD, &open, CWD, name, AtFlags::SYMLINK_FOLLOW)?);
+        let hidden = match self.hidden.take() {
+            Some(hidden) => hidden,
+            None if self.replaces => beside(path, link)?.1,
+            None => return link(path),
         };
-        Ok(path)
+        match hidden.persist_noclobber(path) {
+            // Some shared folders can neither link a file, nor rename it without replacing.
+            Err(refused) if self.replaces || path.symlink_metadata().is_err() => {
+                Ok(refused.path.persist(path)?)
+            }
+            named => Ok(named?),
+        }
     }
+}
+
+/// Opens a file that ends with this process, if the system can give it a name later.
+fn nameless(directory: &Path, mode: u32) -> Option<File> {
+    let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(directory, flags, Mode::from_raw_mode(mode)).ok()?);
+    descriptor(&file).exists().then_some(file)
+}
+
+fn descriptor(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
+
+/// Lets `make` create a hidden name beside `path`.
+fn beside<T>(path: &Path, make: impl FnMut(&Path) -> io::Result<T>) -> io::Result<(T, TempPath)> {
+    let mut names = tempfile::Builder::new();
+    Ok(names.prefix(".holdfast-").suffix(".part").make_in(directory_of(path), make)?.into_parts())
+}
+
+/// The next step after a failure to write a file. `if_taken` is the one for a name that exists.
+pub(crate) fn advice(error: &io::Error, if_taken: &'static str) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::AlreadyExists => if_taken,
+        io::ErrorKind::NotFound => "make the directory first",
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            "make room, or name a file on another disk"
+        }
+        _ => "name a place where you can write",
+    }
+}
+
+/// The failure to write a file, with that [`advice`].
+pub(crate) fn unwritten(path: &Path, error: &io::Error, if_taken: &'static str) -> Failure {
+    Failure::error(format!("cannot write {}: {error}", path.display()))
+        .next(advice(error, if_taken))
 }
 
 /// Makes a file durable, with its entry in its directory.
@@ -88,12 +140,14 @@ fn write_with(
     fs::create_dir_all(directory)?;
     let mut draft = Draft::of(path, mode)?;
     draft.append(content)?;
-    sync(path, draft.beside.as_file())?;
+    sync(path, &draft.file)?;
     draft.name()?;
     let mut entry = path;
-    let written = (0..=made).try_for_each(|_| {
-        entry = directory_of(entry);
-        sync(entry, &File::open(entry)?)
+    let written = draft.file.sync_all().and_then(|()| {
+        (0..=made).try_for_each(|_| {
+            entry = directory_of(entry);
+            sync(entry, &File::open(entry)?)
+        })
     });
     written.inspect_err(|_| {
         // The failure to write is what is told.
@@ -193,5 +247,36 @@ mod tests {
         assert_eq!(second.finish().expect_err("it exists").kind(), io::ErrorKind::AlreadyExists);
         Draft::of(&path, 0o644).expect_err("it exists");
         assert_eq!(fs::read(&path).expect("there"), b"first");
+    }
+
+    #[test]
+    fn a_killed_command_leaves_no_file() {
+        let dir = tempfile::tempdir_in("/dev/shm").expect("a directory on tmpfs");
+        let mut draft = Draft::of(&dir.path().join("ca.key"), 0o600).expect("it is new");
+        draft.append("key").expect("there is room");
+        assert_eq!(fs::read_dir(dir.path()).expect("there").count(), 0);
+    }
+
+    #[test]
+    fn a_hidden_draft_replaces_a_file_only_on_request() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("b.age");
+        for (text, replaces, kept) in [("1", false, "1"), ("2", false, "1"), ("3", true, "3")] {
+            let mut draft = Draft { replaces, ..Draft::hidden(&path, 0o600).expect("it opens") };
+            draft.append(text).expect("there is room");
+            assert_eq!(draft.finish().is_ok(), text == kept);
+            assert_eq!(fs::read_to_string(&path).expect("there"), kept);
+            assert_eq!(fs::read_dir(dir.path()).expect("there").count(), 1);
+        }
+    }
+
+    #[test]
+    fn the_advice_follows_the_cause() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let next = |path: &Path| advice(&Draft::of(path, 0o600).expect_err("it fails"), "rename");
+        assert_eq!(next(dir.path()), "rename");
+        assert_eq!(next(&dir.path().join("no/x")), "make the directory first");
+        let full = fs::write("/dev/full", "key").expect_err("it is full");
+        assert!(advice(&full, "rename").starts_with("make room"));
     }
 }

@@ -17,7 +17,7 @@ use tokio_stream::StreamExt as _;
 
 use crate::client::{Client, audit};
 use crate::command::events::{self, FilterArgs};
-use crate::durable::Draft;
+use crate::durable::{self, Draft};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Format, Page, json, note};
@@ -332,8 +332,7 @@ pub(super) fn create(path: &Path) -> Result<Draft, Failure> {
 
 /// Returns the failure to write such a file.
 pub(super) fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
-    Failure::error(format!("cannot write {}: {error}", path.display()))
-        .next("name another file with --out")
+    durable::unwritten(path, error, "name another file with --out")
 }
 
 #[cfg(test)]

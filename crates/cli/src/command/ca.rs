@@ -242,8 +242,9 @@ fn write_pair(cert: (&Path, &str), key: (&Path, &str)) -> Result<(), Failure> {
 }
 
 fn write((path, text): (&Path, &str), mode: u32) -> Result<(), Failure> {
-    durable::write_new(path, text.as_bytes(), mode)
-        .map_err(|error| Failure::error(format!("cannot write {}: {error}", path.display())))
+    durable::write_new(path, text.as_bytes(), mode).map_err(|error| {
+        durable::unwritten(path, &error, "move it aside, or name another directory")
+    })
 }
 
 #[cfg(test)]

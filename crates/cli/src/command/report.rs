@@ -238,10 +238,8 @@ fn period_named(name: &str, zone: &str, now: Timestamp) -> Result<CalendarPeriod
 }
 
 fn save(path: &Path, text: &str) -> Result<(), Failure> {
-    durable::write_new(path, text.as_bytes(), 0o644).map_err(|error| {
-        Failure::error(format!("cannot write {}: {error}", path.display()))
-            .next("name another file with --out")
-    })
+    durable::write_new(path, text.as_bytes(), 0o644)
+        .map_err(|error| durable::unwritten(path, &error, "name another file with --out"))
 }
 
 fn read(path: &Path) -> Result<String, Failure> {

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::path::{Path, PathBuf};
 
-use crate::durable::Draft;
+use crate::durable::{Draft, advice};
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::Session;
@@ -40,19 +40,13 @@ impl Destination {
 
     /// The failure for an error in writing.
     pub(super) fn failure(&self, error: &io::Error) -> Failure {
-        let (why, next) = match error.kind() {
-            ErrorKind::AlreadyExists => {
-                ("it exists".to_owned(), "name another file, or add --overwrite")
-            }
-            ErrorKind::NotFound => {
-                ("its directory does not exist".to_owned(), "make the directory first")
-            }
-            kind @ (ErrorKind::StorageFull | ErrorKind::QuotaExceeded) => {
-                (kind.to_string(), "make room, or name a file on another disk")
-            }
-            ErrorKind::Other => (error.to_string(), "name another file"),
-            kind => (kind.to_string(), "name a place where you can write"),
+        let why = match error.kind() {
+            ErrorKind::AlreadyExists => "it exists".to_owned(),
+            ErrorKind::NotFound => "its directory does not exist".to_owned(),
+            ErrorKind::Other => error.to_string(),
+            kind => kind.to_string(),
         };
+        let next = advice(error, "name another file, or add --overwrite");
         Failure::error(format!("cannot write {}: {why}", self.name())).next(next)
     }
 

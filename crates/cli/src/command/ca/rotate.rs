@@ -186,9 +186,8 @@ fn make_authority(store: Store<'_>, days: u32) -> Result<(), Failure> {
         ["old.pem", "new.key", "new.pem"].map(|name| store.rotation(name));
     if !old_pem.exists() {
         // This makes the directory, and makes it durable.
-        durable::write_new(&old_pem, b"", CERT_MODE).map_err(|error| {
-            Failure::error(format!("cannot write {}: {error}", old_pem.display()))
-        })?;
+        durable::write_new(&old_pem, b"", CERT_MODE)
+            .map_err(|error| durable::unwritten(&old_pem, &error, "run the command again"))?;
     }
     put(&[(&old_pem, old.cert_pem(), CERT_MODE), (&new_key, &new.key_pem(), KEY_MODE)])?;
     put(&[(&new_pem, new.cert_pem(), CERT_MODE)])

@@ -114,7 +114,7 @@ impl Store<'_> {
             Ok(()) => Ok(file),
             // A run that died may have left a part of it.
             Err(_) if file.exists() => put(&[(&file, text, CERT_MODE)]).map(|()| file.clone()),
-            Err(error) => Err(Failure::error(format!("cannot write {}: {error}", file.display()))),
+            Err(error) => Err(durable::unwritten(&file, &error, "run the command again")),
         }
     }
 }

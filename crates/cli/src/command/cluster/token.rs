@@ -102,12 +102,8 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let (token, invitation, certificate) = invite(args, member, [peer, api])?;
     let address = check_authority(store, &client, &token).await?;
     if let Some(out) = &args.out {
-        durable::write_new(out, format!("{}\n", token.reveal()).as_bytes(), KEY_MODE).map_err(
-            |error| {
-                Failure::error(format!("cannot write {}: {error}", out.display()))
-                    .next("name a new file")
-            },
-        )?;
+        durable::write_new(out, format!("{}\n", token.reveal()).as_bytes(), KEY_MODE)
+            .map_err(|error| durable::unwritten(out, &error, "name a new file"))?;
     }
     // A number that was given before would bring the answer for another secret.
     let request_id = uuid::Uuid::new_v4().to_string();

@@ -183,10 +183,8 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), Failure> {
-    durable::write_new(path, text.as_bytes(), MODE).map_err(|error| {
-        Failure::error(format!("cannot write {}: {error}", path.display()))
-            .next("name a new file in a directory that you can write to")
-    })
+    durable::write_new(path, text.as_bytes(), MODE)
+        .map_err(|error| durable::unwritten(path, &error, "name a new file"))
 }
 
 #[cfg(test)]

@@ -50,7 +50,7 @@ pub(super) fn take_out(
     let kept = durable::write_new(to, none.and(&before, &[key]).file_text().as_bytes(), MODE);
     kept.map_err(|error| {
         Failure::error(format!("cannot keep the key in {}: {error}", to.display()))
-            .next("name a new file with --to")
+            .next(durable::advice(&error, "name a new file with --to"))
     })?;
     replace(from, &none.and(&before, &others).file_text())
 }
@@ -69,7 +69,10 @@ fn replace(path: &Path, text: &str) -> Result<(), Failure> {
         moved.inspect_err(|_| drop(fs::remove_file(&beside)))?;
         durable::settle(&path, &File::open(&path)?)
     };
-    replaced().map_err(|error| Failure::error(format!("cannot change {}: {error}", path.display())))
+    replaced().map_err(|error| {
+        Failure::error(format!("cannot change {}: {error}", path.display()))
+            .next(durable::advice(&error, "repeat the command"))
+    })
 }
 
 #[cfg(test)]
