@@ -522,9 +522,12 @@ impl Client {
     }
 
     fn next_when_unanswered(&self, tried: &[Tried]) -> String {
-        let any = |words: &[&str]| {
-            tried.iter().any(|one| words.iter().any(|word| one.problem.contains(word)))
-        };
+        let says =
+            |one: &Tried, words: &[&str]| words.iter().any(|word| one.problem.contains(word));
+        // The transport may notice a silence first, and then names the step that it waited in.
+        let is_silent =
+            |one: &Tried| says(one, &[SILENCE, "keep-alive timed out", "handshake timeout"]);
+        let any = |words: &[&str]| tried.iter().any(|one| !is_silent(one) && says(one, words));
         let next = match &self.connection.security {
             Security::Mutual(_) if any(&[ENDED_CERTIFICATE]) => {
                 "the agents' certificates have ended: make new ones with holdfast ca renew --all, and copy them over the old"
@@ -532,14 +535,14 @@ impl Client {
             Security::Mutual(_) if any(&["certificate", "handshake", "Certificate"]) => {
                 "check that --ca, --cert and --key are of the cluster's own authority"
             }
-            _ if any(&[SILENCE, "keep-alive timed out"]) && !any(&[EXPECTS_TLS]) => {
-                let look = "check the network, and a silent agent's log and limit of open files";
-                return format!("{look}; for a change, {}", self.repeat_with_number());
-            }
             Security::Plaintext
                 if any(&["broken pipe", "http2 error", "connection reset", EXPECTS_TLS]) =>
             {
                 "the member may expect TLS: give --ca, --cert and --key instead of --plaintext"
+            }
+            _ if tried.iter().any(is_silent) => {
+                let look = "check the network, and a silent agent's log and limit of open files";
+                return format!("{look}; for a change, {}", self.repeat_with_number());
             }
             _ => "check that the agents run and listen there: systemctl status holdfast",
         };

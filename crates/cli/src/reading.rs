@@ -81,11 +81,9 @@ pub(crate) async fn read_in_silence<T>(
     Ok((answer.await?.value, true))
 }
 
-/// Tells whether a call used up its time because no member answers anything. A second try would only double the wait.
+/// Tells whether a call failed because no member answers anything. A second try would only double the wait.
 pub(crate) async fn all_are_silent(client: &Client, failure: &Failure) -> bool {
-    client.remaining() < LOOK
-        && failure.reason().is_none()
-        && look_everywhere(client).await.iter().all(Option::is_none)
+    failure.reason().is_none() && look_everywhere(client).await.iter().all(Option::is_none)
 }
 
 /// What is stored, or nothing where there is nothing yet.

@@ -316,6 +316,11 @@ async fn a_read_waits_once_for_a_silent_member() {
     assert_eq!(read.await.expect_err("it hangs").exit(), Exit::Unavailable);
     assert_eq!(calls.get(), 1);
     // With a longer limit, the transport notices the silence first.
-    let tried = Tried { member: "a1".into(), problem: "http2 error: keep-alive timed out".into() };
-    assert!(client.next_when_unanswered(&[tried]).contains("a silent agent's log"));
+    for problem in ["http2 error: keep-alive timed out", "TLS handshake timeout."] {
+        let tried = Tried { member: "a1".into(), problem: problem.into() };
+        assert!(
+            client.next_when_unanswered(&[tried]).contains("a silent agent's log"),
+            "{problem}"
+        );
+    }
 }

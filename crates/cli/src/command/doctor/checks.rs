@@ -120,11 +120,12 @@ fn spare(survey: &Survey) -> Finding {
             Finding::ok("quorum", format!("{} voters, {spare} may fall away", margin.voters))
         }
         Some(_) => {
-            let text = format!(
-                "{} of {} voters are there and answer: losing one more stops changes",
-                margin.present.unwrap_or(0),
-                margin.voters
-            );
+            let (present, voters) = (margin.present.unwrap_or(0), margin.voters);
+            let means = match present * 2 > voters {
+                true => "losing one more stops changes",
+                false => "the quorum may be lost already",
+            };
+            let text = format!("{present} of {voters} voters are there and answer: {means}");
             let is_silent = |member: &Member| member.listed.voter && member.answer.is_err();
             let all_run = !survey.members.iter().any(is_silent);
             let unheard = hearing::deaf(survey).first().filter(|_| all_run).map(Deaf::next_step);

@@ -268,3 +268,10 @@ fn a_store_that_is_halted_or_awaits_records_is_not_called_damaged() {
     let holed = pb::VerifyLogResponse { missing_first, missing_last, ..Default::default() };
     assert!(judge_audit(&[("a1", Ok(holed))])[0].text.contains("lacks records 4..6"));
 }
+
+#[test]
+fn a_minority_of_voters_is_not_called_enough() {
+    let survey = survey(|_, a| a.members[1..].iter_mut().for_each(|one| one.last_heard_ms = None));
+    let found = format!("{:?}", quorum(&survey));
+    assert!(found.contains("1 of 3 voters") && found.contains("may be lost already"), "{found}");
+}
