@@ -248,14 +248,11 @@ async fn what_one_member_may_have_done_a_busy_one_does_not_refuse() {
 
     let hanging = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let hangs = hanging.local_addr().expect("bound").to_string();
-    let look =
-        "check the network, and a silent agent's log and limit of open files; for a change, ";
-    for (members, first) in [(vec![hangs, busy], look), (vec![serve(Busy::default()).await], "")] {
+    for members in [vec![hangs, busy], vec![serve(Busy::default()).await]] {
         let failure = settle(members, second).await.expect_err("nobody knows");
         assert_eq!((failure.exit(), failure.is_open()), (Exit::Unavailable, true), "{failure}");
         let text = failure.to_string();
-        let next = format!("next:    {first}repeat the command with --request-id 00000000-");
-        assert!(text.contains(&next), "{text}");
+        assert!(text.contains("next:    repeat the command with --request-id 00000000-"), "{text}");
     }
 }
 
