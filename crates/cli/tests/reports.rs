@@ -74,7 +74,10 @@ fn an_imported_objective_is_simulated_reported_and_verified() {
     fails(&sandbox, "report --period this-year --audit audit.jsonl --service far", "--in GROUP");
     run("report --period this-year --audit audit.jsonl --service far --service shop --out mix.md");
     assert!(
-        saved(&sandbox, "mix.md").lines().next().is_some_and(|top| top.contains("without far"))
+        saved(&sandbox, "mix.md")
+            .lines()
+            .next()
+            .is_some_and(|top| top.contains("(no records of far)"))
     );
     run("report verify mix.md --audit audit.jsonl");
     let log = saved(&sandbox, "audit.jsonl");
