@@ -142,7 +142,7 @@ impl Reporter {
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.metrics();
         let mut roles = self.raft.server_metrics();
-        let mut quorum_at = None;
+        let (mut quorum_at, mut alone) = (None, None);
         let mut halted = self.machine.halted();
         if halted.borrow().is_some() {
             halted.mark_changed();
@@ -157,14 +157,9 @@ impl Reporter {
             let mut status = self.status_of(&current);
             quorum_at = if status.quorum_ok { Some(Instant::now()) } else { quorum_at };
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);
+            alone = self.warn_if_alone(&status, alone);
             crate::metrics::status(&self.config.group.to_string(), &status);
             self.status.send_if_modified(|published| {
-                if status.role == RaftRole::Leader && published.quorum_ok && !status.quorum_ok {
-                    tracing::warn!(
-                        group = %self.config.group,
-                        "no quorum answers this leader in time, so it refuses changes; check its link and the other voters"
-                    );
-                }
                 let changed = *published != status;
                 *published = status;
                 changed
@@ -188,6 +183,28 @@ impl Reporter {
                 () = tokio::time::sleep(self.config.timings.election_max) => {}
             }
         }
+    }
+
+    /// Warns once if this leader lacks a quorum for longer than a hand-over takes.
+    ///
+    /// Takes and returns since when it lacks one, and whether it has warned.
+    fn warn_if_alone(
+        &self,
+        status: &GroupStatus,
+        before: Option<(Instant, bool)>,
+    ) -> Option<(Instant, bool)> {
+        if status.role != RaftRole::Leader || status.quorum_ok {
+            return None;
+        }
+        let (since, has_warned) = before.unwrap_or_else(|| (Instant::now(), false));
+        let lasts = since.elapsed() >= self.config.timings.election_max;
+        if lasts && !has_warned {
+            tracing::warn!(
+                group = %self.config.group,
+                "no quorum answers this leader in time, so it refuses changes; check its link and the other voters"
+            );
+        }
+        Some((since, lasts))
     }
 
     /// Says so, and keeps the status there for whoever watches it, until the group is stopped.

@@ -129,6 +129,8 @@ mod tests {
     use crate::testing::person;
     use crate::testing_net::{Cluster, declaration};
 
+    const ALONE: &str = "no quorum answers this leader";
+
     /// A writer that collects the log lines at WARN and above.
     #[derive(Clone, Default)]
     struct Log(Arc<Mutex<Vec<u8>>>);
@@ -162,6 +164,8 @@ mod tests {
             .without_time()
             .with_writer(move || writer.clone())
             .finish();
+        // With only one subscriber, `tracing` lets the thread of another test switch a line off for all.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
         let captured = tracing::subscriber::set_default(subscriber);
         work.await;
         drop(captured);
@@ -197,7 +201,11 @@ mod tests {
         let lines = shown(async {
             tokio::join!(load, stop);
         });
-        assert_eq!(lines.await, Vec::<String>::new());
+        // The last of the three is handed the leadership, and really has no quorum.
+        let lines = lines.await;
+        let is_left = cluster.status((leader + 1) % 3 + 1).role == crate::RaftRole::Leader;
+        assert_eq!(lines.len(), usize::from(is_left), "{lines:?}");
+        assert!(lines.iter().all(|line| line.contains(ALONE)), "{lines:?}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -215,5 +223,14 @@ mod tests {
         assert_eq!(lines.await, Vec::<String>::new());
         let late = ask(&cluster, leader, 3).await;
         assert_eq!(late, Err(ProposeError::Stopped(STOPPING.to_owned())));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_that_is_cut_off_warns_once() {
+        let cluster = Cluster::formed(3).await;
+        cluster.net.isolate(&[cluster.leader().await]);
+        let lines = shown(tokio::time::sleep(Duration::from_secs(5))).await;
+        let warnings = lines.iter().filter(|line| line.contains(ALONE));
+        assert_eq!(warnings.count(), 1, "{lines:?}");
     }
 }
