@@ -14,7 +14,8 @@ use holdfast_core::seam::{Clock, Entropy};
 use holdfast_core::{Actor, AgentId, Command, GroupId, Outcome, RequestId, State, Timestamp, View};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{
-    Message, MessageKind, PeerAddress, PeerHandler as _, Sender, Wire, WireError,
+    Message, MessageKind, PeerAddress, PeerHandler as _, PeerRefusal, RefusalReason, Sender, Wire,
+    WireError,
 };
 use tokio::time::Instant;
 
@@ -23,7 +24,7 @@ use crate::promises::Promise;
 use crate::testing::{Records, mutation, person};
 use crate::{
     Fatal, Group, GroupConfig, GroupStatus, Groups, Listens, Member, MemoryDisk, ProposeError,
-    RaftRole, Seams, StartError, Storage, SyncPolicy,
+    RaftRole, Seams, StartError, Storage, SyncPolicy, Timings,
 };
 
 const LATENCY: Duration = Duration::from_millis(1);
@@ -32,6 +33,10 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 struct NetState {
+    /// How many calls of each kind have arrived.
+    calls: BTreeMap<i64, usize>,
+    /// The kind that nobody knows.
+    refused: Option<MessageKind>,
     nodes: BTreeMap<AgentId, Groups>,
     /// Directed pairs between which nothing passes.
     cut: BTreeSet<(AgentId, AgentId)>,
@@ -168,6 +173,16 @@ impl Net {
         self.lock().moved.insert(AgentId(agent), address.to_owned());
     }
 
+    /// How many calls of this kind have arrived.
+    pub(crate) fn calls(&self, kind: MessageKind) -> usize {
+        self.lock().calls.get(&kind.0.into()).copied().unwrap_or(0)
+    }
+
+    /// Every member refuses this kind, as an older program does.
+    pub(crate) fn refuse(&self, kind: MessageKind) {
+        self.lock().refused = Some(kind);
+    }
+
     async fn route(&self, from: AgentId, to: &PeerAddress) -> Result<Groups, WireError> {
         self.pass(from, to.id).await?;
         let state = self.lock();
@@ -249,6 +264,13 @@ impl Wire for End {
         self.check()?;
         let (from, to, kind) = (message.from, message.to, message.kind);
         let node = self.net.route(from, address).await?;
+        *self.net.lock().calls.entry(kind.0.into()).or_default() += 1;
+        if self.net.lock().refused == Some(kind) {
+            return Err(WireError::Refused(PeerRefusal::new(
+                RefusalReason::UnknownKind,
+                "too new",
+            )));
+        }
         if self.net.loses(&message) {
             std::future::pending::<()>().await;
         }
@@ -318,6 +340,7 @@ pub(crate) struct Cluster {
     begun: Instant,
     clocks: BTreeMap<u64, Arc<TestClock>>,
     snapshot_every: u64,
+    timings: Option<Timings>,
 }
 
 pub(crate) fn member(id: u64) -> Member {
@@ -346,12 +369,21 @@ impl Cluster {
             begun: Instant::now(),
             clocks: BTreeMap::new(),
             snapshot_every: 10_000,
+            timings: None,
         }
     }
 
     pub(crate) fn with_snapshots_every(mut self, entries: u64) -> Self {
         self.snapshot_every = entries;
         self
+    }
+
+    /// As [`Cluster::formed`], with these timers.
+    pub(crate) async fn formed_with(count: u64, timings: Timings) -> Self {
+        let mut cluster =
+            Self { timings: Some(timings), ..Self::new(count, SyncPolicy::Immediate) };
+        cluster.form().await;
+        cluster
     }
 
     /// Three agents that form a group.
@@ -374,11 +406,13 @@ impl Cluster {
         let storage = self.storages[&id].clone();
         let Member { address, api_address, .. } = member(id);
         let peer = self.net.lock().moved.get(&AgentId(id)).cloned().unwrap_or(address);
+        let usual = GroupConfig::new("test", GroupId(1), member(id), storage);
         GroupConfig {
+            timings: self.timings.unwrap_or(usual.timings),
             listens: Some(Listens { peer, api: api_address }),
             snapshot_every: self.snapshot_every,
             keep_entries: 0,
-            ..GroupConfig::new("test", GroupId(1), member(id), storage)
+            ..usual
         }
     }
 
@@ -458,6 +492,18 @@ impl Cluster {
             self.wait_status(leader, |status| status.last_log_index > last).await;
             self.group(leader).shutdown().await;
         }
+    }
+
+    /// Adds so many hundred entries to the log.
+    pub(crate) async fn fill(&self, leader: u64, hundreds: u64) {
+        let before = self.status(leader).last_log_index;
+        for _ in 0..hundreds {
+            let one = |_| self.group(leader).propose(None, person(), declaration(1));
+            futures_util::future::try_join_all((0..100).map(one))
+                .await
+                .expect("they are agreed on");
+        }
+        self.wait_status(leader, |status| status.applied >= before + 100 * hundreds).await;
     }
 
     /// The agent stops in order.

@@ -248,11 +248,21 @@ pub(super) async fn ask_snapshot(
     peer: (&PeerAddress, u64),
     reach: u64,
 ) -> Option<(SnapshotMeta, Bytes)> {
+    ask_in_parts(link, peer, READ_SNAPSHOT, reach).await
+}
+
+/// Fetches the file of a snapshot by requests of this kind.
+pub(super) async fn ask_in_parts(
+    link: &Link,
+    peer: (&PeerAddress, u64),
+    kind: MessageKind,
+    reach: u64,
+) -> Option<(SnapshotMeta, Bytes)> {
     let mut file = BytesMut::new();
     let mut tries = 0;
     loop {
         let call = SnapshotPartCall { offset: file.len() as u64, reach };
-        let reply: SnapshotPartReply = ask(link, peer, READ_SNAPSHOT, encode(&call)).await?;
+        let reply: SnapshotPartReply = ask(link, peer, kind, encode(&call)).await?;
         file.extend_from_slice(&reply.part);
         if reply.length > 0 && file.len() as u64 >= reply.length {
             let whole = SnapshotIo::read(&file.split().freeze());
@@ -334,11 +344,11 @@ impl Group {
     }
 }
 
-fn malformed(error: codec::CodecError) -> PeerRefusal {
+pub(super) fn malformed(error: codec::CodecError) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Malformed, error.to_string())
 }
 
-fn failed(error: impl std::fmt::Display) -> PeerRefusal {
+pub(super) fn failed(error: impl std::fmt::Display) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Internal, error.to_string())
 }
 

@@ -16,6 +16,7 @@ mod membership;
 mod mend;
 mod notes;
 mod pace;
+mod present;
 mod propose;
 mod recover;
 mod relay;
@@ -100,6 +101,8 @@ struct Inner {
     relayed: watch::Sender<Arc<View>>,
     /// The state behind these views.
     copied: relay::CopiedState,
+    /// The own state, while other members fetch it for their copies.
+    offer: present::Offer,
     /// The views for tasks that follow the state beside requests.
     steady: watch::Receiver<Arc<View>>,
     /// The time until which this member does not take part in Raft.

@@ -9,6 +9,9 @@
 //! Otherwise such a member would answer dead addresses. A member that only the leader cannot reach
 //! causes no election, and a damaged disk waits for people.
 //!
+//! A copy that is far behind takes the [present state](super::present) of one member. So an agent
+//! that replays a long log at its start does not replay it twice.
+//!
 //! Invariant: the copy holds only committed entries, never becomes the replica's state, and
 //! acknowledges nothing. So it equals the state that the replica will have once it hears the leader
 //! again.
@@ -17,16 +20,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use holdfast_core::{Command, State, View};
-use holdfast_wire::peer::PeerAddress;
+use holdfast_wire::peer::{MessageKind, PeerAddress};
 use openraft::EntryPayload;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::mend::ask_snapshot;
+use super::mend::ask_in_parts;
 use super::{GroupStatus, RaftRole};
 use crate::codec::rpc::{EntriesCall, EntriesReply};
 use crate::codec::{decode, decode_entry, encode};
-use crate::network::{Link, READ_ENTRIES};
+use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT, READ_STATE};
 use crate::rt;
 use crate::state_machine::{StateMachine, take_membership};
 use crate::types::RaftEntry;
@@ -37,6 +40,13 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 const PATIENCE: Duration = Duration::from_secs(1);
 /// The longest pause after an unusable answer, which may have cost the other member a whole state.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// A copy that lacks more entries than this takes a whole state in their place.
+const FAR_BEHIND: u64 = 500;
+
+/// Whether a copy has taken a present state. It is locked meanwhile, so only one member sends its state.
+///
+/// A second state is not taken: a large one may be far behind again when it has arrived.
+type HasCaughtUp = tokio::sync::Mutex<bool>;
 
 /// Follows other members while the leader is silent.
 pub(super) struct Relay {
@@ -102,8 +112,8 @@ impl Relay {
         let stopped = self.status.borrow().role == RaftRole::Stopped;
         let copy = Arc::new(Mutex::new(if stopped { self.nothing() } else { self.copy() }));
         *self.copied.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&copy);
-        let others = self.others();
-        let follow = others.iter().map(|peer| self.follow_one(peer, &copy));
+        let (others, caught_up) = (self.others(), HasCaughtUp::default());
+        let follow = others.iter().map(|peer| self.follow_one(peer, &copy, &caught_up));
         let follow = async {
             futures_util::future::join_all(follow).await;
             // There is no other to follow.
@@ -147,10 +157,11 @@ impl Relay {
         status.others(me)
     }
 
-    async fn follow_one(&self, peer: &PeerAddress, copy: &Mutex<Copy>) {
+    async fn follow_one(&self, peer: &PeerAddress, copy: &Mutex<Copy>, caught_up: &HasCaughtUp) {
         let mut pause = ASK_EVERY;
         loop {
-            pause = match self.advance(copy, peer).await.unwrap_or(CopyProgress::Unusable) {
+            let progress = self.advance(peer, copy, caught_up).await;
+            pause = match progress.unwrap_or(CopyProgress::Unusable) {
                 CopyProgress::More => continue,
                 CopyProgress::Nothing => ASK_EVERY,
                 CopyProgress::Unusable => (pause * 2).min(LONGEST_PAUSE),
@@ -161,7 +172,12 @@ impl Relay {
 
     /// Applies the committed entries of `peer` that the copy lacks. `None` if its answer is
     /// unusable.
-    async fn advance(&self, copy: &Mutex<Copy>, peer: &PeerAddress) -> Option<CopyProgress> {
+    async fn advance(
+        &self,
+        peer: &PeerAddress,
+        copy: &Mutex<Copy>,
+        caught_up: &HasCaughtUp,
+    ) -> Option<CopyProgress> {
         let next = self.lock(copy).next;
         let call = encode(&EntriesCall { from: next, to: u64::MAX });
         // One that is cut off is asked again as soon as one that has nothing new.
@@ -172,18 +188,41 @@ impl Relay {
         if reply.committed < next {
             return Some(CopyProgress::Nothing);
         }
+        if reply.committed - next > FAR_BEHIND {
+            let mut caught_up = caught_up.lock().await;
+            if self.lock(copy).next != next {
+                return Some(CopyProgress::More);
+            }
+            let reach = reply.committed - FAR_BEHIND;
+            if !*caught_up && let Some(present) = self.state_of(peer, READ_STATE, reach).await {
+                *caught_up = true;
+                return self.extend(copy, Some(present), &[], reply.committed);
+            }
+        }
         let entries = reply.entries.iter().map_while(|bytes| decode_entry(bytes).ok());
         let agreed = entries.take_while(|entry| entry.log_id.index <= reply.committed);
         let agreed: Vec<RaftEntry> = agreed.collect();
         let begins_later = agreed.first().is_none_or(|first| first.log_id.index != next);
-        let restored = if begins_later { Some(self.snapshot_of(peer, next).await?) } else { None };
+        let restored =
+            if begins_later { Some(self.state_of(peer, READ_SNAPSHOT, next).await?) } else { None };
+        self.extend(copy, restored, &agreed, reply.committed)
+    }
+
+    /// Brings the copy up to a state and to entries, of a member that knows `committed`.
+    fn extend(
+        &self,
+        copy: &Mutex<Copy>,
+        restored: Option<Copy>,
+        agreed: &[RaftEntry],
+        committed: u64,
+    ) -> Option<CopyProgress> {
         let mut copy = self.lock(copy);
         if let Some(restored) = restored.filter(|restored| restored.next > copy.next) {
             *copy = Copy { follows_own: copy.follows_own, ..restored };
         }
         let taken = agreed.iter().try_for_each(|entry| copy.take(entry));
         // What it was on the way there is no answer.
-        if copy.follows_own || copy.next > reply.committed {
+        if copy.follows_own || copy.next > committed {
             self.views.send_replace(copy.state.view());
         }
         taken.map(|()| CopyProgress::More)
@@ -198,10 +237,10 @@ impl Relay {
         copy
     }
 
-    /// Fetches the snapshot of a peer whose log begins after `next`.
-    async fn snapshot_of(&self, peer: &PeerAddress, next: u64) -> Option<Copy> {
+    /// Fetches the stored or the present state of a peer, which must include the entry `reach`.
+    async fn state_of(&self, peer: &PeerAddress, kind: MessageKind, reach: u64) -> Option<Copy> {
         let peer = (peer, self.link.generation.number());
-        let (meta, body) = ask_snapshot(&self.link, peer, next).await?;
+        let (meta, body) = ask_in_parts(&self.link, peer, kind, reach).await?;
         let snapshot = rt::at_length(|| holdfast_wire::snapshot::decode(&body)).ok()?;
         if snapshot.logic_version > State::LOGIC_VERSION {
             return None;
@@ -242,6 +281,7 @@ impl Copy {
 mod tests {
     use std::time::Duration;
 
+    use super::{READ_ENTRIES, READ_SNAPSHOT, READ_STATE};
     use crate::testing_net::Cluster;
 
     /// Waits until agent `id` knows so many zones from others.
@@ -311,5 +351,44 @@ mod tests {
         cluster.net.heal();
         cluster.net.part(leader, deaf);
         relayed(&cluster, deaf, 60).await;
+    }
+
+    /// Five members with 1,500 entries and two zones, and their leader.
+    async fn with_a_long_log() -> (Cluster, u64) {
+        let cluster = Cluster::formed(5).await;
+        let leader = cluster.leader().await;
+        cluster.fill(leader, 15).await;
+        cluster.declare(leader, 2).await;
+        cluster.agree().await;
+        (cluster, leader)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_copy_that_is_far_behind_takes_one_state_in_place_of_the_log() {
+        let (cluster, leader) = with_a_long_log().await;
+        let stopped = leader % 5 + 1;
+        let before = cluster.net.calls(READ_ENTRIES);
+        cluster.group(stopped).0.machine.halt("it starts".into());
+        relayed(&cluster, stopped, 2).await;
+        assert_eq!([READ_STATE, READ_SNAPSHOT].map(|kind| cluster.net.calls(kind)), [1, 0]);
+        assert_eq!(cluster.net.calls(READ_ENTRIES) - before, 4, "each is asked how far it is");
+        cluster.declare(leader, 3).await;
+        relayed(&cluster, stopped, 3).await;
+        let (index, hash, _) = cluster.group(leader).0.machine.fingerprint();
+        assert_eq!(
+            cluster.group(stopped).0.copied.read_at(index, |state| state.hash()),
+            Some(hash)
+        );
+        assert!((1..=5).all(|id| cluster.status(id).snapshot_index == 0), "nobody stores it");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn it_reads_the_whole_log_of_older_programs() {
+        let (cluster, leader) = with_a_long_log().await;
+        let stopped = leader % 5 + 1;
+        cluster.net.refuse(READ_STATE);
+        cluster.group(stopped).0.machine.halt("it starts".into());
+        relayed(&cluster, stopped, 2).await;
+        assert!(cluster.net.calls(READ_STATE) > 0);
     }
 }

@@ -35,7 +35,7 @@ use crate::codec::rpc::{
     ProposeCall, ProposeReply, ProposeResult, SnapshotCall,
 };
 use crate::codec::{self, CodecError, decode, encode};
-use crate::network::{FAREWELL, IDENTIFY, READ_ENTRIES, READ_SNAPSHOT, SUPERSEDED};
+use crate::network::{FAREWELL, IDENTIFY, READ_ENTRIES, READ_SNAPSHOT, READ_STATE, SUPERSEDED};
 use crate::types::RaftSnapshot;
 
 /// The size limit of a received snapshot.
@@ -94,7 +94,7 @@ impl Denials {
 pub(crate) fn is_served(kind: MessageKind) -> bool {
     is_raft(kind)
         || matches!(kind, MessageKind::Propose | MessageKind::ReadIndex)
-        || matches!(kind, IDENTIFY | READ_ENTRIES | READ_SNAPSHOT | FAREWELL)
+        || matches!(kind, IDENTIFY | READ_ENTRIES | READ_SNAPSHOT | READ_STATE | FAREWELL)
 }
 
 pub(super) fn is_raft(kind: MessageKind) -> bool {
@@ -172,6 +172,7 @@ impl Group {
             FAREWELL => Ok(self.take_farewell()),
             READ_ENTRIES => self.give_entries(&body).await,
             READ_SNAPSHOT => self.give_snapshot(&body).await,
+            READ_STATE => self.give_state(&body).await,
             MessageKind::Propose => self.answer_proposal(message.from, &body).await,
             MessageKind::ReadIndex => Ok(self.answer_read().await),
             kind if is_raft(kind) => {

@@ -354,6 +354,7 @@ impl Parts {
             samples: super::pace::Samples::default(),
             relayed,
             copied,
+            offer: super::present::Offer::default(),
             steady,
             hold_until,
             label,

@@ -64,11 +64,12 @@ impl Gate {
 
     /// Whether an append to `peer` may leave.
     pub(crate) fn permits(&self, peer: u64) -> bool {
-        if self.has_quorum() {
-            self.lock().round = None;
+        let mut inner = self.lock();
+        if self.is_quorum(&inner) {
+            inner.round = None;
             return true;
         }
-        let round = &mut self.lock().round;
+        let round = &mut inner.round;
         round.take_if(|(began, _)| began.elapsed() >= self.patience * SILENCE);
         let (_, probed) = round.get_or_insert_with(|| (Instant::now(), BTreeSet::new()));
         probed.insert(peer)
@@ -76,7 +77,10 @@ impl Gate {
 
     /// Whether a quorum acknowledged lately; true for a node that does not lead.
     pub(crate) fn has_quorum(&self) -> bool {
-        let inner = self.lock();
+        self.is_quorum(&self.lock())
+    }
+
+    fn is_quorum(&self, inner: &Inner) -> bool {
         let Some((since, configs)) = &inner.leading else { return true };
         let now = Instant::now();
         let fresh = |voter: &u64| {

@@ -62,6 +62,9 @@ pub(crate) const READ_SNAPSHOT: MessageKind = MessageKind(34);
 /// Tells a former member that it is none any more.
 pub(crate) const FAREWELL: MessageKind = MessageKind(35);
 
+/// Asks a member for a part of its present state. Older programs refuse it.
+pub(crate) const READ_STATE: MessageKind = MessageKind(36);
+
 /// Why no message of Raft passes a member that has heard of a later generation.
 pub(crate) const SUPERSEDED: &str =
     "the group was recovered by force, and this agent does not follow it yet";

@@ -320,6 +320,15 @@ impl StateMachine {
         (rt::at_length(|| machine.state.clone()), machine.applied.map_or(0, |id| id.index))
     }
 
+    /// The applied index, and the state at it as a snapshot's file would hold it.
+    pub(crate) fn as_file(&self) -> (u64, Bytes) {
+        let machine = self.lock();
+        let (meta, snapshot) = (machine.meta(), machine.state.snapshot().clone());
+        drop(machine);
+        let encode = || SnapshotIo::file(&meta, &holdfast_wire::snapshot::encode(&snapshot));
+        (meta.last_log_id.map_or(0, |id| id.index), rt::at_length(encode))
+    }
+
     /// The answer that a replay of the request gets.
     pub(crate) fn answer_to(&self, request: RequestId) -> Option<Outcome> {
         self.lock().state.snapshot().replies.get(&request).cloned()
@@ -492,10 +501,7 @@ impl StateMachine {
         let mut machine = self.lock();
         let present = || Waiting {
             recorded: machine.recorded,
-            meta: SnapshotMeta {
-                last_log_id: machine.applied,
-                last_membership: machine.membership.clone(),
-            },
+            meta: machine.meta(),
             snapshot: machine.state.snapshot().clone(),
         };
         let chosen = if force || durable >= machine.recorded {
@@ -536,6 +542,10 @@ fn may_take_long(command: &Command) -> bool {
 }
 
 impl Machine {
+    fn meta(&self) -> SnapshotMeta {
+        SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
+    }
+
     fn open_change(&self) -> Option<MembershipChange> {
         let requested = self.state.snapshot().membership.requested.as_ref();
         requested.map(|requested| requested.change.clone())

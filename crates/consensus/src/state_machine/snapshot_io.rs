@@ -78,14 +78,18 @@ impl SnapshotIo {
         unframe(file)
     }
 
+    /// At most `size` of these bytes from `offset` on.
+    pub(crate) fn slice(file: &Bytes, offset: u64, size: usize) -> Bytes {
+        let begin = usize::try_from(offset).map_or(file.len(), |at| at.min(file.len()));
+        file.slice(begin..file.len().min(begin + size))
+    }
+
     /// At most `size` bytes of the file from `offset` on, and how many it has.
     pub(crate) fn part(&self, offset: u64, size: usize) -> io::Result<(Bytes, u64)> {
         match self {
             Self::Memory(disk) => {
                 let file = disk.file(FILE).ok_or(ErrorKind::NotFound)?;
-                let begin = usize::try_from(offset).map_or(file.len(), |at| at.min(file.len()));
-                let end = file.len().min(begin + size);
-                Ok((file.slice(begin..end), file.len() as u64))
+                Ok((Self::slice(&file, offset, size), file.len() as u64))
             }
             Self::Directory(directory) => {
                 let mut file = File::open(directory.join(FILE))?;

@@ -13,37 +13,11 @@ const ROUND_TRIP: Duration = Duration::from_millis(100);
 /// The timers that agents choose at this round trip.
 pub(super) const FAR: Timings = Timings::from_millis(250, 750, 1500);
 
-async fn start(cluster: &mut Cluster, id: u64) {
-    let config = GroupConfig { timings: FAR, ..cluster.config(id) };
-    cluster.try_start(config).await.expect("it starts");
-}
-
-/// A group of so many members with these timers.
-pub(super) async fn formed(count: u64) -> Cluster {
-    let mut cluster = Cluster::new(count, SyncPolicy::Immediate);
-    for id in 1..=count {
-        start(&mut cluster, id).await;
-    }
-    let members: Vec<_> = (1..=count).map(member).collect();
-    cluster.group(1).initialize(&members).await.expect("it forms");
-    cluster
-}
-
-/// Adds so many hundred entries to the log.
-async fn fill(cluster: &Cluster, leader: u64, hundreds: u64) {
-    let before = cluster.status(leader).last_log_index;
-    for _ in 0..hundreds {
-        let one = |_| cluster.group(leader).propose(None, person(), declaration(1));
-        futures_util::future::try_join_all((0..100).map(one)).await.expect("they are agreed on");
-    }
-    cluster.wait_status(leader, |status| status.applied >= before + 100 * hundreds).await;
-}
-
 /// Three members with 4,000 entries, and their leader. Without `tells_ends`, leaders have to bisect.
 async fn far_apart(tells_ends: bool) -> (Cluster, u64) {
-    let cluster = formed(3).await;
+    let cluster = Cluster::formed_with(3, FAR).await;
     let leader = cluster.leader().await;
-    fill(&cluster, leader, 40).await;
+    cluster.fill(leader, 40).await;
     cluster.agree().await;
     cluster.net.delay(ROUND_TRIP);
     if !tells_ends {
@@ -100,7 +74,7 @@ async fn hand_back(tells_ends: bool) -> Option<Rejection> {
     cluster.stop(former).await;
     cluster.net.heal();
     let leader = cluster.leader().await;
-    fill(&cluster, leader, 1).await;
+    cluster.fill(leader, 1).await;
     let (mut writers, group) = (JoinSet::new(), cluster.group(leader).clone());
     writers.spawn(async move {
         loop {
@@ -109,7 +83,7 @@ async fn hand_back(tells_ends: bool) -> Option<Rejection> {
         }
     });
     cluster.net.slow_down(former, ROUND_TRIP / 2);
-    start(&mut cluster, former).await;
+    cluster.start(former).await;
     cluster.wait_status(former, |status| status.quorum_ok).await;
     let lead = asked(1, MembershipChange::TransferLeadership(AgentId(former)));
     let outcome = cluster.group(leader).propose_within(lead, Duration::from_millis(5600)).await;

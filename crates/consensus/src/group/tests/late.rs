@@ -2,7 +2,7 @@
 
 use tokio::time::Instant;
 
-use super::far::{FAR, formed};
+use super::far::FAR;
 use super::*;
 
 const TIMEOUT: Duration = FAR.election_max;
@@ -16,7 +16,7 @@ async fn leave_open(cluster: &Cluster, leader: u64) {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_heard_and_has_no_quorum_is_replaced() {
     for (members, late) in [(3, TIMEOUT * 4 / 3), (3, TIMEOUT * 10), (5, TIMEOUT * 4 / 3)] {
-        let cluster = formed(members).await;
+        let cluster = Cluster::formed_with(members, FAR).await;
         let leader = cluster.leader().await;
         let began = Instant::now();
         cluster.net.keep_waiting(leader, late);
@@ -29,7 +29,7 @@ async fn a_leader_that_is_heard_and_has_no_quorum_is_replaced() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_hears_nobody_is_replaced_although_it_repeats_an_entry() {
-    let cluster = formed(3).await;
+    let cluster = Cluster::formed_with(3, FAR).await;
     let leader = cluster.leader().await;
     let began = Instant::now();
     cluster.net.deafen(leader);
@@ -40,7 +40,7 @@ async fn a_leader_that_hears_nobody_is_replaced_although_it_repeats_an_entry() {
 
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_nobody_replaced_finds_its_quorum_again() {
-    let cluster = formed(5).await;
+    let cluster = Cluster::formed_with(5, FAR).await;
     let leader = cluster.leader().await;
     (1..=5).for_each(|id| cluster.group(id).stand_for_election(false));
     for halves in 4..12 {
