@@ -16,6 +16,42 @@ const START_WITHIN: Duration = Duration::from_secs(5);
 /// What people are told of such a start.
 const LATE: &str = "the agent takes long to start: this machine is under load, or its disk hangs";
 
+/// Has the DNS of a tier follow the others while that tier starts slowly, or does not run.
+#[derive(Default)]
+pub(crate) struct StandIn {
+    starting: Option<Starting>,
+    onlooker: Option<Onlooker>,
+}
+
+impl StandIn {
+    /// Watches a start, unless DNS follows the others already.
+    pub(crate) fn watch(&mut self, start: impl FnOnce() -> Option<Starting>) {
+        if self.onlooker.is_none() && self.starting.is_none() {
+            self.starting = start();
+        }
+    }
+
+    /// Follows the others from now on, because the tier does not run.
+    pub(crate) async fn follow(&mut self, begin: impl FnOnce() -> Option<Onlooker>) {
+        self.end_start().await;
+        self.onlooker = self.onlooker.take().or_else(begin);
+    }
+
+    /// Ends the following: the tier runs, or is to end.
+    pub(crate) async fn end(&mut self) {
+        self.end_start().await;
+        if let Some(onlooker) = self.onlooker.take() {
+            onlooker.end().await;
+        }
+    }
+
+    async fn end_start(&mut self) {
+        if let Some(starting) = self.starting.take() {
+            starting.end().await;
+        }
+    }
+}
+
 /// A start under way.
 pub(crate) struct Starting {
     under_way: DropGuard,
@@ -41,7 +77,7 @@ impl Starting {
     }
 
     /// Ends the watch of a start that is over, and the following that it began.
-    pub(crate) async fn end(self) {
+    async fn end(self) {
         drop(self.under_way);
         let _ = self.watch.await;
     }

@@ -52,7 +52,7 @@ use crate::facts::{self, AgentFacts, Sources};
 use crate::failovers;
 use crate::handover::{Station, Successor, Waits, released};
 use crate::http;
-use crate::late::Starting;
+use crate::late::{StandIn, Starting};
 use crate::offline::{Desk, Offline};
 use crate::onlooker::Onlooker;
 use crate::pages;
@@ -199,9 +199,11 @@ impl Inside<'_> {
         shutdown: CancellationToken,
         starting: Option<Starting>,
     ) -> Result<(), AgentError> {
-        let mut so_far = SoFar { lived: self.has_lived(), starting, onlooker: None, killed_by: 0 };
+        let mut so_far =
+            SoFar { lived: self.has_lived(), stand_in: StandIn::default(), killed_by: 0 };
+        so_far.stand_in.watch(|| starting);
         let ended = self.try_to_run(shutdown, &mut so_far).await;
-        so_far.look_away().await;
+        so_far.stand_in.end().await;
         ended
     }
 
@@ -229,9 +231,7 @@ impl Inside<'_> {
         let mut said = String::new();
         loop {
             let began = Instant::now();
-            if so_far.onlooker.is_none() && so_far.starting.is_none() {
-                so_far.starting = self.watch_start();
-            }
+            so_far.stand_in.watch(|| self.watch_start());
             let error = match self.run(shutdown.clone(), pause, so_far).await {
                 Err(error) if !shutdown.is_cancelled() && self.goes_on(so_far.lived, &error) => {
                     error
@@ -250,10 +250,8 @@ impl Inside<'_> {
             if !matches!(error, AgentError::Lost(_) | AgentError::Unreadable(_)) {
                 let again = "the agent does not run and tries again; DNS goes on, and follows the others where they are reached";
                 let text = error.to_string();
-                so_far.end_start().await;
-                if so_far.onlooker.is_none() {
-                    so_far.onlooker = look_on(&self.config, &self.clock, &self.publisher, &text);
-                }
+                let begin = || look_on(&self.config, &self.clock, &self.publisher, &text);
+                so_far.stand_in.follow(begin).await;
                 if text == said {
                     tracing::warn!(%error, again_in = ?pause, "{again}");
                 } else {
@@ -357,7 +355,7 @@ impl Inside<'_> {
         let calls = CallsDoor::open(config, self.clock.clone()).await?;
         let agent = self.start(tls.as_deref(), so_far.lived).await?;
         so_far.lived = true;
-        so_far.look_away().await;
+        so_far.stand_in.end().await;
         if let Some(tls) = tls.clone() {
             tls.begin(&agent.tasks, &agent.group);
             crate::welcome::begin(&agent.tasks, &agent.group);
@@ -367,8 +365,8 @@ impl Inside<'_> {
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();
-        let (guests, onlooker) = (Guests::default(), tokio::sync::Mutex::default());
-        let host = region::Host { global: self, tls, sealer, guests, onlooker };
+        let (guests, stand_in) = (Guests::default(), tokio::sync::Mutex::default());
+        let host = region::Host { global: self, tls, sealer, guests, stand_in };
         let (tls, sealer, guests) = (host.tls.as_deref(), host.sealer.clone(), host.guests.clone());
         servers.spawn(serve_peers(peer_listener, &agent, tls, peers_stop.clone()));
         let parts = ApiParts { tls, clock: self.clock.clone(), sealer, guests };
@@ -419,7 +417,8 @@ impl Inside<'_> {
         let following = async {
             stopping.await;
             let why = "a drill has killed this agent";
-            so_far.onlooker = look_on(&self.config, &self.clock, &self.publisher, why);
+            let begin = || look_on(&self.config, &self.clock, &self.publisher, why);
+            so_far.stand_in.follow(begin).await;
         };
         tokio::join!(following, shutdown.run_until_cancelled(kill.lasts()));
         if shutdown.is_cancelled() { Ok(()) } else { Err(AgentError::Renewed) }
@@ -516,27 +515,10 @@ pub(crate) async fn lost(agent: &RunningAgent, pause: Duration) -> AgentError {
 struct SoFar {
     /// Whether an agent has lived in the data directory, in this process or before.
     lived: bool,
-    /// The start under way.
-    starting: Option<Starting>,
     /// Follows the others until the agent runs.
-    onlooker: Option<Onlooker>,
+    stand_in: StandIn,
     /// The last run of a drill that has killed this agent, or tried to.
     killed_by: u64,
-}
-
-impl SoFar {
-    async fn end_start(&mut self) {
-        if let Some(starting) = self.starting.take() {
-            starting.end().await;
-        }
-    }
-
-    async fn look_away(&mut self) {
-        self.end_start().await;
-        if let Some(onlooker) = self.onlooker.take() {
-            onlooker.end().await;
-        }
-    }
 }
 
 /// Stops an agent, and then its servers.

@@ -17,10 +17,11 @@ use holdfast_seal::Sealer;
 use holdfast_wire::peer::Wire;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::{ApiParts, Inside, api_of, prepare_data_dir, wire};
+use super::{ApiParts, Inside, api_of, is_known, prepare_data_dir, wire};
 use crate::agent::{AgentSeams, RunningAgent};
 use crate::config::AgentConfig;
 use crate::handover::released;
+use crate::late::{StandIn, Starting};
 use crate::offline::Offline;
 use crate::onlooker::Onlooker;
 use crate::region::facts::RegionFacts;
@@ -108,7 +109,7 @@ pub(super) struct Host<'a> {
     pub(super) sealer: Sealer,
     pub(super) guests: Guests,
     /// Follows the other members while the tier does not run.
-    pub(super) onlooker: tokio::sync::Mutex<Option<Onlooker>>,
+    pub(super) stand_in: tokio::sync::Mutex<StandIn>,
 }
 
 impl<'a> Host<'a> {
@@ -130,9 +131,14 @@ impl<'a> Host<'a> {
     }
 
     pub(super) async fn look_away(&self) {
-        if let Some(onlooker) = self.onlooker.lock().await.take() {
-            onlooker.end().await;
-        }
+        self.stand_in.lock().await.end().await;
+    }
+
+    /// Returns what begins to follow the other members, for a reason.
+    fn follower(&self, config: &AgentConfig) -> impl FnOnce(&str) -> Option<Onlooker> + use<> {
+        let (config, publisher) = (config.clone(), self.global.publisher.clone());
+        let (tls, clock) = (self.tls.clone(), self.global.clock.clone());
+        move |why| look_on(&config, (wire(tls.as_deref()), clock), &publisher, why)
     }
 }
 
@@ -153,7 +159,9 @@ impl RegionHost for Host<'_> {
         config: &'a AgentConfig,
     ) -> BoxFuture<'a, Result<AgentSeams, AgentError>> {
         Box::pin(async move {
-            self.look_away().await;
+            let has_lived = is_known(&config.node.data_dir);
+            let start = || has_lived.then(|| Starting::watch(self.follower(config)));
+            self.stand_in.lock().await.watch(start);
             prepare_data_dir(config)?;
             // Without its name in the data directory, the log in it would not outlast a power cut.
             let path = self.global.config.node.data_dir.clone();
@@ -170,6 +178,7 @@ impl RegionHost for Host<'_> {
         stop: CancellationToken,
     ) -> BoxFuture<'a, Result<(), AgentError>> {
         Box::pin(async move {
+            self.look_away().await;
             let (inside, _served) = (self.inside(config), Served(self.global, config));
             self.global.region.keep_time();
             let facts = inside.begin_work(agent, self.tls.clone(), &self.sealer);
@@ -190,12 +199,7 @@ impl RegionHost for Host<'_> {
     fn rests<'a>(&'a self, config: &'a AgentConfig, why: &'a str) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.global.region.facts.note(config, Err(why.to_owned()));
-            let mut onlooker = self.onlooker.lock().await;
-            if onlooker.is_none() {
-                let seams =
-                    (wire(self.tls.as_deref()), self.global.clock.clone() as Arc<dyn Clock>);
-                *onlooker = look_on(config, seams, &self.global.publisher, why);
-            }
+            self.stand_in.lock().await.follow(|| self.follower(config)(why)).await;
         })
     }
 
