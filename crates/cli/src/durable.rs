@@ -6,7 +6,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat};
@@ -56,6 +56,12 @@ impl Draft {
         Ok(Self { path: path.to_owned(), file, hidden: Some(hidden), replaces: true })
     }
 
+    /// Gives the file the owner, the group and the mode of another one.
+    pub(crate) fn own_like(&self, other: &fs::Metadata) -> io::Result<()> {
+        fchown(&self.file, Some(other.uid()), Some(other.gid()))?;
+        self.file.set_permissions(other.permissions())
+    }
+
     pub(crate) fn append(&mut self, content: impl AsRef<[u8]>) -> io::Result<()> {
         self.file.write_all(content.as_ref())
     }
@@ -77,13 +83,19 @@ impl Draft {
             None => return link(path),
         };
         match hidden.persist_noclobber(path) {
-            // Some shared folders can neither link a file, nor rename it without replacing.
-            Err(refused) if self.replaces || path.symlink_metadata().is_err() => {
-                Ok(refused.path.persist(path)?)
-            }
-            named => Ok(named?),
+            Ok(()) => Ok(()),
+            Err(refused) if self.replaces => Ok(refused.path.persist(path)?),
+            Err(refused) => claim(refused.path, path),
         }
     }
+}
+
+/// Gives a file a new name where the system can neither link it, nor rename it without replacing.
+///
+/// An empty file takes the name first, so only one of two commands succeeds.
+fn claim(hidden: TempPath, path: &Path) -> io::Result<()> {
+    File::create_new(path)?;
+    Ok(hidden.persist(path).inspect_err(|_| drop(fs::remove_file(path)))?)
 }
 
 /// Opens a file that ends with this process, if the system can give it a name later.
@@ -278,5 +290,18 @@ mod tests {
         assert_eq!(next(&dir.path().join("no/x")), "make the directory first");
         let full = fs::write("/dev/full", "key").expect_err("it is full");
         assert!(advice(&full, "rename").starts_with("make room"));
+    }
+
+    #[test]
+    fn only_the_first_of_two_commands_claims_a_name() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let path = folder.path().join("key");
+        let claimed = ["first", "second"].map(|text| {
+            let (_, hidden) = beside(&path, |name| fs::write(name, text)).expect("written");
+            claim(hidden, &path).map_err(|error| error.kind())
+        });
+        assert_eq!(claimed, [Ok(()), Err(io::ErrorKind::AlreadyExists)]);
+        assert_eq!(fs::read_to_string(&path).expect("it is there"), "first");
+        assert_eq!(fs::read_dir(folder.path()).expect("readable").count(), 1);
     }
 }

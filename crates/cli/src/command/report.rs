@@ -239,7 +239,7 @@ fn period_named(name: &str, zone: &str, now: Timestamp) -> Result<CalendarPeriod
 
 fn save(path: &Path, text: &str) -> Result<(), Failure> {
     durable::write_new(path, text.as_bytes(), 0o644)
-        .map_err(|error| durable::unwritten(path, &error, "name another file with --out"))
+        .map_err(|error| super::audit::unwritable(path, &error))
 }
 
 fn read(path: &Path) -> Result<String, Failure> {

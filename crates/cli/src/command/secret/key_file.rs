@@ -1,8 +1,7 @@
 //! Adds a key to a key file, and takes one out. Agents read the file at any time, so it is replaced whole.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::Path;
 
 use holdfast_core::sealed::SealingKeyId;
@@ -59,15 +58,10 @@ pub(super) fn take_out(
 fn replace(path: &Path, text: &str) -> Result<(), Failure> {
     let replaced = || -> io::Result<()> {
         let path = fs::canonicalize(path)?;
-        let before = fs::metadata(&path)?;
-        let beside = path.with_extension(format!("new-{}", std::process::id()));
-        durable::write_new(&beside, text.as_bytes(), MODE)?;
-        let moved = chown(&beside, Some(before.uid()), Some(before.gid()))
-            .and_then(|()| fs::set_permissions(&beside, before.permissions()))
-            .and_then(|()| fs::rename(&beside, &path));
-        // The failure to replace is what is told.
-        moved.inspect_err(|_| drop(fs::remove_file(&beside)))?;
-        durable::settle(&path, &File::open(&path)?)
+        let mut draft = durable::Draft::over(&path, MODE)?;
+        draft.append(text)?;
+        draft.own_like(&fs::metadata(&path)?)?;
+        draft.finish()
     };
     replaced().map_err(|error| {
         Failure::error(format!("cannot change {}: {error}", path.display()))
