@@ -8,9 +8,11 @@
 //! An operator needs to see what was declared most when nothing can be changed. Whoever asks with `--stale` does not wait
 //! for a quorum at all. Whoever follows a member hears when it falls behind the others.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use holdfast_core::Timestamp;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -65,12 +67,11 @@ pub(crate) async fn read_in_silence<T>(
         });
         tokio::select! {
             biased;
-            answer = fresh => match answer {
-                Ok(answer) => return Ok((answer.value, false)),
-                Err(failure) if failure.exit() != Exit::Unavailable => return Err(failure),
-                Err(failure) if all_are_silent(client, &failure).await => return Err(failure),
-                Err(_) => {}
-            },
+            answer = with_quorum(client, fresh) => {
+                if let Some(answer) = answer? {
+                    return Ok((answer.value, false));
+                }
+            }
             () = no_quorum(client) => {}
         }
         client.begin_again();
@@ -81,9 +82,39 @@ pub(crate) async fn read_in_silence<T>(
     Ok((answer.await?.value, true))
 }
 
-/// Tells whether a call failed because no member answers anything. A second try would only double the wait.
-pub(crate) async fn all_are_silent(client: &Client, failure: &Failure) -> bool {
-    failure.reason().is_none() && look_everywhere(client).await.iter().all(Option::is_none)
+/// Awaits a call that needs a quorum. `None` if it failed, and a member may answer one that needs none.
+///
+/// Errors: a refusal, or no member answered anything meanwhile. A second try would only double that wait.
+pub(crate) async fn with_quorum<T>(
+    client: &Client,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<Option<T>, Failure> {
+    let (mut call, mut is_heard) = (pin!(call), false);
+    let answer = tokio::select! {
+        biased;
+        answer = &mut call => answer,
+        true = answers_at_all(client) => {
+            is_heard = true;
+            call.await
+        }
+    };
+    match answer {
+        Err(failure) if failure.exit() == Exit::Unavailable => {
+            let is_heard = is_heard
+                || failure.reason().is_some()
+                || look_everywhere(client).await.iter().any(Option::is_some);
+            if is_heard { Ok(None) } else { Err(failure) }
+        }
+        answer => answer.map(Some),
+    }
+}
+
+/// Tells whether any member answers, however slowly. It begins to ask when a call has become doubtful.
+async fn answers_at_all(client: &Client) -> bool {
+    tokio::time::sleep(DOUBT_AFTER).await;
+    let members = client.connection().members.iter();
+    let looks = members.map(|member| look_within(client, member, client.timeout()));
+    looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_some()).await
 }
 
 /// What is stored, or nothing where there is nothing yet.
@@ -256,7 +287,15 @@ async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>>
 
 /// How a member sees the cluster, where it answers.
 pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
-    let member = client.only(member, LOOK).ok()?;
+    look_within(client, member, LOOK).await
+}
+
+async fn look_within(
+    client: &Client,
+    member: &str,
+    limit: Duration,
+) -> Option<pb::GetClusterResponse> {
+    let member = client.only(member, limit).ok()?;
     let answer = member.call("look at the cluster", async |channel| {
         cluster(channel).get_cluster(member.request(pb::GetClusterRequest::default())).await
     });
@@ -265,7 +304,39 @@ pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetCluster
 
 #[cfg(test)]
 mod tests {
+    use holdfast_wire::pb::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
+    use tonic::Request;
+    use tonic::transport::Server;
+
     use super::*;
+    use crate::testing::{answer_cluster, answer_some, command, serve};
+
+    /// A member that answers after this time.
+    #[derive(Debug, Clone)]
+    struct Slow(Duration);
+
+    answer_cluster! { Slow; {
+        async fn get_cluster(
+            &self,
+            _: Request<pb::GetClusterRequest>,
+        ) -> Result<Response<pb::GetClusterResponse>, Status> {
+            tokio::time::sleep(self.0).await;
+            Ok(Response::new(pb::GetClusterResponse::default()))
+        }
+    } }
+
+    #[tokio::test]
+    async fn a_slow_member_is_asked_what_it_knows_and_a_silent_one_is_not() {
+        let falls_back = async |after| {
+            let services = Server::builder().add_service(ClusterServiceServer::new(Slow(after)));
+            let (session, _) = command(&[serve(services).await], "--timeout 5s cluster status");
+            let client = session.client().expect("a client");
+            let hangs = client.call::<()>("read", async |_| std::future::pending().await);
+            matches!(with_quorum(&client, hangs).await, Ok(None))
+        };
+        let (slow, silent) = (falls_back(LOOK * 6 / 5), falls_back(LOOK * 60));
+        assert_eq!(tokio::join!(slow, silent), (true, false));
+    }
 
     #[test]
     fn a_member_knows_nothing_of_the_time_after_its_last_contact() {

@@ -19,7 +19,7 @@ use crate::client::{Client, backups};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
-use crate::reading::all_are_silent;
+use crate::reading::with_quorum;
 use crate::session::{Outcome, Session};
 use crate::survey::survey;
 
@@ -63,15 +63,16 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     let client = session.client()?;
     let mut destination = Destination::open(&args.file, args.overwrite)?;
-    let stream = match ask(&client, &request).await {
-        Err(failure) if failure.exit() == Exit::Unavailable && !args.require_quorum => {
-            if all_are_silent(&client, &failure).await {
-                return Err(failure);
-            }
+    let agreed = match args.require_quorum {
+        true => Some(ask(&client, &request).await?),
+        false => with_quorum(&client, ask(&client, &request)).await?,
+    };
+    let stream = match agreed {
+        Some(stream) => stream,
+        None => {
             prefer_the_newest(&client).await;
             ask(&client, &pb::CreateBackupRequest { without_quorum: true, ..request }).await?
         }
-        asked => asked?,
     };
     let patience = session.options.timeout.unwrap_or(SILENT_AT_MOST);
     let (header, end) = receive(stream, &mut destination, patience).await?;
