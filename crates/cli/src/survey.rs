@@ -158,6 +158,15 @@ impl Margin {
         let majority = i64::try_from(self.voters / 2 + 1).ok()?;
         Some(i64::try_from(self.present?).ok()? - majority)
     }
+
+    /// What it means that no voter can be spared, if none can.
+    pub(crate) fn danger(&self) -> Option<&'static str> {
+        match self.spare()? {
+            1.. => None,
+            0 => Some("losing one more member stops changes"),
+            _ => Some("the quorum may be lost already"),
+        }
+    }
 }
 
 /// How one member sees the cluster; with the hash of its state where asked for, which takes a moment.
@@ -411,6 +420,7 @@ mod tests {
         let mut hangs = view(1);
         hangs.members[0].last_heard_ms = Some(12_000);
         assert_eq!(Margin::of(&hangs).spare(), Some(-1), "its disk takes nothing");
+        assert_eq!(Margin::of(&hangs).danger(), Some("the quorum may be lost already"));
     }
 
     #[test]

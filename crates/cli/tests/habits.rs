@@ -73,7 +73,7 @@ const BEFORE_THE_CLUSTER_IS_FORMED: &[Row] = &[
 ];
 
 const WITH_A_LEADER: &[Row] = &[
-    ("doctor --quick --exit-code", "", 2, &["losing one more stops changes", "!not formed"]),
+    ("doctor --quick --exit-code", "", 2, &["losing one more member stops changes", "!not formed"]),
     ("zone import - --zone i.test", ZONE, 0, &["zone i.test applied (revision "]),
     ("status | true", "", 0, &[]),
 ];

@@ -296,8 +296,9 @@ fn warnings(
         let more = all - MAX_ABSTENTIONS;
         warnings.push(format!("{more} more of this kind (holdfast doctor)"));
     }
-    if let Some(0) = cluster.and_then(|cluster| Margin::of(cluster).spare()) {
-        warnings.push("losing one more member stops changes (holdfast cluster status)".to_owned());
+    let margin = cluster.filter(|cluster| cluster.quorum).map(Margin::of);
+    if let Some(danger) = margin.and_then(|margin| margin.danger()) {
+        warnings.push(format!("{danger} (holdfast cluster status)"));
     }
     warnings
 }

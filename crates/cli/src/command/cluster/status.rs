@@ -188,8 +188,8 @@ fn warnings(survey: &Survey) -> Vec<String> {
         warnings.extend(survey.stopped_majority().map(|names| {
             format!("too many voters have stopped: {names}; where they cannot be mended: holdfast cluster recover")
         }));
-    } else if Margin::surveyed(survey).spare().is_some_and(|spare| spare <= 0) {
-        warnings.push("losing one more member stops changes".to_owned());
+    } else {
+        warnings.extend(Margin::surveyed(survey).danger().map(str::to_owned));
     }
     warnings.extend(weakness(&survey.cluster));
     warnings.extend(unfinished(&survey.cluster).map(|(text, next)| format!("{text}; {next}")));

@@ -121,10 +121,7 @@ fn spare(survey: &Survey) -> Finding {
         }
         Some(_) => {
             let (present, voters) = (margin.present.unwrap_or(0), margin.voters);
-            let means = match present * 2 > voters {
-                true => "losing one more stops changes",
-                false => "the quorum may be lost already",
-            };
+            let means = margin.danger().unwrap_or_default();
             let text = format!("{present} of {voters} voters are there and answer: {means}");
             let is_silent = |member: &Member| member.listed.voter && member.answer.is_err();
             let all_run = !survey.members.iter().any(is_silent);
@@ -237,24 +234,17 @@ pub(super) fn disks(survey: &Survey) -> Vec<Finding> {
     let problem = |(member, answer): (&Member, &pb::GetClusterResponse)| {
         let problem = answer.node.as_ref().map_or("", |node| node.disk_problem.as_str());
         let name = &member.listed.name;
-        let text = format!("the data disk of {name} is nearly full: {problem}");
-        (!problem.is_empty()).then(|| Finding::warning("disks", text, room_on(name)))
+        let text = match problem {
+            // The audit store may have a disk of its own.
+            "" if answer.audit_problem.contains("No space left") => {
+                format!("the disk of the audit store of {name} is full")
+            }
+            "" => return None,
+            _ => format!("the data disk of {name} is nearly full: {problem}"),
+        };
+        Some(Finding::warning("disks", text, room_on(name)))
     };
     let mut findings: Vec<Finding> = answered(survey).filter_map(problem).collect();
-    // The audit store may have a disk of its own.
-    let is_full = |(_, answer): &(&Member, &pb::GetClusterResponse)| {
-        answer.audit_problem.contains("No space left")
-    };
-    if findings.is_empty() {
-        findings.extend(answered(survey).filter(is_full).map(|(member, _)| {
-            let name = &member.listed.name;
-            Finding::warning(
-                "disks",
-                format!("the disk of the audit store of {name} is full"),
-                room_on(name),
-            )
-        }));
-    }
     if findings.is_empty() {
         findings.push(Finding::ok("disks", "every data disk has room"));
     }

@@ -275,3 +275,12 @@ fn a_minority_of_voters_is_not_called_enough() {
     let found = format!("{:?}", quorum(&survey));
     assert!(found.contains("1 of 3 voters") && found.contains("may be lost already"), "{found}");
 }
+
+#[test]
+fn a_full_data_disk_hides_no_full_audit_disk_of_another_member() {
+    let survey = survey(|id, a| match id {
+        1 => node(a).disk_problem = "3 of 90 MiB are free".into(),
+        _ => a.audit_problem = "No space left on device (os error 28)".into(),
+    });
+    assert_eq!(disks(&survey).len(), 3);
+}
