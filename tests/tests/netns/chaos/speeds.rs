@@ -17,7 +17,7 @@ use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, dns, poll};
 use tokio::time::Instant;
 
-use super::net::{DelayLine, Drops};
+use super::net::{DelayLine, Drops, narrow, widen};
 use super::stage::{FREELY, LIMIT, REGIONS, check_at_rest};
 use super::{let_pass, setting};
 
@@ -34,13 +34,14 @@ const SERVICES: [(&str, &str, &str); 3] = [
 ];
 
 /// The names of all cases.
-const ALL: &str = "refused,black-hole,death";
+const ALL: &str = "refused,black-hole,death,throttle";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Case {
     Refused,
     BlackHole,
     Death,
+    Throttle,
 }
 
 fn set(scene: &Scene) -> Result<()> {
@@ -183,12 +184,31 @@ fn region_dies(scene: &mut Scene, trials: usize) -> Result<()> {
     line.lift().map(drop)
 }
 
+/// The link of the global leader is nearly shut, and the endpoint refuses.
+fn leader_is_throttled(scene: &mut Scene, trials: usize) -> Result<()> {
+    let (line, others) = (lay(scene, 100)?, scene.places_outside("eu"));
+    let mut times = Vec::new();
+    for _ in 0..trials {
+        lead_in_eu(scene)?;
+        rest(scene)?;
+        narrow(&scene.cluster.nodes()[0].host)?;
+        let fault = Instant::now();
+        scene.eu.kill()?;
+        times.push(time(scene, &SERVICES[2..], &others, fault)?);
+        ensure!(widen(&scene.cluster.nodes()[0].host)? > 0, "no packet had to wait");
+        scene.eu.revive()?;
+    }
+    tell("the global leader's link is nearly shut", &times, 0, "");
+    line.lift().map(drop)
+}
+
 /// The cases that a list with commas names. Errors: one is unknown.
 fn cases_of(names: &str) -> Result<Vec<Case>> {
     let case = |name: &str| match name.trim() {
         "refused" => Ok(Case::Refused),
         "black-hole" => Ok(Case::BlackHole),
         "death" => Ok(Case::Death),
+        "throttle" => Ok(Case::Throttle),
         other => bail!("HOLDFAST_CASES: {other:?} is no case; choose from {ALL}"),
     };
     names.split(',').map(case).collect()
@@ -206,6 +226,7 @@ fn failovers_of_both_tiers_are_timed_long() -> Result<()> {
     let told = set(&scene).and_then(|()| {
         cases.into_iter().try_for_each(|case| match case {
             Case::Death => region_dies(&mut scene, trials),
+            Case::Throttle => leader_is_throttled(&mut scene, trials),
             Case::Refused | Case::BlackHole => endpoint_fails(&mut scene, case, trials),
         })
     });
