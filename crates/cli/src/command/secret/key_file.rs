@@ -46,7 +46,12 @@ pub(super) fn take_out(
         let next = format!("if another file has it, take {} out of secrets.keys", from.display());
         return Err(lacks(&format!("{stays}, which seals")).next(next));
     }
-    let kept = durable::write_new(to, none.and(&before, &[key]).file_text().as_bytes(), MODE);
+    let text = none.and(&before, &[key]).file_text();
+    // An earlier try may have failed after this step.
+    let kept = match to.is_file() && fs::read(to).is_ok_and(|found| found == text.as_bytes()) {
+        true => fs::File::open(to).and_then(|file| durable::settle(to, &file)),
+        false => durable::write_new(to, text.as_bytes(), MODE),
+    };
     kept.map_err(|error| {
         Failure::error(format!("cannot keep the key in {}: {error}", to.display()))
             .next(durable::advice(&error, "name a new file with --to"))
@@ -71,7 +76,7 @@ fn replace(path: &Path, text: &str) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
+    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 
     use super::super::write_new_key;
     use super::*;
@@ -94,5 +99,21 @@ mod tests {
         take_out((key, &new), &file, &former).expect("moved");
         assert_eq!((ids(&file), ids(&former)), (vec![new], vec![old]));
         assert_eq!(fs::metadata(&file).expect("there").mode() & 0o777, 0o640);
+    }
+
+    #[test]
+    fn a_retirement_that_failed_halfway_is_repeated_with_the_same_files() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let [from, to] = ["keys", "old"].map(|name| folder.path().join(name));
+        let key = holdfast_seal::new_key().expect("a key");
+        durable::write_new(&from, key.as_bytes(), MODE).expect("written");
+        let old = read(&from).expect("keys").ids().next().expect("a key");
+        let stays = add(&from).expect("a second key");
+        let both = fs::read(&from).expect("readable");
+        for _ in 0..2 {
+            fs::write(&from, &both).expect("written");
+            take_out((old, &stays), &from, &to).expect("it is retired");
+            assert_eq!(read(&from).expect("keys").ids().count(), 1);
+        }
     }
 }
