@@ -486,6 +486,11 @@ impl Client {
         is_lost && in_clear && expects_tls(member).await
     }
 
+    /// Whether any member has answered this client.
+    pub(crate) fn was_answered(&self) -> bool {
+        self.answered.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn remaining(&self) -> Duration {
         let deadline = *self.deadline.lock().unwrap_or_else(PoisonError::into_inner);
         deadline.saturating_duration_since(Instant::now())

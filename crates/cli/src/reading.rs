@@ -43,9 +43,12 @@ pub(crate) async fn read<T>(
     stale: bool,
     attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
 ) -> Result<T, Failure> {
-    let (answer, stale) = read_in_silence(client, what, stale, attempt).await?;
-    if stale {
-        report_age(client).await;
+    let (answer, is_stale) = read_in_silence(client, what, stale, attempt).await?;
+    if is_stale && !report_age(client).await && !stale {
+        note(&format!(
+            "! no quorum confirms this, and {} does not say how old it is",
+            client.last_asked()
+        ));
     }
     Ok(answer)
 }
@@ -74,8 +77,8 @@ pub(crate) async fn read_in_silence<T>(
             }
             () = no_quorum(client) => {}
         }
-        client.begin_again();
         seek_quorum(client).await;
+        client.begin_again();
     }
     let answer =
         client.call(what, async |channel| attempt(channel, pb::Consistency::Stale as i32).await);
@@ -90,10 +93,14 @@ pub(crate) async fn with_quorum<T>(
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<Option<T>, Failure> {
     let (mut call, mut is_heard) = (pin!(call), false);
+    let meanwhile = async {
+        tokio::time::sleep(DOUBT_AFTER).await;
+        any_answers(client, client.timeout()).await
+    };
     let answer = tokio::select! {
         biased;
         answer = &mut call => answer,
-        true = answers_at_all(client) => {
+        true = meanwhile => {
             is_heard = true;
             call.await
         }
@@ -102,18 +109,17 @@ pub(crate) async fn with_quorum<T>(
         Err(failure) if failure.exit() == Exit::Unavailable => {
             let is_heard = is_heard
                 || failure.reason().is_some()
-                || look_everywhere(client).await.iter().any(Option::is_some);
+                || any_answers(client, client.remaining().max(LOOK)).await;
             if is_heard { Ok(None) } else { Err(failure) }
         }
         answer => answer.map(Some),
     }
 }
 
-/// Tells whether any member answers, however slowly. It begins to ask when a call has become doubtful.
-async fn answers_at_all(client: &Client) -> bool {
-    tokio::time::sleep(DOUBT_AFTER).await;
+/// Tells whether any member answers within this time.
+async fn any_answers(client: &Client, limit: Duration) -> bool {
     let members = client.connection().members.iter();
-    let looks = members.map(|member| look_within(client, member, client.timeout()));
+    let looks = members.map(|member| look_within(client, member, limit));
     looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_some()).await
 }
 
@@ -195,19 +201,23 @@ fn best(seen: &[Option<pb::GetClusterResponse>]) -> Option<usize> {
 }
 
 /// Says how old an answer is that the member asked last gave from its own state: once, and only without a quorum.
-pub(crate) async fn report_age(client: &Client) {
-    if client.as_of().get().is_none()
-        && let Some(seen) = look(client, client.last_asked()).await
-        && !seen.quorum
-    {
+///
+/// Returns `false` if the member does not tell.
+pub(crate) async fn report_age(client: &Client) -> bool {
+    if client.as_of().get().is_some() {
+        return true;
+    }
+    let Some(seen) = look_again(client).await else { return false };
+    if !seen.quorum {
         note(&age_in_words(&seen));
         note_age(client, &seen);
     }
+    true
 }
 
 /// Warns if the audit store of the member asked last is halted, or lacks records.
 pub(crate) async fn report_audit_problem(client: &Client) {
-    let seen = look(client, client.last_asked()).await;
+    let seen = look_again(client).await;
     if let Some(seen) = seen.filter(|seen| !seen.audit_problem.is_empty()) {
         let node = seen.node.as_ref().map_or("", |node| &node.name);
         note(&format!(
@@ -219,7 +229,7 @@ pub(crate) async fn report_audit_problem(client: &Client) {
 
 /// The time up to which the member asked last knows what happened: now, or its last contact with a quorum.
 pub(crate) async fn known_until(client: &Client) -> Timestamp {
-    let (seen, now) = (look(client, client.last_asked()).await, clock::now());
+    let (seen, now) = (look_again(client).await, clock::now());
     seen.map_or(now, |seen| contact_at(&seen, now))
 }
 
@@ -288,6 +298,12 @@ async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>>
 /// How a member sees the cluster, where it answers.
 pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
     look_within(client, member, LOOK).await
+}
+
+/// How the member asked last sees the cluster. One that has just answered may take the whole timeout.
+pub(crate) async fn look_again(client: &Client) -> Option<pb::GetClusterResponse> {
+    let limit = if client.was_answered() { client.timeout() } else { LOOK };
+    look_within(client, client.last_asked(), limit).await
 }
 
 async fn look_within(
@@ -401,5 +417,23 @@ mod tests {
         let new = pb::GetClusterResponse { quorum_lost_ms: None, dns_at_ms: 0, ..seen };
         let expected = "! no quorum: a1 knows of nothing that was agreed on; no quorum was in contact since it started";
         assert_eq!(age_in_words(&new), expected);
+    }
+
+    #[tokio::test]
+    async fn a_slow_survivor_among_dead_members_answers_and_tells_its_age() {
+        let services = Server::builder().add_service(ClusterServiceServer::new(Slow(LOOK * 3 / 2)));
+        let dead = || std::net::TcpListener::bind("127.0.0.1:0")?.local_addr();
+        let [one, other] = [dead(), dead()].map(|address| address.expect("a port").to_string());
+        let (session, _) = command(&[serve(services).await, one, other], "--timeout 7s status");
+        let client = session.client().expect("a client");
+        let read = read(&client, "read", false, async |channel, consistency| {
+            let seen = cluster(channel).get_cluster(pb::GetClusterRequest::default()).await?;
+            if consistency != pb::Consistency::Stale as i32 {
+                std::future::pending::<()>().await;
+            }
+            Ok(seen)
+        });
+        read.await.expect("it says what it knows");
+        assert!(client.as_of().get().is_some());
     }
 }

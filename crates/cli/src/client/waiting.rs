@@ -1,6 +1,5 @@
 //! Waits that outlast one call, and what people are told of them.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -78,7 +77,7 @@ impl Client {
             if failure.is_open() {
                 open = Some(failure.clone());
             }
-            let again = open.is_some() || self.answered.load(Ordering::Relaxed);
+            let again = open.is_some() || self.was_answered();
             if !again || self.remaining() <= ROUND_PAUSE {
                 let open = open.map(|open| open.instead(self.repeat_with_number()));
                 return Err(open.unwrap_or(failure));

@@ -19,7 +19,7 @@ use crate::command::{history, incident, plan, safety};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
-use crate::reading::{last_contact, look, note_age, read_in_silence, report_age};
+use crate::reading::{last_contact, look_again, note_age, read_in_silence, report_age};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, dismissal, leader_view};
 use crate::words;
@@ -76,7 +76,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     // A member that is cut off must not be described by a leader that this command can reach.
     let cluster = match answer.quorum {
         true => leader_view(&client).await.ok(),
-        false => look(&client, client.last_asked()).await,
+        false => look_again(&client).await,
     };
     if let Some(cluster) = cluster.as_ref().filter(|_| !answer.quorum) {
         note_age(&client, cluster);

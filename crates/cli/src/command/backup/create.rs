@@ -71,6 +71,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         Some(stream) => stream,
         None => {
             prefer_the_newest(&client).await;
+            client.begin_again();
             ask(&client, &pb::CreateBackupRequest { without_quorum: true, ..request }).await?
         }
     };
