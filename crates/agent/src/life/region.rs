@@ -217,7 +217,11 @@ impl RegionHost for Host<'_> {
             let (folder, group) = (&config.node.data_dir, config.cluster.group);
             let aside = format!("{FOLDER}.ended-{}-{}", group.0, self.global.clock.now().0);
             match fs::rename(folder, folder.with_file_name(aside)) {
-                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    let why =
+                        format!("cannot rename {FOLDER}/, which must be no mount point: {error}");
+                    return Err(io::Error::new(error.kind(), why));
+                }
                 _ => File::open(&self.global.config.node.data_dir)?.sync_all()?,
             }
             if let Some(orders) = self.global.region.lock().take() {
