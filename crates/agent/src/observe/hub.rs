@@ -1,7 +1,7 @@
 //! The leader's side of observing: takes bulletins into the log, makes everybody look where somebody suspects, and
 //! notices who has fallen silent.
 //!
-//! Nothing here decides about health. A bulletin with news is proposed as it is; a suspicion is broadcast; silence of
+//! Nothing here decides about health. A bulletin with news is proposed once; a suspicion is broadcast; silence of
 //! an observer, as [`Silence`] counts it, is proposed as an opinion of this term, which a later leader's word
 //! outranks.
 
@@ -18,6 +18,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::arrivals::Arrivals;
 use super::silence::Silence;
 use crate::peers::Peers;
 use crate::probing::Probing;
@@ -40,6 +41,7 @@ pub(crate) struct Hub {
     confirm: Arc<Probing>,
     silent_after: Duration,
     silence: Silence,
+    arrivals: Arrivals,
     heard: Mutex<Heard>,
     heard_again: Notify,
     asking: Asking,
@@ -87,6 +89,7 @@ impl Hub {
             confirm,
             silent_after,
             silence,
+            arrivals: Arrivals::default(),
             heard,
             heard_again,
             asking,
@@ -119,7 +122,8 @@ impl Hub {
         let mut recorded = 0;
         if let Some(report) = bulletin.report {
             let sequence = report.sequence;
-            self.record((agent, boot), report).await?;
+            let record = Box::pin(self.record((agent, boot), report));
+            self.arrivals.once((agent, boot, sequence), record).await?;
             recorded = sequence;
         }
         self.note_heard(term, agent, boot);

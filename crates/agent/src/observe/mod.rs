@@ -9,6 +9,7 @@
 //! lost on the way is sent again in full. Suspicions are hints: they make everybody look at once and leave no trace
 //! in the log. Silence is noticed by the leader alone and makes opinions unknown, never anything down.
 
+mod arrivals;
 pub(crate) mod ballots;
 pub(crate) mod heartbeats;
 pub(crate) mod hub;

@@ -67,3 +67,23 @@ async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
     let took = cluster.until(|view| view.agents[&agent].heard.is_some()).await;
     assert!(took < 30 * SLOW, "{took:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_log_gets_each_report_once() {
+    let entries_of_a_failure = async |commit| {
+        let cluster = Cluster::start_on(SyncPolicy::After(commit)).await;
+        cluster.change(Command::ApplyService { service: probed(1), if_revision: None }).await;
+        let mut views = cluster.agents[&cluster.leader].group.view();
+        let mut at_rest = async |wanted| {
+            cluster.until(|view| verdict(view) == Some(wanted)).await;
+            while timeout(Duration::from_secs(5), views.changed()).await.is_ok() {}
+            views.borrow().answers.index
+        };
+        let before = at_rest(Verdict::Up).await;
+        cluster.net.refuses.store(true, Ordering::SeqCst);
+        at_rest(Verdict::Down).await - before
+    };
+    let fast = entries_of_a_failure(Duration::from_millis(1)).await;
+    let slow = entries_of_a_failure(Duration::from_millis(550)).await;
+    assert!(slow <= fast, "{slow} entries, and {fast} on fast disks");
+}
