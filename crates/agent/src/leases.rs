@@ -124,7 +124,7 @@ impl Leasing {
             let mut next = watch.next(leads).map(|next| begun + next);
             if !grants.is_empty() {
                 self.acknowledge(&view, grants).await;
-                // The view with the acknowledgement comes earlier, if the group has taken it.
+                // The view with the acknowledgement ends this pause, if the group has taken it.
                 next = Some(Instant::now() + RETRY);
             }
             let other_role =
@@ -152,10 +152,19 @@ impl Leasing {
         }
     }
 
-    /// Proposes a command. Returns `false`, after a pause, if the group does not decide in time.
+    /// Proposes a command, and waits for its view. Returns `false`, after a pause, if the group does not decide in time.
     async fn propose(&self, actor: Actor, command: Command) -> bool {
         let (what, proposal) = (command.label(), Proposal { request_id: None, actor, command });
-        let Err(error) = self.group.propose_within(proposal, PATIENCE).await else { return true };
+        let error = match self.group.propose_within(proposal, PATIENCE).await {
+            Ok(outcome) => {
+                // Each older view asks for the same command again, which would make a replica lag more.
+                let mut views = self.group.steady_view();
+                let shown = views.wait_for(|view| view.answers.index >= outcome.index);
+                drop(timeout(PATIENCE, shown).await);
+                return true;
+            }
+            Err(error) => error,
+        };
         tracing::debug!(what, %error, "a withdrawal goes on, and this is proposed again");
         sleep(RETRY).await;
         false
