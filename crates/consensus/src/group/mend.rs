@@ -19,22 +19,25 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use holdfast_wire::peer::{MAX_CHUNK_BYTES, MessageKind, PeerAddress, PeerRefusal, RefusalReason};
+use holdfast_wire::peer::{MAX_CHUNK_BYTES, MessageKind, PeerAddress, PeerRefusal};
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use openraft::vote::RaftLeaderId as _;
 use tokio::sync::oneshot;
 
 use super::Group;
+use super::serve::{internal, malformed};
 use crate::codec::rpc::{EntriesCall, EntriesReply, SnapshotPartCall, SnapshotPartReply};
 use crate::codec::{self, decode, encode};
 use crate::config::{Member, Storage};
 use crate::log_store::{Job, LogIo, LogStore, READ_BYTES, Write, entry_of, log_id_of};
-use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT};
+use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT, READ_STATE};
 use crate::state_machine::SnapshotIo;
 use crate::types::{LogId, SnapshotMeta, vote_for_nobody};
 
 /// The time limit for the answer of another member.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The same for its present state, which it first has to encode.
+const PATIENCE_FOR_STATE: Duration = Duration::from_secs(15);
 /// The number of requests for a snapshot that the other member has to make first. The next constant
 /// is the pause.
 const SNAPSHOT_TRIES: u32 = 10;
@@ -289,8 +292,9 @@ pub(super) async fn ask<M: prost::Message + Default>(
     kind: MessageKind,
     body: Vec<u8>,
 ) -> Option<M> {
+    let patience = if kind == READ_STATE { PATIENCE_FOR_STATE } else { PATIENCE };
     let answer =
-        link.ask_in((&link.places.of(peer), generation), kind, body.into(), PATIENCE).await;
+        link.ask_in((&link.places.of(peer), generation), kind, body.into(), patience).await;
     let unable =
         |error: &_| tracing::info!(agent = %peer.id, %error, "an agent gives nothing of its log");
     decode("answer", &answer.inspect_err(unable).ok()?).ok()
@@ -322,8 +326,8 @@ impl Group {
     /// Answers the request [`EntriesCall`] for log entries.
     pub(super) async fn give_entries(&self, body: &[u8]) -> Result<Bytes, PeerRefusal> {
         let EntriesCall { from, to } = decode("question for entries", body).map_err(malformed)?;
-        let mut log = self.0.log.clone().ok_or_else(|| failed("there is no log here"))?;
-        let entries = log.limited_get_log_entries(from, to).await.map_err(failed)?;
+        let mut log = self.0.log.clone().ok_or_else(|| internal("there is no log here"))?;
+        let entries = log.limited_get_log_entries(from, to).await.map_err(internal)?;
         let entries = entries.iter().map(|entry| codec::encode_entry(entry).into()).collect();
         let committed = self.0.status.borrow().committed;
         Ok(encode(&EntriesReply { entries, committed }).into())
@@ -335,21 +339,13 @@ impl Group {
         let call: SnapshotPartCall = decode("question for a snapshot", body).map_err(malformed)?;
         let (reached, snapshots) = self.0.machine.snapshots();
         if reached.is_none_or(|last| last.index < call.reach) {
-            let raft = self.raft().map_err(failed)?;
-            raft.trigger().snapshot().await.map_err(failed)?;
+            let raft = self.raft().map_err(internal)?;
+            raft.trigger().snapshot().await.map_err(internal)?;
             return Ok(encode(&SnapshotPartReply::default()).into());
         }
-        let (part, length) = snapshots.part(call.offset, MAX_CHUNK_BYTES).map_err(failed)?;
+        let (part, length) = snapshots.part(call.offset, MAX_CHUNK_BYTES).map_err(internal)?;
         Ok(encode(&SnapshotPartReply { part, length }).into())
     }
-}
-
-pub(super) fn malformed(error: codec::CodecError) -> PeerRefusal {
-    PeerRefusal::new(RefusalReason::Malformed, error.to_string())
-}
-
-pub(super) fn failed(error: impl std::fmt::Display) -> PeerRefusal {
-    PeerRefusal::new(RefusalReason::Internal, error.to_string())
 }
 
 #[cfg(test)]

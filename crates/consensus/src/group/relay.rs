@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::mend::ask_in_parts;
+use super::present::Demand;
 use super::{GroupStatus, RaftRole};
 use crate::codec::rpc::{EntriesCall, EntriesReply};
 use crate::codec::{decode, decode_entry, encode};
@@ -42,11 +43,6 @@ const PATIENCE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// A copy that lacks more entries than this takes a whole state in their place.
 const FAR_BEHIND: u64 = 500;
-
-/// Whether a copy has taken a present state. It is locked meanwhile, so only one member sends its state.
-///
-/// A second state is not taken: a large one may be far behind again when it has arrived.
-type HasCaughtUp = tokio::sync::Mutex<bool>;
 
 /// Follows other members while the leader is silent.
 pub(super) struct Relay {
@@ -112,8 +108,8 @@ impl Relay {
         let stopped = self.status.borrow().role == RaftRole::Stopped;
         let copy = Arc::new(Mutex::new(if stopped { self.nothing() } else { self.copy() }));
         *self.copied.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&copy);
-        let (others, caught_up) = (self.others(), HasCaughtUp::default());
-        let follow = others.iter().map(|peer| self.follow_one(peer, &copy, &caught_up));
+        let (others, demand) = (self.others(), Demand::new());
+        let follow = others.iter().map(|peer| self.follow_one(peer, &copy, &demand));
         let follow = async {
             futures_util::future::join_all(follow).await;
             // There is no other to follow.
@@ -157,10 +153,10 @@ impl Relay {
         status.others(me)
     }
 
-    async fn follow_one(&self, peer: &PeerAddress, copy: &Mutex<Copy>, caught_up: &HasCaughtUp) {
+    async fn follow_one(&self, peer: &PeerAddress, copy: &Mutex<Copy>, demand: &Demand) {
         let mut pause = ASK_EVERY;
         loop {
-            let progress = self.advance(peer, copy, caught_up).await;
+            let progress = self.advance(peer, copy, demand).await;
             pause = match progress.unwrap_or(CopyProgress::Unusable) {
                 CopyProgress::More => continue,
                 CopyProgress::Nothing => ASK_EVERY,
@@ -176,7 +172,7 @@ impl Relay {
         &self,
         peer: &PeerAddress,
         copy: &Mutex<Copy>,
-        caught_up: &HasCaughtUp,
+        demand: &Demand,
     ) -> Option<CopyProgress> {
         let next = self.lock(copy).next;
         let call = encode(&EntriesCall { from: next, to: u64::MAX });
@@ -189,14 +185,12 @@ impl Relay {
             return Some(CopyProgress::Nothing);
         }
         if reply.committed - next > FAR_BEHIND {
-            let mut caught_up = caught_up.lock().await;
+            let fetch = self.state_of(peer, READ_STATE, reply.committed - FAR_BEHIND);
+            if let Some(present) = demand.ask(peer.id, fetch).await {
+                return self.extend(copy, Some(present), &[], reply.committed);
+            }
             if self.lock(copy).next != next {
                 return Some(CopyProgress::More);
-            }
-            let reach = reply.committed - FAR_BEHIND;
-            if !*caught_up && let Some(present) = self.state_of(peer, READ_STATE, reach).await {
-                *caught_up = true;
-                return self.extend(copy, Some(present), &[], reply.committed);
             }
         }
         let entries = reply.entries.iter().map_while(|bytes| decode_entry(bytes).ok());
@@ -389,6 +383,6 @@ mod tests {
         cluster.net.refuse(READ_STATE);
         cluster.group(stopped).0.machine.halt("it starts".into());
         relayed(&cluster, stopped, 2).await;
-        assert!(cluster.net.calls(READ_STATE) > 0);
+        assert_eq!(cluster.net.calls(READ_STATE), 4, "each refuses once");
     }
 }

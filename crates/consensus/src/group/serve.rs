@@ -108,11 +108,11 @@ pub(super) fn is_raft(kind: MessageKind) -> bool {
     )
 }
 
-fn malformed(error: CodecError) -> PeerRefusal {
+pub(super) fn malformed(error: CodecError) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Malformed, error.to_string())
 }
 
-fn internal(error: impl std::fmt::Display) -> PeerRefusal {
+pub(super) fn internal(error: impl std::fmt::Display) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Internal, error.to_string())
 }
 
