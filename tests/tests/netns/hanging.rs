@@ -6,10 +6,11 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use holdfast_tests::process::must;
 use holdfast_tests::scenario::NAME;
-use holdfast_tests::{poll, scenario};
+use holdfast_tests::{poll, regions, scenario};
 use rustix::process::Signal;
 
 use crate::power::Disk;
+use crate::tiers::{CART, give_cart};
 
 /// A file system on which every write waits until this is dropped.
 struct Frozen(PathBuf);
@@ -73,5 +74,31 @@ fn an_agent_that_is_stopped_on_a_hanging_disk_does_not_go_on_with_old_answers() 
         scene.await_everywhere(&scene.answer_us())?;
         scene.eu.revive()?;
         scene.await_everywhere(&scene.answer_eu())
+    })
+}
+
+#[test]
+fn a_regions_group_that_starts_on_a_hanging_disk_follows_the_others_and_holds_up_no_stop()
+-> Result<()> {
+    regions::scenario(&[("eu", 3, 3)], |scene| {
+        give_cart(scene)?;
+        let hurt = 2;
+        scene.cluster.kill9(hurt)?;
+        let disk = Disk::under(scene.cluster.nodes()[hurt].data().join("region"))?;
+        let frozen = Frozen::begin(&disk)?;
+        scene.cluster.start_node(hurt)?;
+        scene.eu.kill()?;
+        scene.cluster.await_answer(&[hurt], CART, &scene.answer_us())?;
+
+        let node = &scene.cluster.nodes()[hurt];
+        node.signal(Signal::TERM)?;
+        poll::until("an orderly stop", LAST_ANSWERS, || {
+            let log = std::fs::read_to_string(node.log())?;
+            ensure!(log.contains("the agent stops: the API first"), "{log}");
+            Ok(())
+        })?;
+        drop(frozen);
+        scene.cluster.await_end(hurt)?;
+        Ok(())
     })
 }

@@ -9,10 +9,10 @@ use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, load, poll, regions};
 
 /// The name of the region's service.
-const CART: &str = "cart.eu.test";
+pub(crate) const CART: &str = "cart.eu.test";
 
 /// Gives `eu` a group with a zone, and a service with the endpoints of `shop`.
-fn give_cart(scene: &Scene) -> Result<()> {
+pub(crate) fn give_cart(scene: &Scene) -> Result<()> {
     scene.form_group("eu")?;
     scene.give_zone("eu")?;
     let endpoints = [("eu", EU, HTTP), ("us", US, HTTP)];

@@ -162,11 +162,15 @@ impl RegionHost for Host<'_> {
             let has_lived = is_known(&config.node.data_dir);
             let start = || has_lived.then(|| Starting::watch(self.follower(config)));
             self.stand_in.lock().await.watch(start);
-            prepare_data_dir(config)?;
-            // Without its name in the data directory, the log in it would not outlast a power cut.
-            let path = self.global.config.node.data_dir.clone();
-            let named = File::open(&path).and_then(|folder| folder.sync_all());
-            named.map_err(|source| AgentError::DataDir { path, source })?;
+            let (own, path) = (config.clone(), self.global.config.node.data_dir.clone());
+            // A disk that hangs must not hold up this task, which also stops the global tier.
+            let prepared = tokio::task::spawn_blocking(move || {
+                prepare_data_dir(&own)?;
+                // Without its name in the data directory, the log in it would not outlast a power cut.
+                let named = File::open(&path).and_then(|folder| folder.sync_all());
+                named.map_err(|source| AgentError::DataDir { path, source })
+            });
+            prepared.await.map_err(|error| AgentError::Ended(error.to_string()))??;
             Ok(self.inside(config).seams(self.tls.as_deref()))
         })
     }
@@ -218,8 +222,9 @@ impl RegionHost for Host<'_> {
             let aside = format!("{FOLDER}.ended-{}-{}", group.0, self.global.clock.now().0);
             match fs::rename(folder, folder.with_file_name(aside)) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
-                    let why =
-                        format!("cannot rename {FOLDER}/, which must be no mount point: {error}");
+                    let is_busy = error.kind() == ErrorKind::ResourceBusy;
+                    let cause = if is_busy { ", which must be no mount point" } else { "" };
+                    let why = format!("cannot rename {FOLDER}/{cause}: {error}");
                     return Err(io::Error::new(error.kind(), why));
                 }
                 _ => File::open(&self.global.config.node.data_dir)?.sync_all()?,

@@ -176,13 +176,18 @@ impl Keeper<'_> {
         Ok(())
     }
 
+    /// Prepares the tier's storage. A stop ends the turn without waiting for that.
+    async fn seams(&self, config: &AgentConfig) -> Result<AgentSeams, AgentError> {
+        self.stop.run_until_cancelled(self.host.seams(config)).await.ok_or(AgentError::Renewed)?
+    }
+
     /// Starts the tier. If its group cannot start, it follows what the other members decide.
     async fn start(&self, config: &AgentConfig, note: &Note) -> Result<RunningAgent, AgentError> {
         let global = || Some(self.global.clone());
         if note.stage == Stage::New {
             self.keep(note, Stage::New)?;
         }
-        let seams = self.host.seams(config).await?;
+        let seams = self.seams(config).await?;
         let why = if note.stage == Stage::HasRun && seams.storage.is_unused() {
             let place = config.node.data_dir.display().to_string();
             StartError::LogLost { place, agent: config.node.id }
@@ -201,7 +206,7 @@ impl Keeper<'_> {
             }
         };
         self.await_release(config).await;
-        let seams = self.host.seams(config).await?;
+        let seams = self.seams(config).await?;
         let looks_on = Box::pin(RunningAgent::begin(config, seams, Some(&why), global())).await;
         looks_on.map_err(|_| AgentError::Group(why))
     }
