@@ -1,7 +1,8 @@
 //! New files that outlast a power cut: keys and certificates that were made here, and exports.
 //!
 //! A file is durable when its content is, and its entry in its directory, and that of each directory that was made for
-//! it. A file gets its name only when it is whole, and only [`Draft::over`] replaces one.
+//! it. A file gets its name only when it is whole, and only [`Draft::over`] replaces one. The exception is a
+//! file system without links and exclusive renames: a kill there can leave an empty file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};

@@ -44,11 +44,8 @@ pub(crate) async fn read<T>(
     attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
 ) -> Result<T, Failure> {
     let (answer, is_stale) = read_in_silence(client, what, stale, attempt).await?;
-    if is_stale && !report_age(client).await && !stale {
-        note(&format!(
-            "! no quorum confirms this, and {} does not say how old it is",
-            client.last_asked()
-        ));
+    if is_stale {
+        report_age(client).await;
     }
     Ok(answer)
 }
@@ -120,7 +117,7 @@ pub(crate) async fn with_quorum<T>(
 async fn any_answers(client: &Client, limit: Duration) -> bool {
     let members = client.connection().members.iter();
     let looks = members.map(|member| look_within(client, member, limit));
-    looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_some()).await
+    looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_ok()).await
 }
 
 /// What is stored, or nothing where there is nothing yet.
@@ -201,18 +198,27 @@ fn best(seen: &[Option<pb::GetClusterResponse>]) -> Option<usize> {
 }
 
 /// Says how old an answer is that the member asked last gave from its own state: once, and only without a quorum.
-///
-/// Returns `false` if the member does not tell.
-pub(crate) async fn report_age(client: &Client) -> bool {
+pub(crate) async fn report_age(client: &Client) {
     if client.as_of().get().is_some() {
-        return true;
+        return;
     }
-    let Some(seen) = look_again(client).await else { return false };
-    if !seen.quorum {
-        note(&age_in_words(&seen));
-        note_age(client, &seen);
+    match ask_again(client).await {
+        Ok(seen) if !seen.quorum => {
+            note(&age_in_words(&seen));
+            note_age(client, &seen);
+        }
+        Err(failure) if failure.exit() == Exit::Unavailable => report_unknown_age(client),
+        _ => {}
     }
-    true
+}
+
+/// Says that the member asked last gave an answer, and then did not tell how old that is.
+pub(crate) fn report_unknown_age(client: &Client) {
+    let member = client.last_asked();
+    let as_of = json!({ "node": member, "index": null, "at_ms": null, "quorum_lost_ms": null });
+    if client.as_of().set(as_of).is_ok() {
+        note(&format!("! no quorum confirms this, and {member} does not say how old it is"));
+    }
 }
 
 /// Warns if the audit store of the member asked last is halted, or lacks records.
@@ -297,11 +303,15 @@ async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>>
 
 /// How a member sees the cluster, where it answers.
 pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
-    look_within(client, member, LOOK).await
+    look_within(client, member, LOOK).await.ok()
 }
 
 /// How the member asked last sees the cluster. One that has just answered may take the whole timeout.
 pub(crate) async fn look_again(client: &Client) -> Option<pb::GetClusterResponse> {
+    ask_again(client).await.ok()
+}
+
+async fn ask_again(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
     let limit = if client.was_answered() { client.timeout() } else { LOOK };
     look_within(client, client.last_asked(), limit).await
 }
@@ -310,12 +320,12 @@ async fn look_within(
     client: &Client,
     member: &str,
     limit: Duration,
-) -> Option<pb::GetClusterResponse> {
-    let member = client.only(member, limit).ok()?;
+) -> Result<pb::GetClusterResponse, Failure> {
+    let member = client.only(member, limit)?;
     let answer = member.call("look at the cluster", async |channel| {
         cluster(channel).get_cluster(member.request(pb::GetClusterRequest::default())).await
     });
-    Some(answer.await.ok()?.value)
+    Ok(answer.await?.value)
 }
 
 #[cfg(test)]
@@ -325,7 +335,7 @@ mod tests {
     use tonic::transport::Server;
 
     use super::*;
-    use crate::testing::{answer_cluster, answer_some, command, serve};
+    use crate::testing::{answer_cluster, answer_some, command, nobody, serve};
 
     /// A member that answers after this time.
     #[derive(Debug, Clone)]
@@ -422,9 +432,8 @@ mod tests {
     #[tokio::test]
     async fn a_slow_survivor_among_dead_members_answers_and_tells_its_age() {
         let services = Server::builder().add_service(ClusterServiceServer::new(Slow(LOOK * 3 / 2)));
-        let dead = || std::net::TcpListener::bind("127.0.0.1:0")?.local_addr();
-        let [one, other] = [dead(), dead()].map(|address| address.expect("a port").to_string());
-        let (session, _) = command(&[serve(services).await, one, other], "--timeout 7s status");
+        let members = [serve(services).await, nobody().await, nobody().await];
+        let (session, _) = command(&members, "--timeout 7s status");
         let client = session.client().expect("a client");
         let read = read(&client, "read", false, async |channel, consistency| {
             let seen = cluster(channel).get_cluster(pb::GetClusterRequest::default()).await?;
@@ -435,5 +444,14 @@ mod tests {
         });
         read.await.expect("it says what it knows");
         assert!(client.as_of().get().is_some());
+    }
+
+    #[tokio::test]
+    async fn data_says_that_its_age_is_unknown_if_the_member_has_gone() {
+        let (session, _) = command(&[nobody().await], "status");
+        let client = session.client().expect("a client");
+        report_age(&client).await;
+        let as_of = client.as_of().get().expect("it is marked");
+        assert_eq!((&as_of["node"], &as_of["index"]), (&json!(client.last_asked()), &json!(null)));
     }
 }

@@ -123,6 +123,12 @@ pub(crate) async fn serve(services: Router) -> String {
     address
 }
 
+/// An address at which nobody listens.
+pub(crate) async fn nobody() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    listener.local_addr().expect("bound").to_string()
+}
+
 /// A command about these members, as people write it.
 pub(crate) fn command(members: &[String], line: &str) -> (Session, Command) {
     let line = format!("holdfast {line} --plaintext --endpoint {}", members.join(","));

@@ -1,4 +1,5 @@
 use super::*;
+use crate::testing::nobody;
 use holdfast_wire::pb::v1 as pb;
 use pb::status_service_server::{StatusService, StatusServiceServer};
 use tokio::net::TcpListener;
@@ -51,12 +52,6 @@ async fn serve(member: impl Member) -> String {
         tonic::transport::Server::builder().add_service(StatusServiceServer::new(Served(member)));
     tokio::spawn(server.serve_with_incoming(incoming));
     address
-}
-
-/// An address where nobody listens.
-async fn nobody() -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    listener.local_addr().expect("bound").to_string()
 }
 
 async fn ask(members: Vec<String>) -> Result<Answer<pb::GetStatusResponse>, Failure> {

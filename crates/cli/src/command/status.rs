@@ -19,7 +19,9 @@ use crate::command::{history, incident, plan, safety};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
-use crate::reading::{last_contact, look_again, note_age, read_in_silence, report_age};
+use crate::reading::{
+    last_contact, look_again, note_age, read_in_silence, report_age, report_unknown_age,
+};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, dismissal, leader_view};
 use crate::words;
@@ -78,8 +80,10 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         true => leader_view(&client).await.ok(),
         false => look_again(&client).await,
     };
-    if let Some(cluster) = cluster.as_ref().filter(|_| !answer.quorum) {
-        note_age(&client, cluster);
+    match &cluster {
+        _ if answer.quorum => {}
+        Some(cluster) => note_age(&client, cluster),
+        None => report_unknown_age(&client),
     }
     let now = clock::now().0;
     // Older agents know of none.
@@ -216,6 +220,8 @@ fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterRespo
         ));
         if let Some(spare) = margin.spare() {
             parts.push(format!("quorum margin {spare}"));
+        } else if answer.quorum {
+            parts.push("quorum margin unknown (the leader did not answer)".to_owned());
         }
         let members = &cluster.members;
         let witnesses = members.iter().filter(|one| crate::placement::is_witness(one, members));
