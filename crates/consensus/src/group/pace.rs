@@ -10,7 +10,7 @@
 //! one fast answer in the burst refutes slower timers, and no answer waits for entries to be applied.
 //! Otherwise slower timers come at once, because a group whose heartbeats are answered too late keeps no
 //! leader. Faster ones come after ten minutes with twice the room, while every member answers.
-//! Voters change one after the other. Each member decides for itself, so this needs no quorum.
+//! Voters change one after the other, while that keeps a quorum. Each member decides for itself, so this needs no quorum.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -26,6 +26,7 @@ use super::{Group, MemberStatus};
 use crate::codec::decode;
 use crate::codec::rpc::IdentifyReply;
 use crate::config::{GroupConfig, Timings};
+use crate::error::ReadError;
 use crate::network::IDENTIFY;
 
 /// The file with the heartbeat of the next start, in milliseconds.
@@ -138,10 +139,16 @@ fn turn_at(step: Duration) -> Duration {
 }
 
 /// Voters go first. The learners of a region take turns too: its group starts again with them.
-fn turns_before(me: AgentId, members: &[MemberStatus]) -> usize {
+///
+/// Without a quorum, only the group of the own region is left to keep, unless it has the same members.
+fn turns_before(me: AgentId, members: &[MemberStatus], has_quorum: bool) -> u32 {
     let Some(own) = members.iter().find(|one| one.id == me) else { return 0 };
-    let rivals = members.iter().filter(|one| one.voter || one.region == own.region);
-    rivals.filter(|one| (!one.voter, one.id) < (!own.voter, me)).count()
+    if !has_quorum && members.iter().all(|one| one.region == own.region) {
+        return 0;
+    }
+    let rivals = members.iter().filter(|one| one.voter && has_quorum || one.region == own.region);
+    let before = rivals.filter(|one| (!one.voter, one.id) < (!own.voter, me));
+    u32::try_from(before.count()).unwrap_or(0)
 }
 
 impl GroupConfig {
@@ -189,7 +196,7 @@ impl Group {
         let mut wanted: Option<(Duration, Instant)> = None;
         loop {
             let next = Instant::now() + self.calm_pause(EVERY);
-            let (others, rank) = self.partners();
+            let others = self.partners();
             let answers = join_all(others.iter().map(|member| self.measure(member))).await;
             crate::metrics::pace(&self.0.label, &self.pace());
             let now = self.0.config.timings.heartbeat;
@@ -197,12 +204,17 @@ impl Group {
                 wanted.filter(|(same, _)| *same == step).unwrap_or_else(|| (step, Instant::now()))
             });
             if let Some((step, since)) = wanted {
-                let wait = if step < now { CALM } else { Duration::ZERO } + turn_at(step) * rank;
-                let all_answer = answers.iter().all(Option::is_some);
-                if since.elapsed() >= wait
-                    && (step < now && all_answer
-                        || step > now && self.stays_slow(&others, step).await)
-                {
+                let is_due = match step < now {
+                    true => {
+                        answers.iter().all(Option::is_some)
+                            && since.elapsed() >= CALM + self.turn(step, true)
+                    }
+                    false => {
+                        self.may_slow_down(step, since).await
+                            && self.stays_slow(&others, step).await
+                    }
+                };
+                if is_due {
                     self.change_pace(step).await;
                 }
             }
@@ -210,13 +222,26 @@ impl Group {
         }
     }
 
-    /// The members that this one exchanges the log with, and the number of turns before its own.
-    fn partners(&self) -> (Vec<MemberStatus>, u32) {
+    /// How long this member waits for others that change to this step.
+    fn turn(&self, step: Duration, has_quorum: bool) -> Duration {
+        let members = &self.0.status.borrow().members;
+        turn_at(step) * turns_before(self.0.config.me.id, members, has_quorum)
+    }
+
+    /// Whether the turn of this member has come, which has wanted a slower step since then.
+    async fn may_slow_down(&self, step: Duration, since: Instant) -> bool {
+        let has_come = |has_quorum| since.elapsed() >= self.turn(step, has_quorum);
+        // The status would not do: followers also hear a leader that has no quorum.
+        has_come(true)
+            || has_come(false) && matches!(self.read_index().await, Err(ReadError::Unavailable(_)))
+    }
+
+    /// The members that this one exchanges the log with.
+    fn partners(&self) -> Vec<MemberStatus> {
         let (me, mut members) = (self.0.config.me.id, self.0.status.borrow().members.clone());
-        let rank = turns_before(me, &members);
         let votes = members.iter().any(|one| one.id == me && one.voter);
         members.retain(|one| one.id != me && (votes || one.voter));
-        (members, u32::try_from(rank).unwrap_or(0))
+        members
     }
 
     /// Asks the slow members many times. Returns `true` if they answer, and still need this step.

@@ -87,6 +87,22 @@ async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn voters_without_a_quorum_do_not_wait_for_each_other() {
+    let mut cluster = Cluster::formed(3).await;
+    cluster.leader().await;
+    for id in 1..=3 {
+        renew(&mut cluster, id).await;
+    }
+    live(&mut cluster, ms(5_000)).await;
+    cluster.net.delay(ms(700));
+    let begun = Instant::now();
+    assert_eq!(live(&mut cluster, ms(32_000)).await, (3, [1000; 3]));
+    let leader = cluster.leader().await;
+    assert!(cluster.declare(leader, 1).await.result.is_ok());
+    assert!(begun.elapsed() < ms(60_000), "{:?}", begun.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
 async fn load_that_lets_some_answers_through_changes_no_timers() {
     let mut cluster = Cluster::formed(3).await;
     cluster.leader().await;
@@ -96,7 +112,7 @@ async fn load_that_lets_some_answers_through_changes_no_timers() {
     cluster.leader().await;
     let group = cluster.group(1).clone();
     group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");
-    let (others, _) = group.partners();
+    let others = group.partners();
     let slow = Sample { at: Instant::now(), took: ms(43), ahead_ms: None };
     for (lifts, is_distance) in [(true, false), (false, true)] {
         cluster.net.delay(ms(43));
@@ -129,6 +145,8 @@ fn no_two_voters_and_no_two_agents_of_a_region_change_at_once() {
     };
     let placed = [("eu", false), ("eu", true), ("us", true), ("eu", false), ("us", false)];
     let members: Vec<MemberStatus> = (1..).zip(placed).map(member).collect();
-    assert_eq!([1, 2, 3, 4, 5].map(|id| turns_before(AgentId(id), &members)), [2, 0, 1, 3, 2]);
+    let turns = |quorum| [1, 2, 3, 4, 5].map(|id| turns_before(AgentId(id), &members, quorum));
+    assert_eq!(turns(true), [2, 0, 1, 3, 2]);
+    assert_eq!(turns(false), [1, 0, 0, 2, 1], "regions keep their own groups");
     assert_eq!(turn_at(ms(1000)), ms(13_000), "longer than the hold of 7 s");
 }
