@@ -28,7 +28,7 @@ use crate::words;
 
 /// How long a read waits for a quorum before the members are asked whether there is one.
 const DOUBT_AFTER: Duration = Duration::from_secs(1);
-/// A quorum that was in contact this lately may come back at once: a new leader is being elected.
+/// A quorum that was missed this lately may come back at once: a new leader is being elected.
 const ELECTION_MS: u64 = 4_000;
 /// How long a member may take to say how it stands.
 const LOOK: Duration = Duration::from_secs(1);
@@ -175,7 +175,10 @@ pub(crate) async fn fallen_behind(client: &Client) {
 
 /// Whether a member has heard no quorum for longer than an election takes.
 pub(crate) fn is_cut_off(seen: &pb::GetClusterResponse) -> bool {
-    !seen.quorum && seen.quorum_lost_ms.is_none_or(|ago| ago > ELECTION_MS)
+    let unnoticed =
+        seen.timers.as_ref().map_or(0, |timers| timers.election_max_ms.saturating_mul(2));
+    !seen.quorum
+        && seen.quorum_lost_ms.is_none_or(|ago| ago.saturating_sub(unnoticed) > ELECTION_MS)
 }
 
 /// Since when a member hears nothing new.
@@ -401,6 +404,8 @@ mod tests {
         };
         assert!(!is_cut_off(&seen(true, None)) && !is_cut_off(&seen(false, Some(ELECTION_MS))));
         assert!(is_cut_off(&seen(false, Some(ELECTION_MS + 1))) && is_cut_off(&seen(false, None)));
+        let timers = Some(pb::RaftTimers { election_max_ms: 6_000, ..Default::default() });
+        assert!(!is_cut_off(&pb::GetClusterResponse { timers, ..seen(false, Some(13_000)) }));
         let now = Timestamp(1_795_227_886_123);
         assert_eq!(
             lag_in_words(&seen(false, Some(6_000)), now),

@@ -23,7 +23,7 @@ use crate::reading::{
     last_contact, look_again, note_age, read_in_silence, report_age, report_unknown_age,
 };
 use crate::session::{Outcome, Session};
-use crate::survey::{Margin, dismissal, leader_view};
+use crate::survey::{Margin, PATIENCE, dismissal, leader_view};
 use crate::words;
 
 pub(crate) use self::labels::details;
@@ -221,7 +221,9 @@ fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterRespo
         if let Some(spare) = margin.spare() {
             parts.push(format!("quorum margin {spare}"));
         } else if answer.quorum {
-            parts.push("quorum margin unknown (the leader did not answer)".to_owned());
+            parts.push(format!(
+                "quorum margin unknown (no answer of the leader within {PATIENCE:?})"
+            ));
         }
         let members = &cluster.members;
         let witnesses = members.iter().filter(|one| crate::placement::is_witness(one, members));

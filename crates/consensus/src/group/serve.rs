@@ -60,9 +60,12 @@ impl Heard {
         *self.last.lock().unwrap_or_else(PoisonError::into_inner) = None;
     }
 
+    pub(crate) fn last(&self) -> Option<Instant> {
+        *self.last.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn lately(&self) -> bool {
-        let last = *self.last.lock().unwrap_or_else(PoisonError::into_inner);
-        last.is_some_and(|last| last.elapsed() <= self.patience)
+        self.last().is_some_and(|last| last.elapsed() <= self.patience)
     }
 }
 

@@ -155,7 +155,9 @@ impl Reporter {
                 log.shed_old();
             }
             let mut status = self.status_of(&current);
-            quorum_at = if status.quorum_ok { Some(Instant::now()) } else { quorum_at };
+            if status.quorum_ok {
+                quorum_at = quorum_at.max(self.link.gate.last_quorum()).max(self.heard.last());
+            }
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);
             alone = self.warn_if_alone(&status, alone);
             crate::metrics::status(&self.config.group.to_string(), &status);

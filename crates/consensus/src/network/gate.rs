@@ -80,6 +80,22 @@ impl Gate {
         self.is_quorum(&self.lock())
     }
 
+    /// The newest time since which a quorum has acknowledged, or elected this leader.
+    pub(crate) fn last_quorum(&self) -> Option<Instant> {
+        let inner = self.lock();
+        let (since, configs) = inner.leading.as_ref()?;
+        let last = |voter: &u64| match *voter == self.me {
+            true => Instant::now(),
+            false => inner.acknowledged.get(voter).map_or(*since, |last| *last.max(since)),
+        };
+        let of_majority = |voters: &BTreeSet<u64>| {
+            let mut times: Vec<Instant> = voters.iter().map(last).collect();
+            times.sort_unstable();
+            times.into_iter().nth_back(voters.len() / 2)
+        };
+        configs.iter().map(of_majority).min()?
+    }
+
     fn is_quorum(&self, inner: &Inner) -> bool {
         let Some((since, configs)) = &inner.leading else { return true };
         let now = Instant::now();

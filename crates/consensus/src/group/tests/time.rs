@@ -108,3 +108,18 @@ async fn one_wrong_clock_is_not_the_time_of_a_group_that_was_off() {
         cluster.agree().await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_contact_is_before_the_cut_and_not_when_it_was_noticed() {
+    for leads in [true, false] {
+        let cluster = Cluster::formed(3).await;
+        let leader = cluster.leader().await;
+        let cut_off = if leads { leader } else { leader % 3 + 1 };
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        cluster.net.isolate(&[cut_off]);
+        let cut = Instant::now();
+        cluster.wait_status(cut_off, |status| !status.quorum_ok).await;
+        let contact = cluster.status(cut_off).quorum_until.expect("it had a quorum");
+        assert!((cut - Duration::from_millis(200)..=cut).contains(&contact), "it leads: {leads}");
+    }
+}
