@@ -35,8 +35,8 @@ use crate::peers::Peers;
 
 /// How long a beat waits for the next leader. A program of the first release ends where one is refused.
 const ELECTION: Duration = Duration::from_secs(2);
-/// How long a forwarded beat may take.
-const FORWARD_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a forwarded beat may take, also to the farthest leader.
+const FORWARD_TIMEOUT: Duration = Duration::from_millis(900);
 /// Longest wait for the begin of a leader's term; less than [`FORWARD_TIMEOUT`].
 const BEGIN: Duration = Duration::from_millis(400);
 /// A look that comes so much later than planned says that this node stood still.

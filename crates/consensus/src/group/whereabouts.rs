@@ -34,9 +34,9 @@ const SAY_EVERY: Duration = Duration::from_millis(200);
 /// How often it does so while it is recorded elsewhere and takes part all the same.
 const REMIND_EVERY: Duration = Duration::from_secs(2);
 /// How long the others may take to look.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const PATIENCE: Duration = Duration::from_millis(2300);
 /// How long a member may take to answer at one address; longer than a connection may take to open.
-const LOOK: Duration = Duration::from_millis(600);
+const LOOK: Duration = Duration::from_secs(1);
 
 /// Says where this member listens.
 pub(super) struct Introducer {

@@ -40,8 +40,8 @@ use crate::tls::{ClientTls, Dialler};
 
 /// The most peers with open connections. A further peer closes the connections of another.
 const MAX_PEERS: usize = 256;
-/// The time limit for opening a connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time limit for opening a connection; longer than any round trip that the slowest timers bear.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(900);
 /// The time between two keep-alive pings.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 /// The time limit for the answer to a keep-alive ping.
