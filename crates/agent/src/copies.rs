@@ -166,7 +166,8 @@ impl Copies {
         let (peers, body) = (self.peers.clone(), encode_zone_notice(&zone));
         work.passing.spawn(async move {
             // A hint: one that is lost costs a refresh interval at most, and primaries repeat theirs.
-            let passed = peers.call(leader, MessageKind::ZoneNotice, body, PASS_TIMEOUT);
+            let passed =
+                peers.call(leader, MessageKind::ZoneNotice, body, PASS_TIMEOUT + peers.leeway());
             if let Err(error) = passed.await {
                 tracing::debug!(%zone, %error, "a primary's notice was not passed on");
             }

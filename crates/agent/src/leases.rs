@@ -155,12 +155,13 @@ impl Leasing {
     /// Proposes a command, and waits for its view. Returns `false`, after a pause, if the group does not decide in time.
     async fn propose(&self, actor: Actor, command: Command) -> bool {
         let (what, proposal) = (command.label(), Proposal { request_id: None, actor, command });
-        let error = match self.group.propose_within(proposal, PATIENCE).await {
+        let patience = PATIENCE + self.group.leeway();
+        let error = match self.group.propose_within(proposal, patience).await {
             Ok(outcome) => {
                 // Each older view asks for the same command again, which would make a replica lag more.
                 let mut views = self.group.steady_view();
                 let shown = views.wait_for(|view| view.answers.index >= outcome.index);
-                drop(timeout(PATIENCE, shown).await);
+                drop(timeout(patience, shown).await);
                 return true;
             }
             Err(error) => error,

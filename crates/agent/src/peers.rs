@@ -54,6 +54,11 @@ impl Peers {
         self.group.status().borrow().members.len()
     }
 
+    /// What fixed time limits get on top: see [`Group::leeway`].
+    pub(crate) fn leeway(&self) -> Duration {
+        self.group.leeway()
+    }
+
     /// Sends a message and waits for the answer. Errors: `to` is no member, or see [`WireError`].
     pub(crate) async fn call(
         &self,

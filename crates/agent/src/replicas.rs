@@ -338,7 +338,8 @@ impl Replicas {
 
     async fn fetch(&self, peer: AgentId, from: u64, to: u64) -> Result<Vec<Record>, String> {
         let body = encode_audit_range(from, to);
-        let answer = self.peers.call(peer, MessageKind::AuditRead, body, FETCH_TIMEOUT).await;
+        let timeout = FETCH_TIMEOUT + self.peers.leeway();
+        let answer = self.peers.call(peer, MessageKind::AuditRead, body, timeout).await;
         let encoded = decode_audit_records(&answer.map_err(|error| error.to_string())?);
         let encoded = encoded.map_err(|error| error.to_string())?;
         encoded

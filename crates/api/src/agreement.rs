@@ -49,6 +49,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// The group's time up to which this node knows the state: its last contact with a quorum.
     fn known_until(&self) -> Timestamp;
 
+    /// What a fixed time limit gets on top, because the members are far apart.
+    fn leeway(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// How the group stands, as this node sees it.
     fn overview(&self) -> GroupOverview;
 
@@ -118,7 +123,7 @@ const FRESHENING: Duration = Duration::from_secs(1);
 /// Brings the view of a group up to date if a quorum is in reach, and soon gives up otherwise.
 pub(crate) async fn freshen(group: &dyn Consensus, within: Duration) {
     if group.overview().quorum
-        && let Err(error) = group.read_index(FRESHENING.min(within / 4)).await
+        && let Err(error) = group.read_index((FRESHENING + group.leeway()).min(within / 4)).await
     {
         tracing::debug!(%error, "the request goes on with the view as it is");
     }

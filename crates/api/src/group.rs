@@ -62,6 +62,10 @@ impl Consensus for Group {
         Self::time(self)
     }
 
+    fn leeway(&self) -> Duration {
+        Self::leeway(self)
+    }
+
     fn known_until(&self) -> Timestamp {
         Self::known_until(self)
     }

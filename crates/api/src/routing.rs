@@ -45,6 +45,8 @@ pub const ABOUT_METADATA: &str = "holdfast-about";
 const DECLARES_METADATA: &str = "holdfast-declares";
 /// In every answer, the names of the region groups with commas between them, where there are any.
 pub const GROUPS_METADATA: &str = "holdfast-groups";
+/// In every answer, the milliseconds that clients add to short time limits, if the agents are far apart.
+const LEEWAY_METADATA: &str = "holdfast-leeway-ms";
 
 /// Chooses the group of each request.
 #[derive(Clone)]
@@ -159,6 +161,13 @@ fn names(view: &View) -> impl Iterator<Item = &str> {
     view.region_groups.keys().map(RegionName::as_str)
 }
 
+fn with_leeway(mut response: Response<Body>, leeway: Duration) -> Response<Body> {
+    if !leeway.is_zero() {
+        response.headers_mut().insert(LEEWAY_METADATA, holdfast_core::time::millis(leeway).into());
+    }
+    response
+}
+
 fn refused(refusal: Refusal) -> Response<Body> {
     Status::from(refusal).into_http()
 }
@@ -193,8 +202,10 @@ where
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let is_alone = self.router.global.view().borrow().region_groups.is_empty();
+        let leeway = self.router.global.leeway();
         if is_alone && !request.headers().contains_key(GROUP_METADATA) {
-            return Box::pin(self.global.call(request));
+            let answering = self.global.call(request);
+            return Box::pin(async move { Ok(with_leeway(answering.await?, leeway)) });
         }
         let (router, global) = (Arc::clone(&self.router), self.global.clone());
         Box::pin(async move {
@@ -211,7 +222,7 @@ where
             if let Some(all) = HeaderValue::from_str(&all).ok().filter(|all| !all.is_empty()) {
                 response.headers_mut().insert(GROUPS_METADATA, all);
             }
-            Ok(response)
+            Ok(with_leeway(response, leeway))
         })
     }
 }

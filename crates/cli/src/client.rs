@@ -238,11 +238,15 @@ impl Client {
         Self { request_id, ..self }
     }
 
-    /// A client of another member alone, with time of its own: at most `limit`.
+    /// A client of another member alone, with time of its own: at most `limit` and the leeway.
     pub(crate) fn only(&self, member: &str, limit: Duration) -> Result<Self, Failure> {
-        let client =
-            Self::new(self.connection.only(member)?, self.request_id, self.timeout.min(limit))?;
+        let client = Self::new(self.connection.only(member)?, self.request_id, self.within(limit))?;
         Ok(Self { aim: self.aim.clone(), ..client })
+    }
+
+    /// A fixed time limit with the leeway, as far as `--timeout` allows.
+    pub(crate) fn within(&self, limit: Duration) -> Duration {
+        self.timeout.min(limit.saturating_add(self.leeway()))
     }
 
     /// A client of those members alone for which `stays` holds, with time of its own.
@@ -496,10 +500,11 @@ impl Client {
         deadline.saturating_duration_since(Instant::now())
     }
 
-    /// An even share of the time that is left, as far as patience goes.
+    /// An even share of the time that is left, as far as patience goes. Far agents get more.
     fn attempt_limit(&self, left: usize) -> Duration {
         let share = u32::try_from(left).unwrap_or(u32::MAX).max(1);
-        (self.remaining() / share).min(self.patience).max(LEAST_ATTEMPT)
+        let remaining = self.remaining();
+        (remaining / share + 2 * self.leeway()).min(remaining).min(self.patience).max(LEAST_ATTEMPT)
     }
 
     fn unanswered(&self, what: &str, passed: Passed) -> Failure {

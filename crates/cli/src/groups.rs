@@ -176,8 +176,9 @@ pub(crate) async fn present(client: &Client, name: &str) -> Result<Client, Failu
     let look = group.call("reach the group", async |channel| {
         cluster(channel).get_cluster(group.request(pb::GetClusterRequest::default())).await
     });
-    let Ok(seen) = tokio::time::timeout(PRESENT_WITHIN, look).await else {
-        let message = format!("cannot reach the group within {}ms", PRESENT_WITHIN.as_millis());
+    let within = PRESENT_WITHIN + client.leeway();
+    let Ok(seen) = tokio::time::timeout(within, look).await else {
+        let message = format!("cannot reach the group within {}ms", within.as_millis());
         return Err(Failure::new(Exit::Unavailable, message));
     };
     seen.map(|_| group.apart())

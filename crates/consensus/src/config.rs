@@ -93,6 +93,15 @@ impl Timings {
     pub fn hold(&self) -> Duration {
         self.election_max + self.heartbeat
     }
+
+    /// What a fixed time limit gets on top, if it covers a new connection, a commit, or a transfer.
+    ///
+    /// Fixed limits suit a heartbeat of 250 ms. A heartbeat lasts 1.5 round trips, so this covers the
+    /// growth of 4.5 of them. One round trip on an open connection fits into a second without it.
+    pub fn leeway(&self) -> Duration {
+        let (near, farthest) = (Duration::from_millis(250), Duration::from_secs(1));
+        3 * self.heartbeat.min(farthest).saturating_sub(near)
+    }
 }
 
 /// However slow a disk is, a lost leader is replaced after about so long.

@@ -6,6 +6,7 @@
 //!
 //! A plan repeats the faults and their targets. Real processes never repeat their timing, so a failure may need several runs.
 
+mod far;
 mod nemesis;
 mod net;
 mod plan;

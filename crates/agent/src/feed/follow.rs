@@ -35,7 +35,8 @@ struct Member<'a>(&'a Peers, &'a PeerAddress);
 impl LaneSource for Member<'_> {
     async fn ask(&self, ask: AskLane) -> Result<LaneNews, String> {
         let (Self(peers, to), agent) = (self, self.1.id);
-        let reply = peers.call_at(to, MessageKind::Lane, ask.encode(), ask.wait + PATIENCE).await;
+        let timeout = ask.wait + PATIENCE + peers.leeway();
+        let reply = peers.call_at(to, MessageKind::Lane, ask.encode(), timeout).await;
         let reply = reply.map_err(|error| format!("agent {agent}: {error}"))?;
         LaneNews::decode(&reply).map_err(|error| format!("agent {agent}: {error}"))
     }

@@ -35,7 +35,7 @@ use crate::peers::Peers;
 
 /// How long a beat waits for the next leader. A program of the first release ends where one is refused.
 const ELECTION: Duration = Duration::from_secs(2);
-/// How long a forwarded beat may take, also to the farthest leader.
+/// How long a forwarded beat may take.
 const FORWARD_TIMEOUT: Duration = Duration::from_millis(900);
 /// Longest wait for the begin of a leader's term; less than [`FORWARD_TIMEOUT`].
 const BEGIN: Duration = Duration::from_millis(400);
@@ -154,7 +154,12 @@ impl Heartbeats {
             return self.take(self.agent, targets.to_vec()).await.map_err(WireError::Refused);
         }
         let body = encode_beats(targets);
-        let sent = self.peers.call(leader, MessageKind::Heartbeat, body, FORWARD_TIMEOUT);
+        let sent = self.peers.call(
+            leader,
+            MessageKind::Heartbeat,
+            body,
+            FORWARD_TIMEOUT + self.peers.leeway(),
+        );
         sent.await.map(drop)
     }
 

@@ -142,7 +142,8 @@ impl Hub {
         let Err(refusal) = self.leading() else { return self.take(bulletin).await };
         let leader = self.group.status().borrow().leader;
         let Some(leader) = leader.filter(|_| bulletin.agent == from) else { return Err(refusal) };
-        let passed = self.peers.call(leader, MessageKind::Relay, bulletin.encode(), RELAY_TIMEOUT);
+        let timeout = RELAY_TIMEOUT + self.peers.leeway();
+        let passed = self.peers.call(leader, MessageKind::Relay, bulletin.encode(), timeout);
         let busy = |why: String| PeerRefusal::new(RefusalReason::Busy, why);
         let reply = passed.await.map_err(|error| busy(error.to_string()))?;
         BulletinReply::decode(&reply).map_err(|error| busy(error.to_string()))
@@ -332,7 +333,8 @@ fn gathered(asking: &Asking, member: AgentId) -> Option<Vec<Target>> {
 async fn ask(asking: Asking, peers: Peers, member: AgentId) {
     while let Some(suspects) = gathered(&asking, member) {
         let body = encode_confirm(&suspects);
-        let asked = peers.call(member, MessageKind::Confirm, body, CONFIRM_TIMEOUT).await;
+        let asked =
+            peers.call(member, MessageKind::Confirm, body, CONFIRM_TIMEOUT + peers.leeway()).await;
         if let Err(error) = asked {
             tracing::debug!(%member, %error, "an observer could not be asked to confirm");
         }

@@ -356,7 +356,8 @@ impl Reporter {
             let answer = self.around(None, &body).await.ok_or("no member knows a leader")?;
             return BulletinReply::decode(&answer).map_err(|error| error.to_string());
         };
-        let direct = self.peers.call(leader, MessageKind::Report, body.clone(), REPORT_TIMEOUT);
+        let timeout = REPORT_TIMEOUT + self.peers.leeway();
+        let direct = self.peers.call(leader, MessageKind::Report, body.clone(), timeout);
         let mut direct = std::pin::pin!(direct);
         let answer = match tokio::time::timeout(DETOUR_AFTER, &mut direct).await {
             Ok(Ok(answer)) => answer,
@@ -379,7 +380,7 @@ impl Reporter {
         let others = self.peers.others().into_iter().filter(|member| Some(*member) != leader);
         let asks = others.map(|member| {
             // The member waits for the leader, and this one for the member.
-            let timeout = RELAY_TIMEOUT + DETOUR_AFTER;
+            let timeout = RELAY_TIMEOUT + DETOUR_AFTER + self.peers.leeway();
             let asked = self.peers.call(member, MessageKind::Relay, bulletin.to_vec(), timeout);
             Box::pin(async move {
                 let answer = asked.await;

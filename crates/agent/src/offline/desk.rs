@@ -73,7 +73,8 @@ impl Desk {
 
     async fn has_quorum(&self) -> bool {
         let hears = self.group.status().borrow().quorum_ok;
-        hears && matches!(timeout(QUORUM_PATIENCE, self.group.read_index()).await, Ok(Ok(_)))
+        let patience = QUORUM_PATIENCE + self.group.leeway();
+        hears && matches!(timeout(patience, self.group.read_index()).await, Ok(Ok(_)))
     }
 
     /// Has the group record an event as a spool of its own, so a full disk costs no backup.

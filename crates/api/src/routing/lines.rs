@@ -105,7 +105,8 @@ impl Router {
         members.truncate(MOST_ASKED);
         let mut checks: FuturesUnordered<_> =
             members.iter().map(|member| self.check(group, &member.api_address)).collect();
-        let (mut until, mut best) = (Instant::now() + REACH.min(due.left() / 2), None);
+        let within = (REACH + self.global.leeway()).min(due.left() / 2);
+        let (mut until, mut best) = (Instant::now() + within, None);
         while let Ok(Some(answer)) = timeout_at(until, checks.next()).await {
             let Some((line, has_quorum)) = answer else { continue };
             best = Some(line);

@@ -159,7 +159,7 @@ impl Router {
         };
         let Some(suspect) = other() else { return Ok(()) };
         // It may have been deleted a moment ago.
-        let within = SEARCH.min(due.left() / 3);
+        let within = self.search_time(due);
         match (self.guests.get(suspect), self.registered(suspect)) {
             (Some(guest), _) => freshen(&*guest.agreement, within).await,
             (None, None) => freshen(&*self.global, within).await,
@@ -186,9 +186,13 @@ impl Router {
         ))
     }
 
+    fn search_time(&self, due: Due) -> Duration {
+        (SEARCH + self.global.leeway()).min(due.left() / 3)
+    }
+
     /// Asks each group in reach whether it has an object, which may be new.
     async fn search(&self, object: &Object, due: Due) -> BTreeSet<GroupId> {
-        let (view, within) = (self.view(), SEARCH.min(due.left() / 3));
+        let (view, within) = (self.view(), self.search_time(due));
         let regions = join_all(view.region_groups.values().map(|group| async move {
             if let Some(guest) = self.guests.get(group.id) {
                 freshen(&*guest.agreement, within).await;

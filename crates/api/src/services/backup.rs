@@ -47,6 +47,7 @@ impl BackupService for Backups {
         let call = Call::of(request)?;
         let mut order = order(&call.body)?;
         let patience = if call.body.without_quorum { BRIEFLY } else { CONFIRMED_WITHIN };
+        let patience = patience + self.0.deps.agreement.leeway();
         match self.0.read(call.within.min(patience)).await {
             Ok(_) => order.confirmed = true,
             Err(_) if call.body.without_quorum => {}

@@ -34,7 +34,8 @@ impl Grants {
     ) -> Result<(u64, Option<Arc<View>>), Status> {
         let index = self.0.change(call, id, change.map(Command::ChangeAccess)).await?.index;
         let mut views = self.0.deps.agreement.view();
-        let applied = timeout(APPLIED_WITHIN, views.wait_for(|view| view.answers.index >= index));
+        let within = APPLIED_WITHIN + self.0.deps.agreement.leeway();
+        let applied = timeout(within, views.wait_for(|view| view.answers.index >= index));
         let view = applied.await.ok().and_then(Result::ok).map(|view| Arc::clone(&view));
         Ok((index, view))
     }

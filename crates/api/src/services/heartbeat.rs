@@ -112,7 +112,7 @@ async fn take(
     let mut known = judge(&context.latest(), actor, &beat);
     if known.is_err() {
         // The group may have declared what this node lacks.
-        let view = context.agreed(CONFIRM_WITHIN).await?;
+        let view = context.agreed(CONFIRM_WITHIN + context.deps.agreement.leeway()).await?;
         known = judge(&view, actor, &beat);
         let ask = target(&beat).map(|target| Ask::new(Verb::Report, "service", &target.service));
         if let Ok(Err(denied)) = ask.map(|ask| view.rights.check(actor, &ask).map(drop)) {

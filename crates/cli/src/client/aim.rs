@@ -4,7 +4,8 @@
 //! cluster without any costs no further request, and an older agent ignores all of it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use holdfast_core::ServiceId;
 use holdfast_core::regions::GLOBAL_NAME;
@@ -26,6 +27,8 @@ const ABOUT_HEADER: &str = "holdfast-about";
 const DECLARES_HEADER: &str = "holdfast-declares";
 /// The header in which agents name the region groups.
 const GROUPS_HEADER: &str = "holdfast-groups";
+/// The header in which agents that are far apart ask for more time.
+const LEEWAY_HEADER: &str = "holdfast-leeway-ms";
 
 /// What a client's requests are about, and what it has heard.
 #[derive(Debug, Clone, Default)]
@@ -38,6 +41,8 @@ pub(super) struct Aim {
     /// The region groups, as the last answer that named any has them.
     heard: Arc<watch::Sender<Vec<String>>>,
     told: Arc<Told>,
+    /// The largest leeway that an answer has named, in milliseconds.
+    leeway_ms: Arc<AtomicU16>,
 }
 
 impl Client {
@@ -110,6 +115,11 @@ impl Client {
         has_several.then(|| answered.unwrap_or(GLOBAL_NAME).to_owned())
     }
 
+    /// What short time limits get on top, because the agents are far apart.
+    pub(crate) fn leeway(&self) -> Duration {
+        Duration::from_millis(self.aim.leeway_ms.load(Ordering::Relaxed).into())
+    }
+
     /// Waits until an answer names region groups.
     pub(crate) async fn groups_heard(&self) {
         // The sender is a part of `self`, so this cannot fail.
@@ -140,6 +150,9 @@ impl Client {
 
     pub(super) fn hear(&self, metadata: &MetadataMap) {
         let text = |header: &str| metadata.get(header).and_then(|value| value.to_str().ok());
+        if let Some(leeway) = text(LEEWAY_HEADER).and_then(|text| text.parse().ok()) {
+            self.aim.leeway_ms.fetch_max(leeway, Ordering::Relaxed);
+        }
         if let Some(groups) = text(GROUPS_HEADER) {
             let groups: Vec<String> = groups.split(',').map(str::to_owned).collect();
             if self.group().is_none() {

@@ -163,6 +163,23 @@ async fn a_member_that_failed_later_is_passed_over_and_none_is_waited_for_beyond
     assert_eq!(client.attempt_limit(1), LEAST_ATTEMPT, "it has time to connect");
 }
 
+#[tokio::test(start_paused = true)]
+async fn far_agents_get_more_time_within_the_timeout() {
+    let (member, seconds) = ("127.0.0.1:7444", Duration::from_secs);
+    let members = vec![member.to_owned()];
+    let connection = Connection { members, security: Security::Plaintext, group: None };
+    let client = Client::new(connection, RequestId(7), seconds(10)).expect("usable");
+    let limits = || {
+        let alone = |limit| client.only(member, seconds(limit)).expect("usable").timeout();
+        [alone(3), alone(9), client.attempt_limit(10), client.attempt_limit(1)]
+    };
+    assert_eq!(limits(), [3, 9, 1, 10].map(seconds));
+    let mut answer = tonic::metadata::MetadataMap::new();
+    answer.insert("holdfast-leeway-ms", 2000.into());
+    client.in_group("eu").hear(&answer);
+    assert_eq!(limits(), [5, 10, 5, 10].map(seconds));
+}
+
 #[tokio::test]
 async fn a_member_that_speaks_tls_is_told_from_a_silent_one() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");

@@ -171,7 +171,7 @@ async fn published(client: &Client, name: &str, index: u64) -> Result<Timestamp,
     let cluster = leader_view(client).await?;
     let seen = cluster.members.iter().map(async |member| {
         let Ok(only) = client.only(&member.api_address, PATIENCE) else { return None };
-        tokio::time::timeout(PATIENCE, seen_at(&only, name, index)).await.ok().flatten()
+        tokio::time::timeout(only.timeout(), seen_at(&only, name, index)).await.ok().flatten()
     });
     let seen = futures_util::future::join_all(seen).await;
     for (member, seen) in cluster.members.iter().zip(&seen) {

@@ -7,6 +7,8 @@ mod journeys;
 mod labels;
 mod summary;
 
+use std::time::Duration;
+
 use holdfast_core::ServiceId;
 use holdfast_core::alert::Matcher;
 use holdfast_core::overrides::with_ticket;
@@ -92,7 +94,8 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if answer.services.is_empty() && !args.matchers.is_empty() {
         return Err(Failure::error(NO_MATCH).next("holdfast service owners"));
     }
-    let page = page(&answer, cluster.as_ref(), Seen { now, stale });
+    let page =
+        page(&answer, cluster.as_ref(), Seen { now, stale, waited: client.within(PATIENCE) });
     let off = safety::switches_off(&client).await.into_iter();
     let page = page.warnings(off.map(|(text, next)| format!("{text}: {next}")));
     session.out.page(&page.warnings(pending.iter().map(|one| waiting(one, now))))?;
@@ -147,6 +150,8 @@ struct Seen {
     now: u64,
     /// Without asking the leader.
     stale: bool,
+    /// How long the leader had for its view of the voters.
+    waited: Duration,
 }
 
 fn page(
@@ -182,11 +187,8 @@ fn page(
             notes(line, now).into(),
         ]);
     }
-    let page = Page::new(json::of(answer)).text(headline(answer, cluster)).warnings(warnings(
-        answer,
-        cluster,
-        Seen { now, ..seen },
-    ));
+    let page = Page::new(json::of(answer)).text(headline(answer, cluster, seen.waited));
+    let page = page.warnings(warnings(answer, cluster, Seen { now, ..seen }));
     let page = if table.is_empty() {
         page.text("no services; declare some with `holdfast apply -f FILE`")
     } else {
@@ -198,7 +200,11 @@ fn page(
     }
 }
 
-fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterResponse>) -> String {
+fn headline(
+    answer: &pb::GetStatusResponse,
+    cluster: Option<&pb::GetClusterResponse>,
+    waited: Duration,
+) -> String {
     let leader = match answer.leader.as_str() {
         "" => "none".to_owned(),
         last if !answer.quorum => format!("none, last {last}"),
@@ -221,9 +227,8 @@ fn headline(answer: &pb::GetStatusResponse, cluster: Option<&pb::GetClusterRespo
         if let Some(spare) = margin.spare() {
             parts.push(format!("quorum margin {spare}"));
         } else if answer.quorum {
-            parts.push(format!(
-                "quorum margin unknown (no answer of the leader within {PATIENCE:?})"
-            ));
+            parts
+                .push(format!("quorum margin unknown (no answer of the leader within {waited:?})"));
         }
         let members = &cluster.members;
         let witnesses = members.iter().filter(|one| crate::placement::is_witness(one, members));
@@ -407,7 +412,7 @@ mod tests {
     use super::*;
     use crate::output::Format;
 
-    const SEEN: Seen = Seen { now: 0, stale: false };
+    const SEEN: Seen = Seen { now: 0, stale: false, waited: PATIENCE };
 
     fn line(id: &str, basis: pb::Basis, up: u32, down: u32) -> pb::ServiceLine {
         pb::ServiceLine {

@@ -128,7 +128,8 @@ impl Following {
 
     async fn standing_at(&self, peer: PeerAddress, generation: u64) -> Option<Standing> {
         // Only its members are spoken to in that generation: others would take this one for such a member.
-        let refused = self.link.ask(&peer, IDENTIFY, Bytes::new(), ASK_TIMEOUT).await;
+        let refused =
+            self.link.ask(&peer, IDENTIFY, Bytes::new(), ASK_TIMEOUT + self.link.leeway).await;
         let Err(WireError::Refused(refusal)) = refused else { return None };
         if refusal.reason != (RefusalReason::OldGeneration { present: generation }) {
             return None;

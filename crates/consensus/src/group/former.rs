@@ -68,7 +68,7 @@ impl Teller {
             let kind = if self.machine.has_member(id) { IDENTIFY } else { FAREWELL };
             let peer = PeerAddress { id, address: former.peer_address };
             // Most are gone; and one of an older generation refuses, having heard it.
-            let _ = self.link.ask(&peer, kind, Bytes::new(), PATIENCE).await;
+            let _ = self.link.ask(&peer, kind, Bytes::new(), PATIENCE + self.link.leeway).await;
         });
         futures_util::future::join_all(asks).await;
     }
@@ -77,7 +77,11 @@ impl Teller {
     async fn ask(&self) {
         let others = acquaintances(&self.link, &self.machine, &self.peers);
         let asks = others.into_iter().map(|peer| async move {
-            let answer = self.link.ask(&peer, IDENTIFY, Bytes::new(), PATIENCE).await.ok()?;
+            let answer = self
+                .link
+                .ask(&peer, IDENTIFY, Bytes::new(), PATIENCE + self.link.leeway)
+                .await
+                .ok()?;
             decode::<IdentifyReply>("identity", &answer).ok()
         });
         let replies = futures_util::future::join_all(asks).await;

@@ -143,7 +143,8 @@ impl Group {
         let until = Instant::now() + patience;
         let peer = member.peer();
         loop {
-            let ask = self.0.link.ask_at(&peer, IDENTIFY, Bytes::new(), IDENTIFY_TIMEOUT);
+            let ask =
+                self.0.link.ask_at(&peer, IDENTIFY, Bytes::new(), IDENTIFY_TIMEOUT + self.leeway());
             let why = match ask.await {
                 Ok(bytes) => match decode::<IdentifyReply>("identity", &bytes) {
                     Ok(reply) if reply.logic_version() < self.logic_version() => {

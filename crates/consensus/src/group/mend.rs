@@ -292,7 +292,7 @@ pub(super) async fn ask<M: prost::Message + Default>(
     kind: MessageKind,
     body: Vec<u8>,
 ) -> Option<M> {
-    let patience = if kind == READ_STATE { PATIENCE_FOR_STATE } else { PATIENCE };
+    let patience = if kind == READ_STATE { PATIENCE_FOR_STATE } else { PATIENCE } + link.leeway;
     let answer =
         link.ask_in((&link.places.of(peer), generation), kind, body.into(), patience).await;
     let unable =

@@ -137,6 +137,11 @@ impl Group {
         self.0.config.group
     }
 
+    /// What fixed time limits get on top: see [`Timings::leeway`](crate::Timings::leeway).
+    pub fn leeway(&self) -> Duration {
+        self.0.link.leeway
+    }
+
     /// The group's time now, as its leader told it. A wrong clock of this agent does not change it.
     pub fn time(&self) -> Timestamp {
         let told = self.0.link.stamper.tell().unwrap_or_else(|| self.wall_time());

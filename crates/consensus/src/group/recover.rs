@@ -194,7 +194,8 @@ impl Group {
 
     async fn ask_of(&self, id: AgentId, node: &NodeRecord, voter: bool) -> Answer {
         let peer = holdfast_wire::peer::PeerAddress { id, address: node.address.clone() };
-        let said = self.0.link.ask(&peer, IDENTIFY, Bytes::new(), ASK_TIMEOUT).await;
+        let said =
+            self.0.link.ask(&peer, IDENTIFY, Bytes::new(), ASK_TIMEOUT + self.leeway()).await;
         let said = said.and_then(|bytes| {
             decode("identity", &bytes).map_err(|error| WireError::Broken(error.to_string()))
         });

@@ -177,7 +177,8 @@ impl Relay {
         let next = self.lock(copy).next;
         let call = encode(&EntriesCall { from: next, to: u64::MAX });
         // One that is cut off is asked again as soon as one that has nothing new.
-        let Ok(answer) = self.link.ask(peer, READ_ENTRIES, call.into(), PATIENCE).await else {
+        let patience = PATIENCE + self.link.leeway;
+        let Ok(answer) = self.link.ask(peer, READ_ENTRIES, call.into(), patience).await else {
             return Some(CopyProgress::Nothing);
         };
         let reply: EntriesReply = decode("entries", &answer).ok()?;

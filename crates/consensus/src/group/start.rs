@@ -259,6 +259,7 @@ fn link(
         directory: identity.directory,
         listens: config.listens.clone(),
         patience: config.timings.election_max,
+        leeway: config.timings.leeway(),
         wire: seams.wire.clone(),
         gate: Gate::new(config.me.id.0, config.timings.election_max),
         places: Places::default(),

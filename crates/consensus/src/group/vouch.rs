@@ -46,7 +46,7 @@ impl Vouching {
         let who = self.link.introduction();
         let asks = self.others().into_iter().map(|peer| {
             let (link, who) = (self.link.clone(), who.clone());
-            async move { link.ask(&peer, IDENTIFY, who, PATIENCE).await }
+            async move { link.ask(&peer, IDENTIFY, who, PATIENCE + link.leeway).await }
         });
         let answers = futures_util::future::join_all(asks).await;
         let replies = answers.iter().flatten();

@@ -88,10 +88,12 @@ impl Introducer {
 
     /// Tells another member, where it is known to be or else where the configuration says.
     async fn say_to(&self, peer: &PeerAddress, who: &Bytes) -> Result<Bytes, WireError> {
-        let said = self.link.ask_at(peer, IDENTIFY, who.clone(), PATIENCE).await;
+        // Once for this connection, and once for that of the member who looks.
+        let patience = PATIENCE + 2 * self.link.leeway;
+        let said = self.link.ask_at(peer, IDENTIFY, who.clone(), patience).await;
         let configured = self.peers.iter().find(|one| one.id == peer.id && *one != peer);
         match (said, configured) {
-            (Err(_), Some(other)) => self.link.ask_at(other, IDENTIFY, who.clone(), PATIENCE).await,
+            (Err(_), Some(other)) => self.link.ask_at(other, IDENTIFY, who.clone(), patience).await,
             (said, _) => said,
         }
     }
@@ -152,7 +154,8 @@ impl Group {
 
     /// Looks whether a process on the member's directory answers there.
     pub(super) async fn look(&self, place: &PeerAddress, directory: u128) -> Seen {
-        let answer = match self.0.link.ask_at(place, IDENTIFY, Bytes::new(), LOOK).await {
+        let patience = LOOK + self.leeway();
+        let answer = match self.0.link.ask_at(place, IDENTIFY, Bytes::new(), patience).await {
             Ok(answer) => answer,
             Err(WireError::Timeout(_)) => return Seen::Silent,
             Err(_) => return Seen::Nobody,
@@ -258,6 +261,19 @@ mod tests {
                 cluster.start(id).await;
             }
             cluster.declare(moved, 3).await;
+        }
+    }
+
+    /// A new connection with TLS takes three round trips until its first answer.
+    #[tokio::test(start_paused = true)]
+    async fn a_far_member_is_seen_over_a_new_connection() {
+        for (heartbeat, round_trip) in [(250, 166), (500, 333), (1000, 666)] {
+            let timings = crate::Timings::from_millis(heartbeat, 3 * heartbeat, 6 * heartbeat);
+            let cluster = Cluster::formed_with(3, timings).await;
+            cluster.net.slow_down(2, 3 * Duration::from_millis(round_trip));
+            let directory = cluster.group(2).0.link.directory;
+            let seen = cluster.group(1).look(&member(2).peer(), directory).await;
+            assert!(matches!(seen, Seen::Process(_)), "{seen:?} at {round_trip} ms");
         }
     }
 

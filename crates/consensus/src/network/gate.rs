@@ -42,6 +42,13 @@ struct Inner {
     gave_way: Option<Instant>,
 }
 
+impl Inner {
+    /// The last acknowledgement of a voter; the election counts as one.
+    fn last_heard(&self, voter: u64, elected: Instant) -> Instant {
+        self.acknowledged.get(&voter).map_or(elected, |last| elected.max(*last))
+    }
+}
+
 impl Gate {
     pub(crate) fn new(me: u64, patience: Duration) -> Self {
         Self { me, patience, inner: Mutex::default() }
@@ -86,7 +93,7 @@ impl Gate {
         let (since, configs) = inner.leading.as_ref()?;
         let last = |voter: &u64| match *voter == self.me {
             true => Instant::now(),
-            false => inner.acknowledged.get(voter).map_or(*since, |last| *last.max(since)),
+            false => inner.last_heard(*voter, *since),
         };
         let of_majority = |voters: &BTreeSet<u64>| {
             let mut times: Vec<Instant> = voters.iter().map(last).collect();
@@ -100,7 +107,7 @@ impl Gate {
         let Some((since, configs)) = &inner.leading else { return true };
         let now = Instant::now();
         let fresh = |voter: &u64| {
-            let last = inner.acknowledged.get(voter).map_or(*since, |last| *last.max(since));
+            let last = inner.last_heard(*voter, *since);
             if *voter == self.me { !inner.hangs } else { now - last <= self.patience }
         };
         configs

@@ -87,6 +87,8 @@ pub(crate) struct Link {
     pub(crate) listens: Option<Listens>,
     /// How long a peer may take to make entries durable, at the most.
     pub(crate) patience: Duration,
+    /// See [`Timings::leeway`](crate::Timings::leeway).
+    pub(crate) leeway: Duration,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) gate: Gate,
     pub(crate) places: Places,

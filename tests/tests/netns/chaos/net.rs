@@ -47,6 +47,12 @@ impl Drops {
         Self { host: scene.lab.switch(), family: "bridge" }.install("forward", matches)
     }
 
+    /// Drops what reaches a host from these, also by a delay line.
+    pub(super) fn of_senders(host: &Host, senders: &[Ipv4Addr]) -> Result<Self> {
+        let matches: Vec<_> = senders.iter().map(|one| format!("ip saddr {one}")).collect();
+        Self { host: host.clone(), family: "ip" }.install("input", &matches)
+    }
+
     /// Drops all that reaches a host.
     pub(super) fn black_hole(host: &Host) -> Result<Self> {
         Self { host: host.clone(), family: "ip" }.install("input", &[String::new()])

@@ -232,21 +232,3 @@ fn failovers_of_both_tiers_are_timed_long() -> Result<()> {
     });
     told.map_err(|error| anyhow::anyhow!("{error:#}{}", logs(scene.dir())))
 }
-
-/// Slower timers restart the agents, so these also have to connect over that distance.
-#[test]
-fn agents_that_drift_far_apart_fail_over_again_long() -> Result<()> {
-    let mut scene = regions::scene_with(&REGIONS.map(|region| (region, 1, 1)), "", |_| Ok(()))?;
-    scene.declare_shop()?;
-    scene.await_everywhere(&scene.answer_eu())?;
-    let _line = DelayLine::lay(&scene, Duration::from_millis(600), &[])?;
-    poll::until("slower timers", LIMIT, || {
-        scene.cluster.nodes().iter().try_for_each(|node| {
-            let log = std::fs::read_to_string(node.log())?;
-            ensure!(log.contains("heartbeat=1s"), "{log}");
-            Ok(())
-        })
-    })?;
-    scene.eu.kill()?;
-    poll::until("the failover", LIMIT, || scene.await_everywhere(&scene.answer_us()))
-}

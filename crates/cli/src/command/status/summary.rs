@@ -10,7 +10,7 @@ use crate::command::history;
 use crate::failure::Failure;
 use crate::groups::{in_all, unanswered};
 use crate::output::{Cell, shown};
-use crate::survey::{Margin, leader_view};
+use crate::survey::{Margin, PATIENCE, leader_view};
 
 /// Reads the status of the cluster, and of the services of all groups that fulfil all matchers.
 pub(crate) async fn summary(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, Failure> {
@@ -50,7 +50,8 @@ async fn of_group(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, 
     let now = answer.at_ms.max(clock::now().0);
     let pending = history::pending(client, pb::Consistency::Stale).await;
     let pending = pending.map(|answer| answer.value).unwrap_or_default();
-    let mut warnings = warnings(&answer, cluster.as_ref(), Seen { now, stale });
+    let mut warnings =
+        warnings(&answer, cluster.as_ref(), Seen { now, stale, waited: client.within(PATIENCE) });
     warnings.extend(pending.iter().map(|one| waiting(one, now)));
     let margin = cluster.as_ref().map(Margin::of);
     Ok(ClusterSummary {

@@ -37,8 +37,8 @@ use crate::survey::cluster_of;
 
 /// Age at which connections are made anew, with the certificate that is in the files then.
 const RENEW_AFTER: Duration = Duration::from_secs(300);
-/// How long one member may take to say how far it is.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// How long one member may take to say how far it is, also over a new connection from afar.
+const PATIENCE: Duration = Duration::from_secs(3);
 /// How long a region group may take to say the same.
 const GLANCE: Duration = Duration::from_secs(1);
 
@@ -118,6 +118,7 @@ impl Source {
         let mut client = self.session(None).client()?;
         client.hurry(PATIENCE);
         let mut seen = cluster_of(&client, false).await?.value;
+        client.hurry(client.within(PATIENCE));
         if !seen.quorum {
             seek_quorum(&client).await;
             client.begin_again();
@@ -208,7 +209,8 @@ async fn run(command: Command, session: &Session) -> Outcome {
 /// Returns the sum of the log indexes of the region groups in reach, which changes with each of them.
 async fn progress_of_regions(client: &Client) -> u64 {
     let index = async |name: String| {
-        let seen = tokio::time::timeout(GLANCE, cluster_of(&client.in_group(&name), false)).await;
+        let group = client.in_group(&name);
+        let seen = tokio::time::timeout(client.within(GLANCE), cluster_of(&group, false)).await;
         seen.ok()?.ok().map(|seen| seen.value.applied_index)
     };
     join_all(client.other_groups().into_iter().map(index)).await.into_iter().flatten().sum()

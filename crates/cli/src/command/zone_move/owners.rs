@@ -93,7 +93,7 @@ async fn ask_owners(client: &Client, known: &pb::ListRegionGroupsResponse) -> BT
     let owns = |group: &&pb::RegionGroup| known.zones.iter().any(|zone| zone.owner_id == group.id);
     let asked = known.groups.iter().filter(owns).map(|group| async move {
         let owner = client.in_group(&group.region);
-        tokio::time::timeout(GLANCE, super::list(&owner, false)).await.ok()?.ok()
+        tokio::time::timeout(client.within(GLANCE), super::list(&owner, false)).await.ok()?.ok()
     });
     join_all(asked).await.iter().flatten().flat_map(undeclared_in).collect()
 }

@@ -114,7 +114,7 @@ impl Group {
         let mut told = Err(Unfit::Silent);
         loop {
             let goal = self.applied_here();
-            let in_time = (Instant::now() + KEEPS_UP).min(until);
+            let in_time = (Instant::now() + KEEPS_UP + self.leeway()).min(until);
             loop {
                 match self.applied_by(peer).await {
                     Ok(Some(applied)) if applied < goal => told = Ok(applied),

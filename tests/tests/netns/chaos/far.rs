@@ -1,0 +1,60 @@
+//! Agents that are as far apart as the slowest timers bear.
+
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use holdfast_tests::scenario::logs;
+use holdfast_tests::{Scene, poll, regions};
+
+use super::net::{DelayLine, Drops};
+use super::stage::{LIMIT, REGIONS};
+
+const ROUND_TRIP: Duration = Duration::from_millis(650);
+
+/// Slower timers restart the agents, so these also have to connect over that distance.
+fn await_slowest_timers(scene: &Scene) -> Result<()> {
+    poll::until("slower timers", LIMIT, || {
+        scene.cluster.running().into_iter().try_for_each(|place| {
+            let seen = scene.cluster.cluster_as_seen_by(place)?;
+            let heartbeat = seen.timers.as_ref().map(|timers| timers.heartbeat_ms);
+            ensure!(seen.quorum && heartbeat == Some(1000), "{seen:?}");
+            Ok(())
+        })
+    })
+}
+
+/// Each agent opens a new connection to the other region, and two of them ask a far leader.
+fn every_agent_answers_for_all_groups(scene: &Scene) -> Result<()> {
+    for place in scene.cluster.running() {
+        let shown = scene.cluster.cli_at(place, &["status"])?.ok()?;
+        ensure!(shown.matches("commit lag").count() == 2, "{shown}");
+        ensure!(!shown.contains("margin unknown"), "{shown}");
+        let file = scene.dir().join(format!("{place}.backup")).display().to_string();
+        scene.cluster.cli_at(place, &["backup", "create", &file, "--require-quorum"])?.ok()?;
+    }
+    Ok(())
+}
+
+/// The verdict needs the observer that reaches the leader only through the third agent.
+fn a_report_goes_around_a_cut(scene: &Scene) -> Result<()> {
+    let leader = scene.cluster.leader()?;
+    let [one, other] = [leader, (leader + 1) % 3].map(|place| &scene.cluster.nodes()[place]);
+    let _cuts = [
+        Drops::of_senders(&one.host, &[other.address(), scene.eu.address()])?,
+        Drops::of_senders(&other.host, &[one.address(), scene.eu.address()])?,
+    ];
+    poll::until("the failover", LIMIT, || scene.await_everywhere(&scene.answer_us()))
+}
+
+#[test]
+fn agents_that_drift_far_apart_answer_and_fail_over_long() -> Result<()> {
+    let scene = regions::scene_with(&REGIONS.map(|region| (region, 1, 1)), "", |_| Ok(()))?;
+    scene.form_group("us")?;
+    scene.declare_shop()?;
+    scene.await_everywhere(&scene.answer_eu())?;
+    let _line = DelayLine::lay(&scene, ROUND_TRIP, &[])?;
+    await_slowest_timers(&scene)
+        .and_then(|()| every_agent_answers_for_all_groups(&scene))
+        .and_then(|()| a_report_goes_around_a_cut(&scene))
+        .map_err(|error| anyhow!("{error:#}{}", logs(scene.dir())))
+}
