@@ -26,7 +26,7 @@ impl Clock for SystemClock {
     }
 }
 
-/// The group's time, for whatever is measured against entries. It stands still while this agent hears no quorum.
+/// The group's time, for whatever is measured against entries. Without a quorum it goes back to the last contact, and stands.
 pub(crate) struct KnownTime(pub(crate) Group);
 
 impl Clock for KnownTime {
