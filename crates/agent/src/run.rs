@@ -459,11 +459,11 @@ impl NodeFacts for AgentFacts {
     /// A round trip is shorter than a heartbeat interval, or there would be no leader; and whoever missed a commit
     /// learns of it with the next heartbeat.
     fn group_times(&self) -> GroupTimes {
-        let raft = &self.config().raft;
+        let pace = self.group().pace();
         GroupTimes {
-            election: raft.election_max,
-            round_trip: raft.heartbeat,
-            publish: raft.heartbeat,
+            election: pace.election_timeout(self.config().raft.election_max),
+            round_trip: pace.timings.heartbeat,
+            publish: pace.timings.heartbeat,
             doubt: self.longest_doubt(),
         }
     }

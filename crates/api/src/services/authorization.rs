@@ -31,17 +31,26 @@ pub(crate) struct Leases(pub(crate) Context);
 
 /// Checks that a lease outlasts a change of the leader, by this agent's timings. Errors: each election would stop the writer.
 pub(super) fn check_lease(context: &Context, service: &Service) -> Result<(), Refusal> {
-    let measured = context.deps.agreement.pace().filter(|pace| pace.measured);
-    let measured = measured.map(|pace| pace.timings.heartbeat * 6).unwrap_or_default();
-    let election = context.deps.election_timeout.max(measured);
-    let (least, rules) = (shortest_lease(election), service.failover.exclusive.as_ref());
-    let Some(rules) = rules.filter(|rules| rules.lease < least) else { return Ok(()) };
+    let Some(rules) = &service.failover.exclusive else { return Ok(()) };
+    let (pace, configured) = (context.deps.agreement.pace(), context.deps.election_timeout);
+    let election = pace.as_ref().map_or(configured, |pace| pace.election_timeout(configured));
+    let distance = pace.map(|pace| pace.distance).unwrap_or_default();
+    let least = shortest_lease(election, distance);
+    if rules.lease >= least {
+        return Ok(());
+    }
+    let cause = match distance.is_zero() {
+        true => format!("or lower raft.election_timeout_max, which is {}", spelled(election)),
+        false => format!(
+            "because their round trip is {} and their longest election timeout {}",
+            spelled(distance),
+            spelled(election)
+        ),
+    };
     let problem = format!(
-        "with {}, an election of the agents would stop the writer; declare at least {}, or lower \
-         raft.election_timeout_max, which is {}",
+        "with {}, an election of the agents would stop the writer; declare at least {}, {cause}",
         spelled(rules.lease),
-        spelled(least),
-        spelled(election)
+        spelled(least)
     );
     let field = "failover.exclusive.lease".into();
     Err(Rejection::InvalidSpec(SpecError { field, problem }).into())

@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_core::AgentId;
+use holdfast_core::time::millis;
 use holdfast_wire::peer::PeerAddress;
 use tokio::time::{Instant, sleep_until};
 
@@ -62,8 +63,18 @@ pub struct GroupPace {
     pub measured: bool,
     /// The shortest recent round trip to each member that answers.
     pub round_trips: BTreeMap<AgentId, Duration>,
+    /// The round trip to the slowest voter, in whole tens of milliseconds; zero until ten answers tell it from load.
+    pub distance: Duration,
     /// How far this member's clock is ahead of the middle of its own and the others', in milliseconds.
     pub clock_offset_ms: i64,
+}
+
+impl GroupPace {
+    /// The longest election timeout: the configured one, or what the round trip has led to.
+    pub fn election_timeout(&self, configured: Duration) -> Duration {
+        let measured = self.measured.then(|| timings_at(self.timings.heartbeat).election_max);
+        configured.max(measured.unwrap_or_default())
+    }
 }
 
 /// One answer of a member.
@@ -178,8 +189,16 @@ impl Group {
             timings: self.0.config.timings,
             measured: self.0.config.shortest_heartbeat.is_some(),
             round_trips: fastest.iter().map(|(id, sample)| (*id, sample.took)).collect(),
+            distance: self.distance(),
             clock_offset_ms: i64::midpoint(middle[0], middle[1]),
         }
+    }
+
+    fn distance(&self) -> Duration {
+        let known = self.0.samples.fastest(SAMPLES);
+        let voters = self.partners().into_iter().filter(|one| one.voter);
+        let slowest = voters.filter_map(|one| Some(millis(known.get(&one.id)?.took))).max();
+        ms(slowest.unwrap_or(0) / 10 * 10)
     }
 
     /// The pause of a task in which each member asks all others: as usual, unless a slow heartbeat is configured.

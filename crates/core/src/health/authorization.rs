@@ -54,9 +54,12 @@ pub fn renew_every(lease: Duration) -> Duration {
 /// Returns the shortest lease that outlasts a change of the leader, in whole seconds.
 ///
 /// A holder may have renewed a quarter ago, and a guard stops with a tenth and the drift left. The
-/// other 64 % must cover two election timeouts: the old leader's lease, and the election.
-pub fn shortest_lease(election_timeout: Duration) -> Duration {
-    let least = election_timeout.saturating_mul(200) / 64;
+/// other 64 % must cover two election timeouts: the old leader's lease, and the election. They also
+/// cover nine round trips: two each for the lost renewal, the votes and the next renewal, and three
+/// for the new leader's first commit.
+pub fn shortest_lease(election_timeout: Duration, round_trip: Duration) -> Duration {
+    let change = election_timeout.saturating_mul(2).saturating_add(round_trip.saturating_mul(9));
+    let least = change.saturating_mul(100) / 64;
     Duration::from_secs(least.as_secs() + u64::from(least.subsec_nanos() > 0))
 }
 
@@ -125,6 +128,21 @@ impl AuthorizationStep {
             Self::Released => "released",
             Self::Fenced => "fenced",
             Self::Expired => "expired",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_shortest_lease_grows_with_timers_and_round_trip() {
+        let ms = Duration::from_millis;
+        for (election, round_trip, seconds) in
+            [(300, 0, 1), (1500, 20, 5), (1500, 160, 7), (3000, 330, 15), (6000, 660, 29)]
+        {
+            assert_eq!(shortest_lease(ms(election), ms(round_trip)), ms(seconds * 1000));
         }
     }
 }

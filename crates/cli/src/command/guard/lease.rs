@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use super::{Args, uptime};
 use crate::client::{Client, authorizations};
@@ -106,14 +107,16 @@ impl Lease {
     pub(super) async fn renew(&self, args: &Args, mut client: Client) -> Failure {
         let (mut was_answered, mut told) = (false, String::new());
         loop {
+            let begun = Instant::now();
             let pause = match self.exchange(args, &client).await {
-                Ok(pause) => {
+                Ok(every) => {
                     if !std::mem::take(&mut told).is_empty() {
                         args.tell("the cluster answers again");
                     }
                     was_answered = true;
-                    client.hurry(pause);
-                    pause
+                    client.hurry(every);
+                    // The lease has run since the request, and a far agent answers late.
+                    every.saturating_sub(begun.elapsed()).max(LEAST_PAUSE.0)
                 }
                 Err(failure) if !was_answered && failure.exit() != Exit::Unavailable => {
                     return failure;
@@ -131,7 +134,7 @@ impl Lease {
         }
     }
 
-    /// Acknowledges what is owed, and renews. Returns the pause before the next time.
+    /// Acknowledges what is owed, and renews. Returns the time between two renewals.
     async fn exchange(&self, args: &Args, client: &Client) -> Result<Duration, Failure> {
         // A refused acknowledgement must not keep the endpoint from its next grant.
         let released = self.acknowledge(args, client).await;
@@ -151,7 +154,7 @@ impl Lease {
         if self.releasable().is_some() {
             self.prompt.notify_one();
         }
-        Ok(Duration::from_millis(answer.renew_after_ms).max(LEAST_PAUSE.0))
+        Ok(Duration::from_millis(answer.renew_after_ms))
     }
 
     async fn acknowledge(&self, args: &Args, client: &Client) -> Result<(), Failure> {

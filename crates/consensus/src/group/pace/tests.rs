@@ -79,6 +79,8 @@ async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
     cluster.net.delay(ms(200));
     assert_eq!(live(&mut cluster, ms(10_000)).await, (0, [50; 3]), "it may pass");
     assert_eq!(live(&mut cluster, ms(60_000)).await, (3, [500; 3]));
+    let pace = cluster.group(1).pace();
+    assert_eq!((pace.distance, pace.election_timeout(ms(300))), (ms(200), ms(3000)));
     let leader = cluster.leader().await;
     assert!(cluster.declare(leader, 1).await.result.is_ok());
     cluster.net.delay(ms(60));
