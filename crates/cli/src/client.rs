@@ -310,9 +310,9 @@ impl Client {
         self.patience = patience.max(LEAST_ATTEMPT);
     }
 
-    /// How long one member may take.
+    /// How long one member may take. In a hurry, far agents still have their leeway.
     pub(crate) fn patience(&self) -> Duration {
-        self.timeout.min(self.patience)
+        self.timeout.min(self.patience.max(self.leeway()))
     }
 
     /// Says there how old its answers are.
@@ -504,7 +504,8 @@ impl Client {
     fn attempt_limit(&self, left: usize) -> Duration {
         let share = u32::try_from(left).unwrap_or(u32::MAX).max(1);
         let remaining = self.remaining();
-        (remaining / share + 2 * self.leeway()).min(remaining).min(self.patience).max(LEAST_ATTEMPT)
+        let limit = (remaining / share + 2 * self.leeway()).min(remaining);
+        limit.min(self.patience()).max(LEAST_ATTEMPT)
     }
 
     fn unanswered(&self, what: &str, passed: Passed) -> Failure {

@@ -178,6 +178,11 @@ async fn far_agents_get_more_time_within_the_timeout() {
     answer.insert("holdfast-leeway-ms", 2000.into());
     client.in_group("eu").hear(&answer);
     assert_eq!(limits(), [5, 10, 5, 10].map(seconds));
+    for (hurry, patience) in [(1, 2), (3, 3)] {
+        let mut client = client.apart();
+        client.hurry(seconds(hurry));
+        assert_eq!([client.patience(), client.attempt_limit(1)], [seconds(patience); 2]);
+    }
 }
 
 #[tokio::test]

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
+use holdfast_tests::manifest::Service;
 use holdfast_tests::scenario::logs;
+use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, poll, regions};
 
 use super::net::{DelayLine, Drops};
@@ -35,6 +37,34 @@ fn every_agent_answers_for_all_groups(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
+/// Leases and predictions go by the timers in force, and by the round trip.
+fn the_distance_counts(scene: &Scene) -> Result<()> {
+    let explained = scene.cluster.cli(&["service", "explain", "shop"])?.ok()?;
+    ensure!(explained.contains("commit: 12.0s at the worst"), "{explained}");
+    let endpoints = [("a", scene.eu.address(), HTTP), ("b", scene.us.address(), HTTP)];
+    let declare = |name: &str, lease: u32| {
+        let failover = &format!("exclusive: {{ lease: {lease}s, guarded: false }}");
+        let service = Service { name, endpoints: &endpoints, check: "type: tcp", failover };
+        scene.cluster.apply(&service.to_yaml())
+    };
+    // An agent takes a short lease until it has measured ten round trips, so each try is a new service.
+    let mut tries = 0..;
+    poll::until("a refusal of the lease", LIMIT, || {
+        let name = format!("short-{}", tries.next().unwrap_or_default());
+        let refusal = declare(&name, 19).err().map(|error| format!("{error:#}"));
+        ensure!(refusal.as_ref().is_some_and(|text| text.contains("round trip")), "{refusal:?}");
+        Ok(())
+    })?;
+    declare("long", 30).map(drop)
+}
+
+/// Its many calls take longer than one timeout.
+fn doctor_reaches_a_far_group(scene: &Scene) -> Result<()> {
+    let found = scene.cluster.cli_at(0, &["doctor", "--quick", "--in", "us"])?.ok()?;
+    ensure!(!found.contains("could not be listed"), "{found}");
+    Ok(())
+}
+
 /// The verdict needs the observer that reaches the leader only through the third agent.
 fn a_report_goes_around_a_cut(scene: &Scene) -> Result<()> {
     let leader = scene.cluster.leader()?;
@@ -55,6 +85,8 @@ fn agents_that_drift_far_apart_answer_and_fail_over_long() -> Result<()> {
     let _line = DelayLine::lay(&scene, ROUND_TRIP, &[])?;
     await_slowest_timers(&scene)
         .and_then(|()| every_agent_answers_for_all_groups(&scene))
+        .and_then(|()| doctor_reaches_a_far_group(&scene))
+        .and_then(|()| the_distance_counts(&scene))
         .and_then(|()| a_report_goes_around_a_cut(&scene))
         .map_err(|error| anyhow!("{error:#}{}", logs(scene.dir())))
 }

@@ -147,7 +147,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(plans::judge(&source.apart()).await);
     findings.extend(backups::judge(&source.apart()).await);
     findings.extend(retention::judge(&source.apart()).await);
-    let listed = zone::list(&client, true).await;
+    let listed = zone::list(&client.apart(), true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));
     findings.extend(owners::judge(&source.apart()).await);
@@ -169,7 +169,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         findings.extend(indicators::judge(&source.apart(), &survey.cluster).await);
         findings.extend(records::judge(&mut session.client()?, &zones).await);
     }
-    findings.extend(signing::parents(&client).await);
+    findings.extend(signing::parents(&client.apart()).await);
     findings.extend(dns::answers(&client, &survey, args.names as usize).await);
     for finding in &mut findings {
         finding.text = client.told().aim(&finding.text);

@@ -281,11 +281,12 @@ impl Beats {
         session: &Session,
     ) -> Result<End, Failure> {
         loop {
+            let sent = Instant::now();
             match self.answer(args, client, session).await? {
                 Answered::Accepted(_) if args.once => return Ok(End::Done),
                 Answered::Accepted(wait) => {
                     self.accepted = true;
-                    tokio::time::sleep(wait).await;
+                    tokio::time::sleep(wait.saturating_sub(sent.elapsed())).await;
                 }
                 Answered::Refused(failure) => return Ok(End::Refused(failure)),
                 Answered::Broken(problem) => return Ok(End::Broken(problem)),
