@@ -138,7 +138,7 @@ impl Cluster {
     pub(crate) async fn start(setup: &Setup, shape: &Shape) -> Result<Self> {
         let binary = setup.binary.canonicalize().with_context(|| {
             let shown = setup.binary.display();
-            format!("no binary at {shown}; build it with `cargo build --profile dist -p holdfast`, or set HOLDFAST_BIN")
+            format!("no binary at {shown}; build it with `deploy/build`, or set HOLDFAST_BIN")
         })?;
         let dir = Workplace::new(setup, "cluster")?;
         let mut agents = Vec::new();
