@@ -4,7 +4,7 @@
 //! beat ─▶ taken ─▶ the next beat, through the same member
 //!   ├───▶ refused for a missing right ─▶ the same beat later; the end, if none was taken before
 //!   ├───▶ refused for a name that does not exist ─▶ the same beat later, for a minute; the end, if none was taken before
-//!   └───▶ not taken within a third of the TTL ─▶ the same beat, through the next member
+//!   └───▶ not taken within a third of the TTL, or the longer leeway ─▶ the same beat, through the next member
 //! ```
 
 use std::sync::{Mutex, PoisonError};
