@@ -71,7 +71,7 @@ async fn turn(kind: usize, seed: u64) -> anyhow::Result<Vec<Ran>> {
     let flags = format!("--seed {seed} --seconds {seconds}{more}");
     let ended = child_with("one", &flags, seed, *seconds).await?;
     let line = String::from_utf8_lossy(&ended.output);
-    let text = format!("{line}  again: cargo run --profile dist -p holdfast-sim -- shrink {flags}");
+    let text = format!("{line}  again: cargo run --release -p holdfast-sim -- shrink {flags}");
     Ok(vec![(ended.verdict, ModelTotals::default(), text)])
 }
 
