@@ -3,6 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
 
 /// The rooms and what each may depend on. An edge that is not here fails; a crate that is not here fails.
 const EDGES: &[(&str, &[&str])] = &[
@@ -156,13 +159,16 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the workspace").to_owned()
 }
 
-fn packages() -> Vec<cargo_metadata::Package> {
-    let mut command = cargo_metadata::MetadataCommand::new();
-    command
-        .manifest_path(root().join("Cargo.toml"))
-        .no_deps()
-        .other_options(["--offline".to_owned()]);
-    command.exec().expect("cargo metadata works in a checkout").packages
+fn packages() -> Vec<Value> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["metadata", "--format-version=1", "--no-deps", "--offline"]).current_dir(root());
+    let output = cargo.output().expect("cargo runs");
+    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
+    metadata["packages"].as_array().expect("a list of packages").clone()
+}
+
+fn name_of(package: &Value) -> &str {
+    package["name"].as_str().expect("a package has a name")
 }
 
 #[test]
@@ -171,21 +177,21 @@ fn rooms_depend_only_on_what_the_table_allows() {
         EDGES.iter().map(|(from, to)| (*from, to.iter().copied().collect())).collect();
     let mut wrong = Vec::new();
     for package in packages() {
-        let Some(edges) = allowed.get(package.name.as_str()) else {
-            wrong.push(format!("{} is not in the table", package.name));
+        let Some(edges) = allowed.get(name_of(&package)) else {
+            wrong.push(format!("{} is not in the table", name_of(&package)));
             continue;
         };
-        for dependency in &package.dependencies {
-            let name = dependency.name.as_str();
+        for dependency in package["dependencies"].as_array().expect("a list") {
+            let name = name_of(dependency);
             let ours = name == "holdfast" || name.starts_with("holdfast-");
             if ours && !edges.contains(name) {
-                wrong.push(format!("{} -> {name}", package.name));
+                wrong.push(format!("{} -> {name}", name_of(&package)));
             }
             let guard = GUARDED.iter().find(|(library, _)| *library == name);
-            let outside = guard.is_some_and(|(_, rooms)| !rooms.contains(&package.name.as_str()));
-            let build_only = dependency.kind == cargo_metadata::DependencyKind::Build;
+            let outside = guard.is_some_and(|(_, rooms)| !rooms.contains(&name_of(&package)));
+            let build_only = dependency["kind"] == "build";
             if outside && !build_only {
-                wrong.push(format!("{} names {name}", package.name));
+                wrong.push(format!("{} names {name}", name_of(&package)));
             }
         }
     }

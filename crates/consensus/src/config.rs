@@ -179,7 +179,7 @@ impl GroupConfig {
             purge_batch_size: PURGE_BATCH,
             max_payload_entries: MAX_PAYLOAD_ENTRIES,
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
-            backoff: "50ms 100ms 200ms ..500ms".to_owned(),
+            backoff: Some("50ms 100ms 200ms ..500ms".to_owned()),
             ..Config::default()
         }
         .validate()

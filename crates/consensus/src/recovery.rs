@@ -100,7 +100,7 @@ impl Recovery {
     }
 
     /// What the log gets, in order.
-    fn payloads(&self) -> Result<Vec<EntryPayload<Blob, u64, NodeRecord>>> {
+    fn payloads(&self) -> Result<Vec<EntryPayload<Blob, Membership>>> {
         let id = self.survivor.0;
         let voters = vec![BTreeSet::from([id])];
         let mut nodes = self.learners.clone();

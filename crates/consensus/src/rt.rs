@@ -1,6 +1,6 @@
 //! The runtime that openraft runs on: tokio, with randomness that a simulation can own.
 //!
-//! Election timeouts and tick phases are drawn from [`Rt::thread_rng`](AsyncRuntime::thread_rng). Where a seed is
+//! Election timeouts are drawn from [`Rt::thread_rng`](AsyncRuntime::thread_rng). Where a seed is
 //! installed on the thread ([`with_seed`]), every draw comes from it in order, so that a current-thread runtime with
 //! a paused clock replays bit for bit; elsewhere it comes from the operating system. One build serves both.
 //!

@@ -19,8 +19,7 @@ use holdfast_wire::peer::{
 };
 use tokio::time::Instant;
 
-use crate::codec::rpc::{Answer, Call, decode_append};
-use crate::promises::Promise;
+use crate::codec::rpc::{Answer, Call, decode_append, without_hint};
 use crate::testing::{Records, mutation, person};
 use crate::{
     Fatal, Group, GroupConfig, GroupStatus, Groups, Listens, Member, MemoryDisk, ProposeError,
@@ -49,8 +48,8 @@ struct NetState {
     slow: BTreeMap<AgentId, Duration>,
     /// By how much more the answers to these agents are.
     waiting: BTreeMap<AgentId, Duration>,
-    /// Whether Raft's answers say that the log is empty.
-    hides_ends: bool,
+    /// Whether conflicts arrive without their hints.
+    drops_hints: bool,
     /// How many snapshots are lost on their way from now on; nobody tells their senders.
     lost_snapshots: usize,
     /// To whom the next entries are lost on their way.
@@ -126,20 +125,19 @@ impl Net {
         self.lock().waiting.insert(AgentId(agent), by);
     }
 
-    /// From now on, no answer says where a log ends.
-    pub(crate) fn hide_ends(&self) {
-        self.lock().hides_ends = true;
+    /// From now on, conflicts have no hints, as those of release 7adf2b14.
+    pub(crate) fn drop_hints(&self) {
+        self.lock().drops_hints = true;
     }
 
     /// An answer as it arrives.
     fn shown(&self, from: AgentId, kind: MessageKind, bytes: Bytes) -> Bytes {
-        let kinds = [MessageKind::AppendEntries, MessageKind::Vote, MessageKind::PreVote];
-        if !self.lock().hides_ends || !kinds.contains(&kind) {
+        if !self.lock().drops_hints || kind != MessageKind::AppendEntries {
             return bytes;
         }
         let answer = Answer::decode(&bytes).expect("as it was sent");
-        let durable = Promise { index: 0, ..answer.durable().expect("it says so") };
-        Answer::encode(answer.body.to_vec(), answer.clock(), (from, durable))
+        let durable = answer.durable().expect("it says so");
+        Answer::encode(without_hint(&answer.body), answer.clock(), (from, durable))
     }
 
     pub(crate) fn heal(&self) {

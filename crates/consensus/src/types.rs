@@ -2,7 +2,6 @@
 //!
 //! Entries and snapshots are opaque bytes here: the wire room encodes them, the state machine decodes them once.
 //! Leader ids are those of standard Raft (one leader per term), because the state fences opinions by term alone.
-//! The serde derives satisfy openraft's bounds; neither disk nor wire ever sees them.
 
 use std::fmt;
 
@@ -11,7 +10,6 @@ use holdfast_core::Outcome;
 use holdfast_core::membership::Member;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::impls::leader_id_std;
-use serde::{Deserialize, Serialize};
 
 use crate::rt::Rt;
 
@@ -50,24 +48,12 @@ impl fmt::Display for Blob {
     }
 }
 
-impl Serialize for Blob {
-    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
-    }
-}
-
-impl<'de> Deserialize<'de> for Blob {
-    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Vec::<u8>::deserialize(deserializer).map(|bytes| Self(bytes.into()))
-    }
-}
-
 /// What applying an entry answers: nothing for Raft's own entries.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Answer(pub(crate) Option<Outcome>);
 
 /// What the committed membership says of a node.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct NodeRecord {
     pub(crate) name: String,
     pub(crate) region: String,

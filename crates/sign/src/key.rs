@@ -63,7 +63,7 @@ impl SigningKey {
             KeyAlgorithm::EcdsaP256 => {
                 let key =
                     p256::ecdsa::SigningKey::from_slice(secret).map_err(|_| KeyError::NoKey)?;
-                let point = key.verifying_key().to_encoded_point(false);
+                let point = key.verifying_key().to_sec1_point(false);
                 // Behind the byte that says "uncompressed": x and y (RFC 6605, 4).
                 let public = point.as_bytes()[1..].to_vec();
                 Ok(Self { kind: Kind::EcdsaP256(Box::new(key)), public })

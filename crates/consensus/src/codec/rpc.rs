@@ -7,7 +7,8 @@
 use bytes::Bytes;
 use holdfast_core::{AgentId, BootId, State, Timestamp};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
 };
 
 use super::record::{
@@ -189,17 +190,17 @@ struct AppendCall {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Partial {
-    #[prost(message, optional, tag = "1")]
-    upto: Option<LogIdRecord>,
+struct HintRecord {
+    /// Samples of the follower's log, up to its end.
+    #[prost(message, repeated, tag = "1")]
+    log_ids: Vec<LogIdRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-enum AppendResult {
+enum AppendOutcome {
     #[prost(bool, tag = "1")]
     Success(bool),
-    #[prost(message, tag = "2")]
-    Partial(Partial),
+    // Tag 2 is reserved: releases read it as a partial success, which none of them sends.
     #[prost(bool, tag = "3")]
     Conflict(bool),
     #[prost(message, tag = "4")]
@@ -208,8 +209,11 @@ enum AppendResult {
 
 #[derive(Clone, PartialEq, prost::Message)]
 struct AppendReply {
-    #[prost(oneof = "AppendResult", tags = "1, 2, 3, 4")]
-    result: Option<AppendResult>,
+    #[prost(oneof = "AppendOutcome", tags = "1, 3, 4")]
+    result: Option<AppendOutcome>,
+    /// Comes with a conflict. Releases up to 7adf2b14 neither send nor read it.
+    #[prost(message, optional, tag = "5")]
+    hint: Option<HintRecord>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -449,15 +453,23 @@ pub(crate) fn encode_vote_request(rpc: &VoteRequest<Types>) -> Vec<u8> {
     encode(&VoteCall {
         vote: Some(vote_record(&rpc.vote)),
         last: rpc.last_log_id.as_ref().map(log_id_record),
-        transfer: rpc.leadership_transfer,
+        transfer: rpc.leadership_transfer_from.is_some(),
     })
 }
 
-pub(crate) fn decode_vote_request(bytes: &[u8]) -> Result<VoteRequest<Types>, CodecError> {
+/// Decodes a request to a member whose vote is `own`.
+///
+/// The message does not name the leader that authorized a transfer. It is the leader of the term
+/// before the candidate's, so a transfer overrides only the lease of a member in that term.
+pub(crate) fn decode_vote_request(
+    bytes: &[u8],
+    own: Vote,
+) -> Result<VoteRequest<Types>, CodecError> {
     let call: VoteCall = decode("vote request", bytes)?;
     let vote = vote_of(&require(call.vote, "vote request", "vote")?)?;
     let mut rpc = VoteRequest::new(vote, call.last.as_ref().map(log_id_of));
-    rpc.leadership_transfer = call.transfer;
+    let is_next_term = own.leader_id().term.checked_add(1) == Some(vote.leader_id().term);
+    rpc.leadership_transfer_from = (call.transfer && is_next_term).then_some(own);
     Ok(rpc)
 }
 
@@ -494,30 +506,39 @@ pub(crate) fn decode_append(bytes: &[u8]) -> Result<AppendEntriesRequest<Types>,
     })
 }
 
-pub(crate) fn encode_append_reply(reply: &AppendEntriesResponse<Types>) -> Vec<u8> {
-    let result = match reply {
-        AppendEntriesResponse::Success => AppendResult::Success(true),
-        AppendEntriesResponse::PartialSuccess(upto) => {
-            AppendResult::Partial(Partial { upto: upto.as_ref().map(log_id_record) })
-        }
-        AppendEntriesResponse::Conflict => AppendResult::Conflict(true),
-        AppendEntriesResponse::HigherVote(vote) => AppendResult::HigherVote(vote_record(vote)),
+pub(crate) fn encode_append_reply(reply: &AppendResult<Types>) -> Vec<u8> {
+    let (result, hint) = match reply {
+        Ok(_) => (AppendOutcome::Success(true), None),
+        Err(AppendError::Conflict { hint, .. }) => (AppendOutcome::Conflict(true), hint.as_ref()),
+        Err(AppendError::HigherVote(vote)) => (AppendOutcome::HigherVote(vote_record(vote)), None),
     };
-    encode(&AppendReply { result: Some(result) })
+    let hint =
+        hint.map(|hint| HintRecord { log_ids: hint.log_ids.iter().map(log_id_record).collect() });
+    encode(&AppendReply { result: Some(result), hint })
 }
 
+/// Decodes the reply to `request`. A follower accepts all entries of a request or none.
 pub(crate) fn decode_append_reply(
     bytes: &[u8],
-) -> Result<AppendEntriesResponse<Types>, CodecError> {
-    let reply: AppendReply = decode("append reply", bytes)?;
-    Ok(match require(reply.result, "append reply", "result")? {
-        AppendResult::Success(_) => AppendEntriesResponse::Success,
-        AppendResult::Partial(partial) => {
-            AppendEntriesResponse::PartialSuccess(partial.upto.as_ref().map(log_id_of))
+    request: &AppendEntriesRequest<Types>,
+) -> Result<AppendResult<Types>, CodecError> {
+    let AppendReply { result, hint } = decode("append reply", bytes)?;
+    Ok(match require(result, "append reply", "result")? {
+        AppendOutcome::Success(_) => {
+            Ok(request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id))
         }
-        AppendResult::Conflict(_) => AppendEntriesResponse::Conflict,
-        AppendResult::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_of(&vote)?),
+        AppendOutcome::Conflict(_) => Err(AppendError::Conflict {
+            log_id: require(request.prev_log_id, "conflicting append", "previous entry")?,
+            hint: hint.map(|hint| ConflictHint::new(hint.log_ids.iter().map(log_id_of).collect())),
+        }),
+        AppendOutcome::HigherVote(vote) => Err(AppendError::HigherVote(vote_of(&vote)?)),
     })
+}
+
+/// An append reply as releases up to 7adf2b14 send it.
+#[cfg(test)]
+pub(crate) fn without_hint(bytes: &[u8]) -> Vec<u8> {
+    encode(&AppendReply { hint: None, ..decode("append reply", bytes).expect("as it was sent") })
 }
 
 pub(crate) fn encode_transfer(rpc: &TransferLeaderRequest<Types>) -> Vec<u8> {

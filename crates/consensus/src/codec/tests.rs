@@ -7,7 +7,7 @@ use openraft::entry::RaftEntry as _;
 
 use super::*;
 use crate::testing::{log_id, vote};
-use crate::types::{Blob, Membership, NodeRecord, RaftEntry, SnapshotMeta, StoredMembership};
+use crate::types::{Blob, Membership, NodeRecord, RaftEntry, SnapshotMeta, StoredMembership, Vote};
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
@@ -60,4 +60,20 @@ fn stored_records_have_the_bytes_that_releases_wrote() {
     let released: Vec<_> =
         written.iter().map(|(what, _, hex)| (*what, (*hex).to_owned())).collect();
     assert_eq!(now, released);
+}
+
+#[test]
+fn a_transfer_overrides_only_the_lease_of_the_leader_that_authorized_it() {
+    let received = |authorized_by, own| {
+        let mut request = openraft::raft::VoteRequest::new(Vote::new(6, 2), None);
+        request.leadership_transfer_from = authorized_by;
+        let decoded = rpc::decode_vote_request(&rpc::encode_vote_request(&request), own);
+        decoded.expect("it decodes").leadership_transfer_from
+    };
+    let leader = Vote::new_committed(5, 1);
+    assert_eq!(received(Some(leader), leader), Some(leader));
+    assert_eq!(received(None, leader), None);
+    for term in [4, 6, 7] {
+        assert_eq!(received(Some(leader), Vote::new_committed(term, 3)), None);
+    }
 }

@@ -98,7 +98,11 @@ impl Turn {
             return;
         }
         // Callers learn from a dropped sender that Raft has stopped.
-        let Ok(mut written) = self.0.0.raft.client_write_many(changes).await else { return };
+        let Ok(mut written) =
+            self.0.0.raft.client_write_many(changes, openraft::raft::WriteOption::default()).await
+        else {
+            return;
+        };
         for answer in answers {
             let Some(written) = written.next().await else { return };
             drop(answer.send(match written {

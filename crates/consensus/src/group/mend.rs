@@ -477,7 +477,11 @@ mod tests {
         cluster.net.isolate(&[hurt]);
         let raft = cluster.group(hurt).raft().expect("it runs").clone();
         let lost = vec![Blob(Bytes::from("lost")); 20];
-        drop(raft.client_write_many(lost).await.expect("it runs"));
+        drop(
+            raft.client_write_many(lost, openraft::raft::WriteOption::default())
+                .await
+                .expect("it runs"),
+        );
         cluster.wait_status(hurt, |status| status.last_log_index >= committed + 20).await;
         // Any message of the leader tells the others how far its log reaches.
         let promised = cluster.group(hurt).0.link.promises.own();

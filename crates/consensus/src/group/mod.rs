@@ -21,6 +21,7 @@ mod propose;
 mod recover;
 mod relay;
 mod restore;
+mod roles;
 mod route;
 mod sender;
 mod serve;

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::Raft;
+use super::roles::Roles;
 use super::status::news;
 use crate::config::GroupConfig;
 use crate::contacts::Contacts;
@@ -23,6 +24,7 @@ const KEEP_EVERY: Duration = Duration::from_secs(60);
 pub(crate) struct Notes {
     pub(crate) config: GroupConfig,
     pub(crate) raft: Raft,
+    pub(crate) roles: Roles,
     pub(crate) link: Arc<Link>,
     pub(crate) stop: CancellationToken,
 }
@@ -30,8 +32,8 @@ pub(crate) struct Notes {
 impl Notes {
     /// Keeps it until the group stops, or Raft is gone.
     pub(crate) async fn keep(self) {
-        let Self { config, raft, link, stop } = self;
-        let (mut roles, mut metrics) = (raft.server_metrics(), raft.metrics());
+        let Self { config, raft, mut roles, link, stop } = self;
+        let mut metrics = raft.metrics();
         let mut contacts = Contacts::new(config.storage.clone());
         let mut kept = Instant::now();
         loop {

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::Raft;
 use super::batches::{Batches, Written};
 use super::clock::Stamper;
+use super::roles::Roles;
 use crate::codec::rpc::{Failure, FailureKind};
 use crate::rt;
 use crate::state_machine::StateMachine;
@@ -33,6 +34,7 @@ const LONGEST_ENTRY: usize = MAX_MESSAGE_BYTES - 64 * 1024;
 /// Proposes commands to the Raft of this agent.
 pub(crate) struct Proposer {
     pub(crate) raft: Raft,
+    pub(crate) roles: Roles,
     pub(crate) batches: Batches,
     pub(crate) machine: StateMachine,
     pub(crate) stamper: Arc<Stamper>,

@@ -18,7 +18,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::Instant;
 
-use super::propose::{forwarded, is_mutation};
+use super::propose::{Proposer, forwarded, is_mutation};
 use super::sender::is_leaders_own;
 use super::stop::STOPPING;
 use super::{Group, Raft};
@@ -180,8 +180,8 @@ impl Group {
             let why = format!("only the leader proposes {label}, and it leads no more");
             return Err(Failure::new(FailureKind::Invalid, why));
         }
-        let raft = self.raft().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
-        let Some(peer) = address_of(raft, leader) else {
+        let proposer = self.proposer().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
+        let Some(peer) = address_of(&proposer.raft, leader) else {
             return Err(Failure::new(FailureKind::NotLeader, "its address is not known"));
         };
         let patience = until.saturating_duration_since(Instant::now());
@@ -191,7 +191,7 @@ impl Group {
             answer = self.0.link.ask(&peer, kind, body, patience) => {
                 request.reply(&answer.map_err(unanswered)?)
             }
-            () = succeeded(raft, leader), if request.is_safe_twice() => {
+            () = succeeded(proposer, leader), if request.is_safe_twice() => {
                 Err(Failure::new(FailureKind::Unknown, "it was silent until another led"))
             }
         }
@@ -310,10 +310,10 @@ fn unanswered(error: WireError) -> Failure {
 
 /// Waits until another member than `asked` leads. A request to the former leader is then probably
 /// lost.
-async fn succeeded(raft: &Raft, asked: AgentId) {
-    let known = leader_of(raft);
+async fn succeeded(proposer: &Proposer, asked: AgentId) {
     // Raft's other metrics change with every entry, and would wake every request that is under way.
-    let mut roles = raft.server_metrics();
+    let mut roles = proposer.roles.clone();
+    let known = roles.borrow().current_leader.map(AgentId);
     loop {
         let leader = roles.borrow_and_update().current_leader.map(AgentId);
         if leader != known && leader.is_some_and(|leader| leader != asked) {
@@ -367,10 +367,10 @@ mod tests {
             cluster.declare(leader, number).await;
             cluster.wait_view(follower, |view| view.zones.len() == number as usize).await;
         }
-        let raft = cluster.group(follower).raft().expect("it runs").clone();
+        let proposer = cluster.group(follower).0.proposer.clone().expect("it runs");
         let woken = Arc::new(Woken::default());
         let waker = Waker::from(Arc::clone(&woken));
-        let mut another = pin!(succeeded(&raft, AgentId(leader)));
+        let mut another = pin!(succeeded(&proposer, AgentId(leader)));
         assert!(another.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
         cluster.declare(leader, 3).await;
         cluster.wait_view(follower, |view| view.zones.len() == 3).await;

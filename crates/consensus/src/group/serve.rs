@@ -197,14 +197,15 @@ impl Group {
         call: &Call,
     ) -> Result<Bytes, PeerRefusal> {
         let (from, body) = (message.from, &call.body);
+        let own_vote = || raft.metrics().borrow_watched().vote;
         let bytes = match message.kind {
             MessageKind::Vote => {
-                let rpc = rpc::decode_vote_request(body).map_err(malformed)?;
+                let rpc = rpc::decode_vote_request(body, own_vote()).map_err(malformed)?;
                 check_vote(&rpc.vote, from)?;
                 rpc::encode_vote_reply(&raft.vote(rpc).await.map_err(internal)?)
             }
             MessageKind::PreVote => {
-                let rpc = rpc::decode_vote_request(body).map_err(malformed)?;
+                let rpc = rpc::decode_vote_request(body, own_vote()).map_err(malformed)?;
                 check_vote(&rpc.vote, from)?;
                 let reply = raft.pre_vote(rpc).await.map_err(internal)?;
                 if reply.vote_granted {
@@ -218,7 +219,7 @@ impl Group {
                 let (term, received) = (rpc.vote.leader_id().term(), Instant::now());
                 let reply = raft.append_entries(rpc).await.map_err(internal)?;
                 // A leader without a quorum asks now and then whether it has one again.
-                let led = !matches!(reply, openraft::raft::AppendEntriesResponse::HigherVote(_));
+                let led = !matches!(reply, Err(openraft::raft::AppendError::HigherVote(_)));
                 if led && !call.alone {
                     self.0.heard.now();
                     self.0.link.stamper.hear(term, call.group_time(), received);

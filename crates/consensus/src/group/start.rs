@@ -160,7 +160,7 @@ impl Group {
         let machine = StateMachine::new(config.group, seams.audit.clone(), snapshots);
         machine.inherit(log.last_index());
         let _ = slot.set(machine.clone());
-        let (network, sm) = (Network(link.clone(), log.clone()), machine.clone());
+        let (network, sm) = (Network(link.clone()), machine.clone());
         let id = config.me.id.0;
         let raft = Raft::new(id, Arc::new(raft_config), network, log.clone(), sm).await;
         let halted = machine.halted().borrow().clone();
@@ -312,6 +312,7 @@ impl Parts {
         let relayed = watch::Sender::new(machine.view().borrow().clone());
         let proposer = raft.map(|raft| {
             Arc::new(Proposer {
+                roles: super::roles::follow(&raft),
                 batches: Batches::new(raft.clone()),
                 raft,
                 machine: machine.clone(),
@@ -325,6 +326,7 @@ impl Parts {
             let reporter = Reporter {
                 config: config.clone(),
                 raft: proposer.raft.clone(),
+                roles: proposer.roles.clone(),
                 link: link.clone(),
                 machine: machine.clone(),
                 log: log.clone(),
@@ -404,6 +406,7 @@ fn begin_duties(
     let notes = Notes {
         config: config.clone(),
         raft: proposer.raft.clone(),
+        roles: proposer.roles.clone(),
         link: link.clone(),
         stop: stop.clone(),
     };

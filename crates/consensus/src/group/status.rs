@@ -10,11 +10,12 @@ use holdfast_wire::peer::PeerAddress;
 use openraft::ServerState;
 use openraft::alias::WatchReceiverOf;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::metrics::{RaftMetrics, RaftServerMetrics};
+use openraft::metrics::RaftMetrics;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::roles::Roles;
 use super::{Heard, Raft};
 use crate::config::GroupConfig;
 use crate::log_store::LogStore;
@@ -111,7 +112,7 @@ const PROGRESS_PAUSE: Duration = Duration::from_millis(20);
 
 /// Waits until who leads whom has changed, or the log got on a while ago; false when Raft is gone.
 pub(super) async fn news(
-    roles: &mut WatchReceiverOf<Types, RaftServerMetrics<Types>>,
+    roles: &mut Roles,
     metrics: &mut WatchReceiverOf<Types, RaftMetrics<Types>>,
 ) -> bool {
     let progress = async {
@@ -130,6 +131,7 @@ pub(super) async fn news(
 pub(crate) struct Reporter {
     pub(crate) config: GroupConfig,
     pub(crate) raft: Raft,
+    pub(crate) roles: Roles,
     pub(crate) link: Arc<Link>,
     pub(crate) machine: StateMachine,
     pub(crate) log: Option<LogStore>,
@@ -141,7 +143,7 @@ pub(crate) struct Reporter {
 impl Reporter {
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.metrics();
-        let mut roles = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         let (mut quorum_at, mut alone) = (None, None);
         let mut halted = self.machine.halted();
         if halted.borrow().is_some() {

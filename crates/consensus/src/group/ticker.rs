@@ -15,7 +15,6 @@ use std::time::Duration;
 use holdfast_core::{Actor, AgentId, Command};
 use holdfast_wire::command::Proposal;
 use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::vote::RaftLeaderId as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -62,7 +61,7 @@ impl Ticker {
 
     /// Waits until this agent leads; `None` when Raft is gone.
     async fn elected(&self) -> Option<u64> {
-        let mut metrics = self.proposer.raft.server_metrics();
+        let mut metrics = self.proposer.roles.clone();
         loop {
             {
                 let metrics = metrics.borrow_and_update();
@@ -76,7 +75,7 @@ impl Ticker {
 
     /// Waits until this agent no longer leads in `term`; returns `false` when Raft is gone.
     async fn deposed(&self, term: u64) -> bool {
-        let mut metrics = self.proposer.raft.server_metrics();
+        let mut metrics = self.proposer.roles.clone();
         loop {
             {
                 let metrics = metrics.borrow_and_update();

@@ -276,8 +276,10 @@ proptest! {
         if let Ok(meta) = codec::decode_meta(&bytes) {
             prop_assert_eq!(codec::decode_meta(&codec::encode_meta(&meta)), Ok(meta));
         }
-        if let Ok(rpc) = rpc::decode_vote_request(&bytes) {
-            prop_assert_eq!(rpc::decode_vote_request(&rpc::encode_vote_request(&rpc)), Ok(rpc));
+        let own = Vote::new(1, 1);
+        if let Ok(rpc) = rpc::decode_vote_request(&bytes, own) {
+            let again = rpc::decode_vote_request(&rpc::encode_vote_request(&rpc), own);
+            prop_assert_eq!(again, Ok(rpc));
         }
         if let Ok(rpc) = rpc::decode_transfer(&bytes) {
             prop_assert_eq!(rpc::decode_transfer(&rpc::encode_transfer(&rpc)), Ok(rpc));

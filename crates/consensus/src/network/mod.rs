@@ -9,7 +9,6 @@ mod commits;
 mod gate;
 mod patience;
 mod places;
-mod search;
 mod tidings;
 
 use std::future::Future;
@@ -18,7 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{Either, select};
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, stream};
 use holdfast_core::audit::Hash;
 use holdfast_core::{AgentId, GroupId};
 use holdfast_wire::peer::{
@@ -29,8 +28,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::vote::RaftLeaderId as _;
 use tokio::time::Instant;
@@ -41,14 +40,12 @@ use crate::codec::{self, CodecError, encode};
 use crate::config::Listens;
 use crate::generation::Life;
 use crate::group::{Heard, Stamper};
-use crate::log_store::LogStore;
 use crate::promises::{Promise, Promises};
-use crate::types::{LogId, NodeRecord, RaftSnapshot, Types, Vote};
+use crate::types::{NodeRecord, RaftSnapshot, Types, Vote};
 use commits::SparingCommits;
 pub(crate) use gate::Gate;
 use patience::Patience;
 pub(crate) use places::Places;
-use search::Search;
 pub(crate) use tidings::Tidings;
 
 /// Asks a node for its data directory and what it knows of the sender.
@@ -193,7 +190,7 @@ impl Link {
 }
 
 /// Makes connections for openraft.
-pub(crate) struct Network(pub(crate) Arc<Link>, pub(crate) LogStore);
+pub(crate) struct Network(pub(crate) Arc<Link>);
 
 impl RaftNetworkFactory<Types> for Network {
     type Network = Peer;
@@ -202,31 +199,18 @@ impl RaftNetworkFactory<Types> for Network {
         let address = PeerAddress { id: AgentId(target), address: node.address.clone() };
         let appends = Patience::new(self.0.patience);
         let (link, directory) = (self.0.clone(), node.directory);
-        let (log, search) = (self.1.clone(), Search::Open);
-        Peer {
-            link,
-            log,
-            address,
-            directory,
-            appends,
-            replicates: false,
-            search,
-            snapshots_failed: 0,
-        }
+        Peer { link, address, directory, appends, replicates: false, snapshots_failed: 0 }
     }
 }
 
 /// One peer, as openraft calls it.
 pub(crate) struct Peer {
     link: Arc<Link>,
-    /// This member's own.
-    log: LogStore,
     address: PeerAddress,
     directory: u128,
     appends: Patience,
     /// True once it was given entries. Heartbeats have a `Peer` of their own.
     replicates: bool,
-    search: Search,
     /// Since the last one that arrived, those that it may have been too slow for.
     snapshots_failed: u32,
 }
@@ -248,7 +232,6 @@ impl Peer {
         let answer = Answer::decode(&answer).map_err(undecodable)?;
         self.link.clocks.hear(self.address.id, answer.clock(), sent);
         if let Some(durable) = answer.durable() {
-            self.link.tidings.note_end(self.address.id, durable.index);
             // Up to which index it may have acknowledged entries, only a leader knows.
             self.link.promises.note(self.address.id, Promise { index: 0, ..durable });
         }
@@ -265,18 +248,16 @@ impl Peer {
     /// openraft must not hear: its debug builds panic, and others would replicate to it all the same.
     fn note_append(
         &self,
-        (term, previous, last): (u64, Option<u64>, Option<u64>),
-        reply: &AppendEntriesResponse<Types>,
+        term: u64,
+        reply: &AppendResult<Types>,
         durable: Option<Promise>,
     ) -> Result<(), &'static str> {
         let (promises, peer) = (&self.link.promises, self.address.id);
         let matched = match reply {
-            AppendEntriesResponse::Success => last.or(previous),
-            AppendEntriesResponse::PartialSuccess(upto) => upto.as_ref().map(|id| id.index),
-            AppendEntriesResponse::HigherVote(_) => None,
-            AppendEntriesResponse::Conflict => {
-                let lost = previous.is_some_and(|at| promises.has_acknowledged(peer, term, at));
-                if !lost {
+            Ok(matched) => matched.map(|id| id.index),
+            Err(AppendError::HigherVote(_)) => None,
+            Err(AppendError::Conflict { log_id, .. }) => {
+                if !promises.has_acknowledged(peer, term, log_id.index) {
                     return Ok(());
                 }
                 tracing::error!(
@@ -324,7 +305,7 @@ fn undecodable(error: CodecError) -> RPCError<Types> {
 }
 
 /// What the messages of a stream are answered with.
-type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
 
 impl RaftNetworkV2<Types> for Peer {
     type SnapshotData = Bytes;
@@ -333,7 +314,7 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let peer = self.address.id.0;
         if !self.link.gate.permits(peer) {
             return Err(Unreachable::from_string("this leader has lost its quorum").into());
@@ -342,17 +323,15 @@ impl RaftNetworkV2<Types> for Peer {
         let body = rpc::encode_append(&rpc);
         self.replicates |= !rpc.entries.is_empty();
         let timeout = self.append_timeout(&option, body.len());
-        let index = |id: &LogId| id.index;
-        let (previous, last) = (rpc.prev_log_id.as_ref().map(index), rpc.entries.last());
-        let range = (rpc.vote.leader_id().term(), previous, last.map(|entry| entry.log_id.index));
         let answer = self.ask(MessageKind::AppendEntries, body, timeout).await?;
-        match range.2 {
+        match rpc.entries.last() {
             Some(_) => self.appends.end(),
             None => self.appends.end_empty(),
         }
-        let reply = rpc::decode_append_reply(&answer.body).map_err(undecodable)?;
-        self.note_append(range, &reply, answer.durable()).map_err(held_back)?;
-        if !matches!(reply, AppendEntriesResponse::HigherVote(_)) {
+        let reply = rpc::decode_append_reply(&answer.body, &rpc).map_err(undecodable)?;
+        self.note_append(rpc.vote.leader_id().term(), &reply, answer.durable())
+            .map_err(held_back)?;
+        if !matches!(reply, Err(AppendError::HigherVote(_))) {
             self.link.gate.acknowledge(peer, sent);
         }
         Ok(reply)
@@ -366,21 +345,7 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        // Raft can cancel only the stream, so all waiting belongs into that.
-        let results = stream::once(async move {
-            let mut input = input.fuse();
-            let first = input.next().await;
-            if let Some(step) = &first
-                && let Some(reply) = self.shorten(step, &option).await
-            {
-                let alone: AppendResults<'s> = Box::pin(stream::iter([reply]));
-                return Ok(alone);
-            }
-            let input = SparingCommits::new(stream::iter(first).chain(input));
-            stream_append_sequential::<Types, Self, _>(self, input, option).await
-        });
-        let results: AppendResults<'s> = Box::pin(results.try_flatten());
-        Box::pin(std::future::ready(Ok(results)))
+        stream_append_sequential::<Types, Self, _>(self, SparingCommits::new(input.fuse()), option)
     }
 
     async fn vote(

@@ -13,9 +13,6 @@ use sha2::{Digest as _, Sha256, Sha384, Sha512};
 
 type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
-/// An element of the field of P-521, in bytes.
-const FIELD: usize = 66;
-
 /// ECDSA on P-521 over a digest.
 #[derive(Debug)]
 struct P521 {
@@ -61,11 +58,7 @@ impl SignatureVerificationAlgorithm for P521 {
         let key = VerifyingKey::from_sec1_bytes(public_key).map_err(|_| InvalidSignature)?;
         let signature = DerSignature::from_bytes(signature).map_err(|_| InvalidSignature)?;
         let signature = Signature::try_from(signature).map_err(|_| InvalidSignature)?;
-        let digest = (self.digest)(message);
-        // The crate refuses digests of less than half the field.
-        let mut number = [0; FIELD];
-        number[FIELD - digest.len()..].copy_from_slice(&digest);
-        key.verify_prehash(&number, &signature).map_err(|_| InvalidSignature)
+        key.verify_prehash(&(self.digest)(message), &signature).map_err(|_| InvalidSignature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
@@ -74,5 +67,24 @@ impl SignatureVerificationAlgorithm for P521 {
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
         self.signature
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The signatures are from `printf holdfast | openssl dgst -sha256 -sign KEY`, and so on.
+    #[test]
+    fn signatures_of_openssl_verify_with_each_digest() {
+        let key = include_bytes!("../../tests/p521/public-key");
+        for (algorithm, signature) in [
+            (&WITH_SHA256, &include_bytes!("../../tests/p521/sha256.der")[..]),
+            (&WITH_SHA384, include_bytes!("../../tests/p521/sha384.der")),
+            (&WITH_SHA512, include_bytes!("../../tests/p521/sha512.der")),
+        ] {
+            assert!(algorithm.verify_signature(key, b"holdfast", signature).is_ok());
+            assert!(algorithm.verify_signature(key, b"other", signature).is_err());
+        }
     }
 }

@@ -13,15 +13,15 @@ const ROUND_TRIP: Duration = Duration::from_millis(100);
 /// The timers that agents choose at this round trip.
 pub(super) const FAR: Timings = Timings::from_millis(250, 750, 1500);
 
-/// Three members with 4,000 entries, and their leader. Without `tells_ends`, leaders have to bisect.
-async fn far_apart(tells_ends: bool) -> (Cluster, u64) {
+/// Three members with 4,000 entries, and their leader. Without `hints`, a leader has to bisect after a conflict.
+async fn far_apart(hints: bool) -> (Cluster, u64) {
     let cluster = Cluster::formed_with(3, FAR).await;
     let leader = cluster.leader().await;
     cluster.fill(leader, 40).await;
     cluster.agree().await;
     cluster.net.delay(ROUND_TRIP);
-    if !tells_ends {
-        cluster.net.hide_ends();
+    if !hints {
+        cluster.net.drop_hints();
     }
     (cluster, leader)
 }
@@ -38,10 +38,15 @@ async fn elected(cluster: &Cluster, among: &[u64]) -> u64 {
 }
 
 /// The round trips from an election to the first commit. No confirmation may be younger than a round trip.
-async fn round_trips_to_commit(tells_ends: bool) -> u128 {
-    let (mut cluster, former) = far_apart(tells_ends).await;
+async fn round_trips_to_commit(hints: bool) -> u128 {
+    let (mut cluster, former) = far_apart(hints).await;
+    // The follower that the next leader needs for its quorum lacks the last entries.
+    cluster.net.isolate(&others(former)[..1]);
+    cluster.declare(former, 1).await;
+    cluster.declare(former, 2).await;
     let last = cluster.status(former).last_log_index;
     cluster.kill(former);
+    cluster.net.heal();
     let leader = elected(&cluster, &others(former)).await;
     let (begun, mut metrics) =
         (Instant::now(), cluster.group(leader).raft().expect("it runs").metrics());
@@ -61,14 +66,15 @@ async fn round_trips_to_commit(tells_ends: bool) -> u128 {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_leader_commits_within_four_round_trips_and_only_real_answers_confirm_it() {
-    let (told, bisected) = (round_trips_to_commit(true).await, round_trips_to_commit(false).await);
-    println!("{told} round trips, and {bisected} by bisection");
-    assert!(told <= 4 && bisected >= 8, "{told} round trips, and {bisected} by bisection");
+    let (hinted, bisected) =
+        (round_trips_to_commit(true).await, round_trips_to_commit(false).await);
+    println!("{hinted} round trips, and {bisected} by bisection");
+    assert!(hinted <= 4 && bisected >= 8, "{hinted} round trips, and {bisected} by bisection");
 }
 
 /// A leader dies with entries that nobody else has. It comes back busy, and is to lead again as soon as it is ready.
-async fn hand_back(tells_ends: bool) -> Option<Rejection> {
-    let (mut cluster, former) = far_apart(tells_ends).await;
+async fn hand_back(hints: bool) -> Option<Rejection> {
+    let (mut cluster, former) = far_apart(hints).await;
     cluster.net.isolate(&[former]);
     assert!(propose(&cluster, former, ROUND_TRIP).await.is_err(), "it is alone");
     cluster.stop(former).await;

@@ -2,6 +2,11 @@
 
 use super::*;
 
+/// The end of a member's log. Its status shows that only after a pause.
+fn last_index(group: &Group) -> u64 {
+    group.0.log.as_ref().expect("it has a log").last_index()
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_replay_after_a_leader_change_gets_the_first_answer() {
     let mut cluster = Cluster::formed(3).await;
@@ -35,12 +40,12 @@ async fn who_misses_the_leader_says_that_nothing_happened() {
 async fn a_leader_that_misses_its_quorum_says_that_nothing_happened() {
     let cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
-    let last = cluster.status(leader).last_log_index;
+    let last = last_index(cluster.group(leader));
     cluster.net.isolate_silently(&[leader]);
     cluster.wait_status(leader, |status| !status.quorum_ok).await;
     let refused = propose(&cluster, leader, Duration::from_secs(4)).await;
     assert!(matches!(refused, Err(ProposeError::NoQuorum(_))), "{refused:?}");
-    assert_eq!(cluster.status(leader).last_log_index, last, "nothing is left in its log");
+    assert_eq!(last_index(cluster.group(leader)), last, "nothing is left in its log");
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,10 +105,10 @@ async fn a_command_of_newer_rules_waits_until_they_are_in_force() {
     let newer = Command::ChangeSettings(change);
     for id in [leader, others(leader)[0]] {
         let group = cluster.group(id);
-        let before = group.status().borrow().last_log_index;
+        let before = last_index(group);
         let refused = group.propose(None, person(), newer.clone()).await;
         assert_eq!(refused, Err(ProposeError::Gated { needed: 2, in_force: 1 }));
-        assert_eq!(group.status().borrow().last_log_index, before);
+        assert_eq!(last_index(group), before);
     }
     let follower = cluster.group(others(leader)[0]);
     let raise = Command::RaiseLogicVersion { version: 2 };
@@ -118,11 +123,11 @@ async fn a_command_of_newer_rules_waits_until_they_are_in_force() {
 async fn a_command_that_fits_into_no_message_never_comes_to_the_log() {
     let cluster = Cluster::formed(3).await;
     let group = cluster.group(cluster.leader().await);
-    let before = group.status().borrow().last_log_index;
+    let before = last_index(group);
     let reason = "x".repeat(holdfast_wire::peer::MAX_MESSAGE_BYTES);
     let command = Command::Pause { reason, lasting: Duration::from_secs(60) };
     let refused = group.propose(None, person(), command).await;
     let Err(ProposeError::Invalid(why)) = refused else { panic!("{refused:?}") };
     assert!(why.ends_with("and a command at most 16711680"), "{why}");
-    assert_eq!(group.status().borrow().last_log_index, before);
+    assert_eq!(last_index(group), before);
 }
