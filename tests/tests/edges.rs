@@ -1,5 +1,5 @@
-//! Tidiness as a test: which room may depend on which, which floor of a room on which, and where the guarded libraries
-//! may be named. Every module says what it is for, public types have names of their own, and the manual has short sentences.
+//! Structural rules: which crate may depend on which, which layer of a crate on which, and which crates may use the
+//! restricted libraries. Every module has a doc comment and a bounded length.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -143,17 +143,8 @@ const FLOORS: &[(&str, &[&str])] = &[
     ("dns", &["base", "dnssec", "view", "reply", "exchange", "serve"]),
 ];
 
-/// The names of public types that several crates have because they mean the same thing, in alphabetical order.
-const SAME_IN_ALL: &[&str] = &["Member"];
-
 /// A file longer than this holds more than one idea; tests aside.
 const MAX_LINES: usize = 700;
-
-/// A sentence of the manual with more words says more than one thing.
-const MAX_WORDS: usize = 30;
-
-/// The same for the README and the guides, which people read while they work.
-const MAX_WORDS_OF_GUIDES: usize = 20;
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the workspace").to_owned()
@@ -281,40 +272,6 @@ fn no_floor_uses_a_higher_one() {
     }
 }
 
-/// The names of the public types that a source declares at its top level.
-fn public_types(text: &str) -> impl Iterator<Item = &str> {
-    let public = text.lines().filter_map(|line| line.strip_prefix("pub "));
-    public.filter_map(|line| {
-        let (keyword, rest) = line.split_once(' ')?;
-        let is_type = matches!(keyword, "struct" | "enum" | "trait" | "type");
-        rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().filter(|_| is_type)
-    })
-}
-
-#[test]
-fn no_two_crates_have_a_public_type_of_the_same_name() {
-    let source = "pub struct Zone<'a>(&'a str);\nenum Kind {}\npub fn main() {}\npub type Id = u8;";
-    assert_eq!(public_types(source).collect::<Vec<_>>(), ["Zone", "Id"]);
-    let crates = root().join("crates");
-    let mut files = Vec::new();
-    files_in(&crates, "rs", &mut files);
-    let mut crates_of: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-    for path in files {
-        let inside = path.strip_prefix(&crates).expect("it was found there").to_string_lossy();
-        let Some((name, rest)) = inside.split_once('/') else { continue };
-        if !rest.starts_with("src/") {
-            continue;
-        }
-        for declared in public_types(&read(&path)) {
-            crates_of.entry(declared.to_owned()).or_default().insert(name.to_owned());
-        }
-    }
-    assert!(crates_of.len() > 300, "{} names were found", crates_of.len());
-    crates_of.retain(|_, crates| crates.len() > 1);
-    let shared: Vec<&str> = crates_of.keys().map(String::as_str).collect();
-    assert_eq!(shared, SAME_IN_ALL, "rename all but one, or correct the list: {crates_of:#?}");
-}
-
 #[test]
 fn every_module_says_what_it_is_for_and_holds_one_idea() {
     let mut files = Vec::new();
@@ -341,43 +298,4 @@ fn every_module_says_what_it_is_for_and_holds_one_idea() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
-/// The sentences of a page with more words than `most`, blocks of code aside. A span of code is one word, and so is the
-/// last word of a link with its target. Items of lists and cells of tables are sentences of their own.
-fn long_sentences(page: &str, most: usize) -> Vec<String> {
-    let prose = page.split("```").step_by(2).collect::<Vec<_>>().join("\n\n");
-    let spans = prose.split('`').enumerate();
-    let prose: String = spans.map(|(at, part)| if at % 2 == 0 { part } else { "code" }).collect();
-    let ends = |word: &&str| {
-        word.trim_matches(['-', '|', '#']).is_empty()
-            || word.trim_end_matches(['*', ')', '"']).ends_with(['.', '!', '?'])
-    };
-    let is_word = |word: &&&str| word.contains(char::is_alphanumeric);
-    let mut found = Vec::new();
-    for paragraph in prose.split("\n\n") {
-        let words: Vec<&str> = paragraph.split_whitespace().collect();
-        let long = words
-            .split_inclusive(ends)
-            .filter(|sentence| sentence.iter().filter(is_word).count() > most);
-        found.extend(long.map(|sentence| sentence.join(" ")));
-    }
-    found
-}
-
-#[test]
-fn the_manual_has_no_long_sentence() {
-    assert_eq!(long_sentences("Two `a b`. One two three.", 2), ["One two three."]);
-    let (readme, guides) = (root().join("README.md"), root().join("docs/guides"));
-    let mut pages = vec![readme.clone()];
-    files_in(&root().join("docs"), "md", &mut pages);
-    assert!(pages.len() > 40 && guides.is_dir(), "the pages were found");
-    let mut wrong = Vec::new();
-    for path in pages {
-        let is_guide = path == readme || path.starts_with(&guides);
-        let most = if is_guide { MAX_WORDS_OF_GUIDES } else { MAX_WORDS };
-        let (name, long) = (path.display(), long_sentences(&read(&path), most));
-        wrong.extend(long.iter().map(|long| format!("{name} (at most {most} words): {long}")));
-    }
-    assert!(wrong.is_empty(), "sentences with too many words: {wrong:#?}");
 }

@@ -81,7 +81,6 @@ impl Guests {
     /// Serves a region group through the port of the API that has these guests, until `stop`.
     ///
     /// Of `config`, only `tls` counts.
-    #[expect(clippy::too_many_arguments, reason = "those of `serve`, and which group it is")]
     pub fn host<Stop: Future<Output = ()> + Send>(
         &self,
         name: &str,
