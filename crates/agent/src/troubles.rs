@@ -19,7 +19,6 @@ use holdfast_core::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertK
 use holdfast_core::attestation::Attestation;
 use holdfast_core::sealing::SealingState;
 use holdfast_core::seam::Clock;
-use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, ActorKind, AgentId, AgentName, Command, Rejection, Timestamp};
 use holdfast_seal::SealingKeys;
 use tokio::time::{Instant, sleep, timeout};
@@ -230,7 +229,7 @@ impl Troubles {
             conditions: conditions.to_vec(),
         };
         let command = Command::ReportConditions { agent: self.agent, reported };
-        if needed_for(&command) > self.group.logic_version() {
+        if command.needed_version() > self.group.logic_version() {
             return None;
         }
         let actor = Actor::new(ActorKind::Agent, self.name.to_string());

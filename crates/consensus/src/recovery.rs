@@ -17,7 +17,6 @@ use std::fmt::Write as _;
 use std::io::{Error, ErrorKind, Result};
 
 use bytes::Bytes;
-use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, AgentId, Command, Entry};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
@@ -113,7 +112,7 @@ impl Recovery {
             at: self.entry.at,
             request_id: None,
             actor: Actor::system(),
-            command: Command::RaiseLogicVersion { version: needed_for(&self.entry.command) },
+            command: Command::RaiseLogicVersion { version: self.entry.command.needed_version() },
         };
         let rules = Blob(holdfast_wire::entry::encode(&rules).into());
         // The rules first: by them, those who are left out are remembered.

@@ -22,7 +22,6 @@ use holdfast_backup::Shelf;
 use holdfast_backup::store::Store;
 use holdfast_consensus::Group;
 use holdfast_core::backups::{BackupClaim, BackupLedger, BackupReport, BackupSchedule, BackupWork};
-use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, ActorKind, AgentId, Command, Outcome, View};
 use holdfast_seal::Sealer;
 use tokio::time::{Instant, sleep, timeout};
@@ -124,7 +123,7 @@ impl Voice {
     /// Proposes a report, and waits until this agent has applied it. `None`: it may be lost.
     async fn say(&self, report: BackupReport) -> Option<Outcome> {
         let command = Command::ReportBackup { agent: self.id, report };
-        if needed_for(&command) > self.group.logic_version() {
+        if command.needed_version() > self.group.logic_version() {
             return None;
         }
         let actor = Actor::new(ActorKind::Agent, self.name.clone());

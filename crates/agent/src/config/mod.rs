@@ -341,7 +341,8 @@ impl AgentConfig {
 
     /// Checks a text that stands in `path`.
     pub fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
-        let raw: raw::Raw = toml::from_str(text).map_err(|error| ConfigError::Syntax {
+        let raw = toml::Deserializer::parse(text).and_then(holdfast_core::erased::deserialize);
+        let raw: raw::Raw = raw.map_err(|error| ConfigError::Syntax {
             path: path.into(),
             message: mistakes::in_toml(text, &error),
         })?;

@@ -1,7 +1,6 @@
 //! The leader's task that keeps watch: its entries show objectives that verdicts could be recorded.
 
 use holdfast_consensus::{Group, RaftRole};
-use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, Command, State};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +25,7 @@ fn is_due(group: &Group) -> bool {
     let leads = group.status().borrow().role == RaftRole::Leader;
     let view = group.view().borrow().clone();
     leads
-        && needed_for(&Command::KeepWatch) <= view.answers.logic_version
+        && Command::KeepWatch.needed_version() <= view.answers.logic_version
         && view.objectives.values().any(|objective| !objective.terms.indicator.has_events())
 }
 

@@ -18,7 +18,6 @@ use holdfast_audit::AuditLog;
 use holdfast_consensus::{Group, RaftRole};
 use holdfast_core::retention::{Retention, RetentionReport};
 use holdfast_core::seam::Clock;
-use holdfast_core::stored::needed_for;
 use holdfast_core::{Actor, Command};
 use holdfast_notify::Courier;
 use holdfast_probe::AddressPolicy;
@@ -41,7 +40,8 @@ impl Chain {
         let leads = self.group.status().borrow().role == RaftRole::Leader;
         let view = self.group.view().borrow().clone();
         let report = Command::ReportRetention(RetentionReport::Problem(String::new()));
-        (leads && needed_for(&report) <= view.answers.logic_version).then(|| view.retention.clone())
+        (leads && report.needed_version() <= view.answers.logic_version)
+            .then(|| view.retention.clone())
     }
 
     /// Has the group decide on a report. Errors: why it did not, or refused it.

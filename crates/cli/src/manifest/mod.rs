@@ -41,6 +41,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use holdfast_agent::config::mistakes;
+use holdfast_core::erased::{self, Substitution};
 use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_core::spec::{Service, SpecError, Zone};
 use holdfast_core::{DnsName, ResourceName, ServiceId};
@@ -55,7 +56,6 @@ pub(crate) use self::check::idle_keys;
 pub(crate) use self::guards::with_empty_keys;
 pub(crate) use self::other::{is_empty, is_foreign, manifest_command};
 use self::service::ServiceForm;
-use self::variables::Filled;
 pub(crate) use self::variables::{keys_in, with_variables};
 use self::zone::{PlainRecords, ZoneForm};
 use crate::{output, saved};
@@ -519,9 +519,10 @@ impl<'de> de::DeserializeSeed<'de> for PlainReader {
 /// therefore comes first.
 impl<'de> Deserialize<'de> for Document {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        variables::current(|variables| match variables.are_text() {
-            true => deserializer.deserialize_map(DocumentReader),
-            false => Filled::new(deserializer, variables).deserialize_map(DocumentReader),
+        variables::current(|variables| {
+            let fill: Substitution<'_> = &|text| variables.fill(text);
+            let fill = (!variables.are_text()).then_some(fill);
+            erased::read(deserializer, fill, |erased| erased.deserialize_map(DocumentReader))
         })
     }
 }

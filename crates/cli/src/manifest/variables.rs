@@ -7,14 +7,12 @@
 //! The parser has found keys, lists and documents before, so no value can add any. Without `--set` and `--variables`
 //! nothing is filled: then `${KEY}` is text like any other.
 
-mod filled;
 mod unset;
 
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::filled::Filled;
 pub(super) use self::unset::explained;
 
 /// What begins a variable.
@@ -102,7 +100,7 @@ impl Variables {
     }
 
     /// The text with its variables filled. Errors: one has no value, or no end.
-    fn fill<'t>(&self, text: &'t str) -> Result<Cow<'t, str>, String> {
+    pub(super) fn fill<'t>(&self, text: &'t str) -> Result<Cow<'t, str>, String> {
         if !text.contains(OPEN) {
             return Ok(Cow::Borrowed(text));
         }

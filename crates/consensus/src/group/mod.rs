@@ -46,7 +46,6 @@ use holdfast_core::resource::Resource;
 use holdfast_core::run::{DryRun, RunRequest};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
-use holdfast_core::stored::needed_for;
 use holdfast_core::{
     Actor, AgentId, BootId, Command, DnsName, GroupId, Outcome, Rejection, RequestId, ServiceId,
     State, Timestamp, View,
@@ -196,7 +195,7 @@ impl Group {
         patience: Duration,
     ) -> Result<Outcome, ProposeError> {
         // An older member would not understand it, and would stop or decide otherwise.
-        let needed = needed_for(&proposal.command);
+        let needed = proposal.command.needed_version();
         if needed > self.logic_version() {
             // The view may lag, as after a start.
             self.read_index().await.map_err(ProposeError::from)?;

@@ -1,5 +1,6 @@
 //! Basic types: names, numbers, time, hashes, maps, PEM, and the format of stored values.
 
+pub mod erased;
 pub mod generation;
 pub mod hash;
 pub mod id;

@@ -15,7 +15,6 @@
 //! Invariant: the bytes of a value under a released logic version never change. Golden files in the
 //! tests check this. docs/recipes/change-a-stored-type.md explains how to add a part.
 
-mod empty;
 mod read;
 mod shapes;
 mod write;
@@ -27,9 +26,10 @@ use alloc::vec::Vec;
 use core::cell::Cell;
 
 use postcard::ser_flavors::Flavor;
-use serde::de::DeserializeSeed as _;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::erased;
 use crate::hash::Hash;
 use read::Reader;
 use write::Writer;
@@ -150,6 +150,8 @@ fn encode_whole<T: Serialize + ?Sized>(value: &T, version: u32) -> Encoded {
     encoded
 }
 
+// Other crates reuse the instances of a generic function that is never inlined.
+#[inline(never)]
 fn encode_in<T: Serialize + ?Sized>(value: &T, context: &Context) -> Encoded {
     let output = Buffer { bytes: Vec::with_capacity(FIRST_BYTES), probes: false };
     let mut serializer = postcard::Serializer { output };
@@ -165,7 +167,8 @@ fn encode_in<T: Serialize + ?Sized>(value: &T, context: &Context) -> Encoded {
 /// Returns the newest version of the variants in an empty value; `None` if the value holds
 /// something.
 ///
-/// A value is empty if it equals the one that [`Empty`](empty) gives, whose bytes are all zero.
+/// A value is empty if it equals the one that [`Reader::empty`] gives, whose bytes are all zero.
+#[inline(never)]
 fn version_of_empty<T: Serialize + ?Sized>(value: &T) -> Option<u32> {
     let context = Context::new(u32::MAX, Pass::Probe);
     let output = Buffer { bytes: Vec::new(), probes: true };
@@ -189,9 +192,8 @@ pub fn hash<T: Serialize + ?Sized>(value: &T, version: u32) -> Hash {
 /// Decodes a value from the start of these bytes, and returns the rest; `None` if the bytes are
 /// invalid.
 pub fn decode_part<'a, T: Deserialize<'a>>(bytes: &'a [u8], version: u32) -> Option<(T, &'a [u8])> {
-    let mut deserializer = postcard::Deserializer::from_bytes(bytes);
-    let value = core::marker::PhantomData::<T>.deserialize(Reader::new(&mut deserializer, version));
-    Some((value.ok()?, deserializer.finalize().ok()?))
+    let mut reader = Reader::new(bytes, version);
+    Some((T::deserialize(&mut reader).ok()?, reader.rest().ok()?))
 }
 
 /// Decodes a value that fills these bytes; `None` if they are invalid.
@@ -202,10 +204,12 @@ pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8], version: u32) -> Option<T
 /// Reads a value from a format with named parts, such as JSON; absent parts are empty.
 pub fn read_named<'a, T, D>(deserializer: D) -> Result<T, D::Error>
 where
-    T: Deserialize<'a>,
+    T: DeserializeOwned,
     D: serde::Deserializer<'a>,
 {
-    T::deserialize(Reader::new(deserializer, u32::MAX))
+    erased::deserialize_completing(deserializer, |seed| {
+        erased::read(&mut Reader::empty(), None, seed).map_err(serde::de::Error::custom)
+    })
 }
 
 /// Initial capacity of an encoding; a longer one costs another allocation.

@@ -553,6 +553,11 @@ pub enum Command {
 }
 
 impl Command {
+    /// Returns the lowest logic version that understands the whole command.
+    pub fn needed_version(&self) -> u32 {
+        crate::stored::needed_for(self)
+    }
+
     /// DNS names that will have data after this command, as far as the command alone shows them.
     pub fn names_to_come(&self) -> Vec<DnsName> {
         let names = |records: &[Record]| -> Vec<DnsName> {

@@ -90,6 +90,7 @@ use core::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::erased::{self, Erased, ErasedError};
 use crate::id::{NameError, ResourceName};
 use crate::shared_map::SharedMap;
 use crate::spec::SpecError;
@@ -177,6 +178,10 @@ macro_rules! kinds {
                 kind: ResourceKind,
                 deserializer: D,
             ) -> Result<Self, D::Error> {
+                erased::read(deserializer, None, |erased| Self::read_erased(kind, erased))
+            }
+
+            fn read_erased(kind: ResourceKind, deserializer: Erased<'_>) -> Result<Self, ErasedError> {
                 match kind {
                     $(
                         $(#[cfg($when)])?

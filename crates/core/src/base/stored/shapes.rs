@@ -43,17 +43,6 @@ impl Shape {
         self.parts.iter().filter(move |part| part.is_known_to(version))
     }
 
-    /// Returns `true` if these are the names of all parts in order, and a logic version has them
-    /// all.
-    pub(super) fn is_whole(self, version: u32, names: &[&str]) -> bool {
-        self.parts.len() == names.len()
-            && self
-                .parts
-                .iter()
-                .zip(names)
-                .all(|(part, name)| part.name == *name && part.is_known_to(version))
-    }
-
     /// Returns the part of this name, with its place.
     pub(super) fn find(self, name: &str) -> Option<(u32, &'static Part)> {
         (0..).zip(self.parts).find(|(_, part)| part.name == name)

@@ -79,6 +79,14 @@ fn what_lacks_a_part_in_json_is_read_and_told_as_it_was() {
 }
 
 #[test]
+fn a_missing_field_without_an_empty_value_is_named() {
+    let mut written = serde_json::to_value(&service().pools[0]).expect("plain data");
+    written.as_object_mut().expect("a struct").remove("name");
+    let error = read_named::<crate::spec::Pool, _>(written).expect_err("a pool needs a name");
+    assert_eq!(alloc::format!("{error}"), "missing field `name`");
+}
+
+#[test]
 fn a_variant_that_no_version_knows_is_told_as_such() {
     let planning = later::Phase::Planning { why: "drill".into() };
     let encoded = encode(&planning, 1);
