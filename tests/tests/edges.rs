@@ -11,7 +11,8 @@ use serde_json::Value;
 const EDGES: &[(&str, &[&str])] = &[
     ("holdfast-core", &[]),
     ("holdfast-alloc", &[]),
-    ("holdfast-wire", &["holdfast-core"]),
+    ("holdfast-proto", &[]),
+    ("holdfast-wire", &["holdfast-core", "holdfast-proto"]),
     ("holdfast-consensus", &["holdfast-core", "holdfast-wire"]),
     ("holdfast-audit", &["holdfast-core"]),
     ("holdfast-probe", &["holdfast-core"]),
@@ -116,9 +117,16 @@ const GUARDED: &[(&str, &[&str])] = &[
     // The CLI and the benchmarks are clients of the API like any other: they speak its messages.
     (
         "prost",
-        &["holdfast-wire", "holdfast-api", "holdfast-consensus", "holdfast", "holdfast-bench"],
+        &[
+            "holdfast-proto",
+            "holdfast-wire",
+            "holdfast-api",
+            "holdfast-consensus",
+            "holdfast",
+            "holdfast-bench",
+        ],
     ),
-    ("prost-types", &["holdfast-wire", "holdfast-api"]),
+    ("prost-types", &["holdfast-proto", "holdfast-wire", "holdfast-api"]),
 ];
 
 /// The crates whose folders are floors, the lowest first. A module uses its own floor and those below.

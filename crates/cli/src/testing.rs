@@ -17,7 +17,6 @@ macro_rules! answer_some {
         $($method:ident: $request:ident => $response:ident,)*
         { $($answered:tt)* }
     ) => {
-        #[tonic::async_trait]
         impl $service for $member {
             $($answered)*
             $(

@@ -4,10 +4,11 @@
 //! Durations of specifications have whole milliseconds; [`entry::normalize`] gives the value that every replica will
 //! read back, so that the proposer decides on the same one.
 
-use prost::Message;
+use prost::Message as _;
 
 use crate::convert::Convert;
 use crate::error::DecodeError;
+use crate::pb::Payload;
 use crate::pb::internal::v1 as pb;
 
 /// The newest format of entries that this version reads, and the one it writes.
@@ -22,7 +23,7 @@ pub const REPORT_FORMAT: u32 = 1;
 pub const SNAPSHOT_FORMAT: u32 = 1;
 
 /// Reads the format number alone and then the message.
-pub(crate) fn decode_versioned<M: Message + Default>(
+pub(crate) fn decode_versioned<M: Payload>(
     what: &'static str,
     known: u32,
     bytes: &[u8],
@@ -35,17 +36,17 @@ pub(crate) fn decode_versioned<M: Message + Default>(
     if found == 0 {
         return Err(DecodeError::Malformed { what, why: "it has no format number".to_owned() });
     }
-    M::decode(bytes).map_err(malformed)
+    M::from_bytes(bytes).map_err(malformed)
 }
 
 /// Log entries.
 pub mod entry {
-    use super::{Convert, DecodeError, ENTRY_FORMAT, Message, decode_versioned};
+    use super::{Convert, DecodeError, ENTRY_FORMAT, Payload as _, decode_versioned};
     use holdfast_core::Entry;
 
     /// The bytes of an entry.
     pub fn encode(entry: &Entry) -> Vec<u8> {
-        entry.to_proto().encode_to_vec()
+        entry.to_proto().to_bytes()
     }
 
     /// The entry that bytes hold. Errors: see [`DecodeError`].
@@ -62,7 +63,7 @@ pub mod entry {
 
 /// Commands on their way to the leader.
 pub mod command {
-    use super::{Convert, DecodeError, Message, PROPOSAL_FORMAT, decode_versioned, pb};
+    use super::{Convert, DecodeError, PROPOSAL_FORMAT, Payload as _, decode_versioned, pb};
     use crate::convert::{from_request_id_bytes, request_id_bytes, required};
     use holdfast_core::{Actor, Command, RequestId};
 
@@ -85,7 +86,7 @@ pub mod command {
             actor: Some(proposal.actor.to_proto()),
             command: Some(proposal.command.to_proto()),
         };
-        proto.encode_to_vec()
+        proto.to_bytes()
     }
 
     /// The proposal that bytes hold. Errors: see [`DecodeError`].
@@ -101,12 +102,12 @@ pub mod command {
 
 /// Answers to entries.
 pub mod outcome {
-    use super::{Convert, DecodeError, Message, OUTCOME_FORMAT, decode_versioned};
+    use super::{Convert, DecodeError, OUTCOME_FORMAT, Payload as _, decode_versioned};
     use holdfast_core::Outcome;
 
     /// The bytes of an outcome.
     pub fn encode(outcome: &Outcome) -> Vec<u8> {
-        outcome.to_proto().encode_to_vec()
+        outcome.to_proto().to_bytes()
     }
 
     /// The outcome that bytes hold. Errors: see [`DecodeError`].
@@ -117,12 +118,12 @@ pub mod outcome {
 
 /// What observers send to the leader.
 pub mod report {
-    use super::{Convert, DecodeError, Message, REPORT_FORMAT, decode_versioned};
+    use super::{Convert, DecodeError, Payload as _, REPORT_FORMAT, decode_versioned};
     use holdfast_core::observation::Report;
 
     /// The bytes of a report.
     pub fn encode(report: &Report) -> Vec<u8> {
-        report.to_proto().encode_to_vec()
+        report.to_proto().to_bytes()
     }
 
     /// The report that bytes hold. Errors: see [`DecodeError`].
@@ -133,12 +134,12 @@ pub mod report {
 
 /// Everything that is replicated.
 pub mod snapshot {
-    use super::{Convert, DecodeError, Message, SNAPSHOT_FORMAT, decode_versioned};
+    use super::{Convert, DecodeError, Payload as _, SNAPSHOT_FORMAT, decode_versioned};
     use holdfast_core::state::Snapshot;
 
     /// The bytes of a snapshot.
     pub fn encode(snapshot: &Snapshot) -> Vec<u8> {
-        snapshot.to_proto().encode_to_vec()
+        snapshot.to_proto().to_bytes()
     }
 
     /// The snapshot that bytes hold. Errors: see [`DecodeError`].

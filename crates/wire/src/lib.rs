@@ -1,7 +1,7 @@
 //! Speaks: protobuf messages, their conversions to and from the core, entry encoding, and the ways agents talk.
 //!
 //! ```text
-//! proto/ ──build.rs──▶ pb ◀──convert──▶ holdfast_core      entry, command, outcome, report: what is stored or sent
+//! holdfast_proto (as pb)  ◀──convert──▶ holdfast_core      entry, command, outcome, report: what is stored or sent
 //!                                                          peer: agent ⇄ agent, one envelope for every kind
 //! ```
 //!
@@ -23,7 +23,6 @@ pub mod feed;
 mod hook_request;
 pub mod lookup;
 pub mod offline_key;
-pub mod pb;
 pub mod peer;
 pub mod shares;
 pub mod tls;
@@ -32,6 +31,7 @@ pub mod token;
 pub use codec::{command, entry, outcome, report, snapshot};
 pub use convert::Convert;
 pub use error::DecodeError;
+pub use holdfast_proto as pb;
 pub use hook_request::HookRequest;
 
 #[cfg(test)]

@@ -267,7 +267,6 @@ async fn a_webhook_gets_a_signed_event_and_its_answer_shows_no_secret() {
 
 struct Database;
 
-#[tonic::async_trait]
 impl HookService for Database {
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallResponse>, Status> {
         assert!(request.metadata().contains_key("authorization"));

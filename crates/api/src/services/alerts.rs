@@ -285,7 +285,6 @@ fn id_of_part(request: RequestId, to: &Destination) -> RequestId {
     RequestId(request.0 ^ u128::from(hasher.finish()))
 }
 
-#[tonic::async_trait]
 impl AlertService for Alerts {
     async fn list_alerts(
         &self,

@@ -39,7 +39,6 @@ const MAX_LAST: u32 = 1000;
 #[derive(Debug)]
 pub(crate) struct Audit(pub(crate) Context);
 
-#[tonic::async_trait]
 impl AuditService for Audit {
     async fn list_records(
         &self,

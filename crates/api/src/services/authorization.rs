@@ -139,7 +139,6 @@ async fn next(watching: Option<Watching>) -> Option<(Watched, Option<Watching>)>
     }
 }
 
-#[tonic::async_trait]
 impl AuthorizationService for Leases {
     type WatchAuthorizationStream = BoxStream<'static, Watched>;
 

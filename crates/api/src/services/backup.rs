@@ -25,7 +25,6 @@ const BRIEFLY: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(crate) struct Backups(pub(crate) Context);
 
-#[tonic::async_trait]
 impl BackupService for Backups {
     type CreateBackupStream = BoxStream<'static, Result<pb::CreateBackupResponse, Status>>;
 

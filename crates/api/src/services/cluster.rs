@@ -80,7 +80,6 @@ impl Cluster {
     }
 }
 
-#[tonic::async_trait]
 impl ClusterService for Cluster {
     async fn get_cluster(
         &self,

@@ -18,7 +18,6 @@ use crate::refusal::Refusal;
 #[derive(Debug)]
 pub(crate) struct Keeper(pub(crate) Context);
 
-#[tonic::async_trait]
 impl CredentialService for Keeper {
     async fn get_credentials(
         &self,

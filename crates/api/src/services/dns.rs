@@ -34,7 +34,6 @@ const NO_SALT: [u8; 5] = [1, 0, 0, 0, 0];
 #[derive(Debug)]
 pub(crate) struct Dns(pub(crate) Context);
 
-#[tonic::async_trait]
 impl DnsService for Dns {
     async fn preview_answer(
         &self,

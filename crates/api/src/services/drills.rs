@@ -56,7 +56,6 @@ fn find<'a>(drills: &'a Drills, wanted: &str) -> Result<&'a DrillRun, Refusal> {
     })
 }
 
-#[tonic::async_trait]
 impl DrillService for Rehearsals {
     async fn list_drills(
         &self,

@@ -50,7 +50,6 @@ impl Grants {
     }
 }
 
-#[tonic::async_trait]
 impl AccessService for Grants {
     async fn request_access(
         &self,

@@ -45,7 +45,6 @@ fn last_change(audit: &AuditLog, id: &ServiceId) -> Result<Vec<Record>, StoreErr
     Ok(records)
 }
 
-#[tonic::async_trait]
 impl ExplainService for Explain {
     async fn explain_service(
         &self,

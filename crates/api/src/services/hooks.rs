@@ -18,7 +18,6 @@ use crate::refusal::Refusal;
 #[derive(Debug)]
 pub(crate) struct Hooks(pub(crate) Context);
 
-#[tonic::async_trait]
 impl HookService for Hooks {
     async fn test_hook(
         &self,

@@ -177,7 +177,6 @@ fn begun(body: &pb::BeginOutsideChangeRequest) -> Result<Command, Refusal> {
     Ok(Command::ReportChange(ChangeReport::Begin { service, author, text, link, key, details }))
 }
 
-#[tonic::async_trait]
 impl IncidentService for Incidents {
     async fn list_incidents(
         &self,

@@ -67,7 +67,6 @@ impl Offline {
     }
 }
 
-#[tonic::async_trait]
 impl OfflineService for Offline {
     async fn deliver_order(
         &self,

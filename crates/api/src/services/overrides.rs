@@ -133,7 +133,6 @@ impl Overrides {
     }
 }
 
-#[tonic::async_trait]
 impl OverrideService for Overrides {
     async fn set_override(
         &self,

@@ -118,7 +118,6 @@ fn check_keys(view: &View, apex: &DnsName, theirs: &Answers) -> Result<(), Refus
     Err(Rejection::Ownership { problem, next_step }.into())
 }
 
-#[tonic::async_trait]
 impl RegionService for Regions {
     async fn list_region_groups(
         &self,

@@ -202,7 +202,6 @@ pub(super) fn inside(outer: &'static str) -> impl Fn(DecodeError) -> Refusal {
     }
 }
 
-#[tonic::async_trait]
 impl RegistryService for Registry {
     async fn apply_service(
         &self,

@@ -253,7 +253,6 @@ fn changes(
     told.collect()
 }
 
-#[tonic::async_trait]
 impl ResourceService for Declarations {
     async fn apply_resource(
         &self,

@@ -97,7 +97,6 @@ impl Restores {
     }
 }
 
-#[tonic::async_trait]
 impl RestoreService for Restores {
     async fn stage_restore(
         &self,

@@ -67,7 +67,6 @@ fn due(
     Ok(classes)
 }
 
-#[tonic::async_trait]
 impl RetentionService for Keeper {
     async fn get_retention(
         &self,

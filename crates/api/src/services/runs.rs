@@ -75,7 +75,6 @@ fn reported(body: &pb::ReportHeadroomRequest) -> Result<Command, Refusal> {
     })
 }
 
-#[tonic::async_trait]
 impl PlanService for Runs {
     async fn start_run(
         &self,

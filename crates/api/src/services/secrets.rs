@@ -23,7 +23,6 @@ const FULL: usize = 256 << 10;
 #[derive(Debug)]
 pub(crate) struct Rotation(pub(crate) Context);
 
-#[tonic::async_trait]
 impl SecretService for Rotation {
     async fn get_sealing(
         &self,

@@ -171,7 +171,6 @@ fn reported(body: &pb::ReportEventsRequest) -> Result<Command, Refusal> {
     Ok(Command::RecordEvents { slo, term: None, slices: vec![SliceCount { at, count }] })
 }
 
-#[tonic::async_trait]
 impl SloService for Slos {
     async fn list_slos(
         &self,

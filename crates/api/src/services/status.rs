@@ -27,7 +27,6 @@ use crate::context::{Context, at};
 #[derive(Debug)]
 pub(crate) struct Overview(pub(crate) Context);
 
-#[tonic::async_trait]
 impl StatusService for Overview {
     async fn get_status(
         &self,

@@ -14,7 +14,6 @@ trait Member: Send + Sync + 'static {
 
 struct Served<M>(M);
 
-#[tonic::async_trait]
 impl<M: Member> StatusService for Served<M> {
     async fn get_status(&self, request: Request<pb::GetStatusRequest>) -> Told {
         self.0.status(request)

@@ -256,7 +256,6 @@ fn apart(
     task.map(|ended| ended.unwrap_or_else(|error| Err(Status::internal(error.to_string()))))
 }
 
-#[tonic::async_trait]
 impl PeerService for Peers {
     async fn call(
         &self,

@@ -13,6 +13,13 @@ pub mod internal {
     /// The first version.
     pub mod v1 {
         tonic::include_proto!("holdfast.internal.v1");
+
+        // Stored, or sent inside a `PeerMessage`.
+        payloads! {
+            AskApplied, AskLane, AuditRange, AuditRecords, Beats, Bulletin, BulletinReply, Confirm,
+            Entry, LaneApplied, LaneNews, Lookup, LookupReply, Outcome, Proposal, Report, Snapshot,
+            Standing, ZoneNotice
+        }
     }
 }
 

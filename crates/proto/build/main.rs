@@ -1,5 +1,7 @@
 //! Compiles `proto/` with protox, so that nobody needs protoc, and keeps the descriptors for gRPC reflection.
 
+mod stubs;
+
 use std::path::{Path, PathBuf};
 
 use prost::Message as _;
@@ -22,12 +24,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(&files, [root])?;
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("descriptors.bin"), descriptors.encode_to_vec())?;
-    tonic_prost_build::configure()
-        .bytes(".holdfast.internal.v1.PeerMessage")
-        .bytes(".holdfast.internal.v1.SnapshotFrame")
-        .bytes(".holdfast.internal.v1.PeerReply")
-        .compile_fds(descriptors)?;
+    let mut config = prost_build::Config::new();
+    config.service_generator(Box::new(stubs::Stubs::default())).bytes([
+        ".holdfast.internal.v1.PeerMessage",
+        ".holdfast.internal.v1.SnapshotFrame",
+        ".holdfast.internal.v1.PeerReply",
+    ]);
+    config.compile_fds(descriptors)?;
     // Agents do not serve this package, so reflection lacks it.
-    tonic_prost_build::compile_fds(protox::compile(["holdfast/hook/v1/hook.proto"], [root])?)?;
+    config.compile_fds(protox::compile(["holdfast/hook/v1/hook.proto"], [root])?)?;
     Ok(())
 }
