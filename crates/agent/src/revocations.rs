@@ -15,7 +15,7 @@ use holdfast_core::{Timestamp, View};
 use tokio::time::timeout;
 
 use crate::renewal::Renewal;
-use crate::replacing::replace_files;
+use crate::replace_files;
 use crate::tasks::Tasks;
 
 /// Longest pause between two looks, after which a write that failed is tried again.

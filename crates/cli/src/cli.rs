@@ -9,13 +9,14 @@ use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use crate::command::{
-    agent, alert, apply, audit, ca, change, check, check_config, cluster, completion, coverage,
-    demo, dns, doctor, drill, endpoint, events, exclusion, export, freeze, gate, incident,
-    maintenance, man, overrides, page, pause, policy, report, resources, safety, secret, service,
-    settings, silence, slo, status, tsig, wait_applied, zone,
+    alert, apply, audit, ca, change, check, cluster, completion, coverage, dns, doctor, drill,
+    endpoint, events, exclusion, export, freeze, gate, incident, maintenance, man, overrides, page,
+    pause, policy, report, resources, safety, secret, service, settings, silence, slo, status,
+    tsig, wait_applied, zone,
 };
 use crate::manifest;
 use crate::options::Options;
+use crate::server_args::ServerCommand;
 
 pub(crate) use self::habit::meant;
 
@@ -38,12 +39,8 @@ pub(crate) struct Cli {
 /// The commands.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Run three agents on this machine, and show how they handle failures.
-    Demo(demo::Args),
-    /// Run an agent.
-    Agent(agent::Args),
-    /// Check an agent's configuration file.
-    CheckConfig(check_config::Args),
+    #[command(flatten)]
+    Server(ServerCommand),
     /// Make and rotate a certificate authority; issue, renew and revoke certificates.
     #[command(subcommand)]
     Ca(ca::Args),
@@ -75,9 +72,11 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Endpoint(endpoint::Args),
     /// Run a program only while its endpoint is the one writer of an exclusive service.
+    #[cfg(target_os = "linux")]
     Guard(crate::command::guard::Args),
     /// Keep the program of a guard; `guard` starts this itself.
     #[command(hide = true)]
+    #[cfg(target_os = "linux")]
     GuardKeeper(crate::command::guard::keeper::Args),
     /// Run a check from this machine.
     #[command(subcommand)]

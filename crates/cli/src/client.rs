@@ -155,7 +155,7 @@ macro_rules! stubs {
     ($($name:ident: $stub:ident;)+) => {
         $(
             #[doc = concat!("A `", stringify!($stub), "` over a channel.")]
-            pub(crate) fn $name(channel: Channel) -> $stub<Channel> {
+            pub fn $name(channel: Channel) -> $stub<Channel> {
                 $stub::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
             }
         )+

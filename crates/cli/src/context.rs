@@ -7,8 +7,8 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_agent::config::mistakes;
 use holdfast_core::Timestamp;
+use holdfast_host::mistakes;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use serde::Deserialize;
 

@@ -10,14 +10,14 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat};
+use rustix::fs::{AtFlags, CWD, linkat};
 use tempfile::TempPath;
 
 use crate::failure::Failure;
 
 /// Writes a new file with this mode, in a directory that is made where it is missing; durable when it returns. Errors:
 /// it exists, or the system's; then there is no new file.
-pub(crate) fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
+pub fn write_new(path: &Path, content: &[u8], mode: u32) -> io::Result<()> {
     write_with(path, content, mode, &mut |_, file| file.sync_all())
 }
 
@@ -100,10 +100,17 @@ fn claim(hidden: TempPath, path: &Path) -> io::Result<()> {
 }
 
 /// Opens a file that ends with this process, if the system can give it a name later.
+#[cfg(target_os = "linux")]
 fn nameless(directory: &Path, mode: u32) -> Option<File> {
+    use rustix::fs::{Mode, OFlags};
     let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::open(directory, flags, Mode::from_raw_mode(mode)).ok()?);
     descriptor(&file).exists().then_some(file)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn nameless(_: &Path, _: u32) -> Option<File> {
+    None
 }
 
 fn descriptor(file: &File) -> PathBuf {

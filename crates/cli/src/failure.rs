@@ -19,7 +19,7 @@ const PERMISSION_DENIED: &str = "PERMISSION_DENIED";
 
 /// Why a command did not work.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Failure(Box<Parts>);
+pub struct Failure(Box<Parts>);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Parts {
@@ -47,7 +47,7 @@ pub(crate) struct Tried {
 
 impl Failure {
     /// A failure: how the command ends, and what did not work and why.
-    pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Self {
+    pub fn new(exit: Exit, message: impl Into<String>) -> Self {
         Self(Box::new(Parts {
             exit,
             message: message.into(),
@@ -64,12 +64,12 @@ impl Failure {
     }
 
     /// Something on this machine did not work.
-    pub(crate) fn error(message: impl Into<String>) -> Self {
+    pub fn error(message: impl Into<String>) -> Self {
         Self::new(Exit::Error, message)
     }
 
     /// The command line is wrong.
-    pub(crate) fn usage(message: impl Into<String>) -> Self {
+    pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Exit::Usage, message)
     }
 
@@ -81,7 +81,7 @@ impl Failure {
     }
 
     /// What a member refused, with everything that it said about it.
-    pub(crate) fn refused(what: &str, status: &Status) -> Self {
+    pub fn refused(what: &str, status: &Status) -> Self {
         let details = status.get_error_details();
         let message = match status.message() {
             "" => status.code().description().to_owned(),
@@ -123,7 +123,7 @@ impl Failure {
     }
 
     /// The next step; the first one given stays.
-    pub(crate) fn next(mut self, next: impl Into<String>) -> Self {
+    pub fn next(mut self, next: impl Into<String>) -> Self {
         self.0.next.get_or_insert(next.into());
         self
     }
@@ -141,7 +141,7 @@ impl Failure {
     }
 
     /// Whether a member may have done it without an answer.
-    pub(crate) fn open(mut self, is_open: bool) -> Self {
+    pub fn open(mut self, is_open: bool) -> Self {
         self.0.open = is_open;
         self
     }
@@ -175,12 +175,12 @@ impl Failure {
     }
 
     /// How the command ends.
-    pub(crate) fn exit(&self) -> Exit {
+    pub fn exit(&self) -> Exit {
         self.0.exit
     }
 
     /// What did not work and why.
-    pub(crate) fn message(&self) -> &str {
+    pub fn message(&self) -> &str {
         &self.0.message
     }
 
@@ -210,7 +210,7 @@ impl Failure {
     }
 
     /// Whether a member may have done it without an answer.
-    pub(crate) fn is_open(&self) -> bool {
+    pub fn is_open(&self) -> bool {
         self.0.open
     }
 

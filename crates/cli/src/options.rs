@@ -13,7 +13,7 @@ const HEADING: &str = "Global options";
 /// Options of every command.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = HEADING)]
-pub(crate) struct Options {
+pub struct Options {
     /// Format of the output.
     #[arg(short, long, global = true, value_enum, default_value_t, value_name = "FORMAT")]
     pub output: Format,
@@ -69,7 +69,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Options {
     /// How long one answer may take.
-    pub(crate) fn patience(&self) -> Duration {
+    pub fn patience(&self) -> Duration {
         self.timeout.unwrap_or(TIMEOUT)
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn blind_after(members: &[pb::Member], logic_version: u32) -> Vec<Los
 }
 
 /// The same of the first members of a new cluster.
-pub(crate) fn blind_at_first(agents: &[Placed]) -> Vec<Loss> {
+pub fn blind_at_first(agents: &[Placed]) -> Vec<Loss> {
     placement::blind_after(&Quorum::default(), agents, State::LOGIC_VERSION)
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn weakness(cluster: &pb::GetClusterResponse) -> Option<String> {
 }
 
 /// Says so: `after the loss of region eu no failure can be decided`.
-pub(crate) fn warning(losses: &[Loss]) -> String {
+pub fn warning(losses: &[Loss]) -> String {
     let losses: Vec<String> = losses.iter().map(ToString::to_string).collect();
     format!("after the loss of {} no failure can be decided", losses.join(", or of "))
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-pub(crate) use holdfast_agent::config::saved::{lookalike, read, text};
+pub(crate) use holdfast_host::saved::{lookalike, read, text};
 
 /// Quotes with which a word processor begins a text.
 const OPENING: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{201a}'];

@@ -13,11 +13,11 @@ use crate::options::Options;
 use crate::output::Output;
 
 /// What a command comes to.
-pub(crate) type Outcome = Result<Exit, Failure>;
+pub type Outcome = Result<Exit, Failure>;
 
 /// One command under way.
 #[derive(Debug)]
-pub(crate) struct Session {
+pub struct Session {
     /// What every command takes.
     pub options: Options,
     /// Where it prints.
@@ -25,7 +25,7 @@ pub(crate) struct Session {
     /// Whether there is somebody to ask.
     pub terminal: bool,
     /// Client whose connections it uses, where many commands run in one process.
-    pub shared: Option<Client>,
+    pub(crate) shared: Option<Client>,
     /// The object whose owner is asked, such as `service/shop`.
     pub about: Option<String>,
 }

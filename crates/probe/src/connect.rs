@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_core::spec::Address;
+use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpStream;
 
@@ -173,8 +174,7 @@ async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
 /// Connects, and sends as much of a request as the kernel takes at once.
 async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(Plain, usize)> {
     let prepare = |socket: &Socket| {
-        // A kernel without the option only sends one packet more.
-        let _ = socket.set_tcp_quickack(false);
+        set_quickack(socket, false);
         if request.len() > ONE_SEGMENT { socket.set_tcp_nodelay(true) } else { Ok(()) }
     };
     let mut begun = begin(address, prepare).map_err(|error| refused_here(&error, address))?;
@@ -190,6 +190,15 @@ async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(Plain, u
     connected.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
 }
 
+/// Sets `TCP_QUICKACK`. A kernel without the option only sends one packet more, or acknowledges later.
+#[cfg(target_os = "linux")]
+pub(crate) fn set_quickack(socket: &Socket, enabled: bool) {
+    let _ = socket.set_tcp_quickack(enabled);
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn set_quickack(_: &Socket, _: bool) {}
+
 /// Waits for the end of a handshake.
 async fn established(begun: std::net::TcpStream) -> io::Result<TcpStream> {
     let stream = TcpStream::from_std(begun)?;
@@ -202,13 +211,16 @@ fn begin(
     address: SocketAddr,
     prepare: impl FnOnce(&Socket) -> io::Result<()>,
 ) -> io::Result<std::net::TcpStream> {
-    /// The connection is under way.
-    const IN_PROGRESS: i32 = 115;
+    #[cfg(target_os = "linux")]
     let kind = Type::STREAM.nonblocking();
+    #[cfg(not(target_os = "linux"))]
+    let kind = Type::STREAM;
     let socket = Socket::new(Domain::for_address(address), kind, Some(Protocol::TCP))?;
+    #[cfg(not(target_os = "linux"))]
+    socket.set_nonblocking(true)?;
     prepare(&socket)?;
     match socket.connect(&address.into()) {
-        Err(error) if error.raw_os_error() != Some(IN_PROGRESS) => Err(error),
+        Err(error) if Errno::from_io_error(&error) != Some(Errno::INPROGRESS) => Err(error),
         Ok(()) | Err(_) => Ok(socket.into()),
     }
 }
@@ -264,9 +276,10 @@ fn local(error: &io::Error) -> Option<Stop> {
 /// EPERM (a local firewall), EAGAIN of a connection, ENOMEM, ENFILE, EMFILE, ENOSPC (of epoll), ENOBUFS, no local port.
 fn is_resource(error: &io::Error) -> bool {
     use io::ErrorKind as K;
-    const OURS: [i32; 6] = [1, 12, 23, 24, 28, 105];
+    const OURS: [Errno; 6] =
+        [Errno::PERM, Errno::NOMEM, Errno::NFILE, Errno::MFILE, Errno::NOSPC, Errno::NOBUFS];
     matches!(error.kind(), K::AddrNotAvailable | K::AddrInUse | K::OutOfMemory | K::WouldBlock)
-        || error.raw_os_error().is_some_and(|code| OURS.contains(&code))
+        || Errno::from_io_error(error).is_some_and(|code| OURS.contains(&code))
 }
 
 #[cfg(test)]

@@ -152,6 +152,8 @@ impl Line {
             Either::Right(secure) => Some(SockRef::from(secure.get_ref().0)),
         };
         // Without it the rest comes 40 ms later.
-        let _ = socket.map(|socket| socket.set_tcp_quickack(true));
+        if let Some(socket) = socket {
+            crate::connect::set_quickack(&socket, true);
+        }
     }
 }

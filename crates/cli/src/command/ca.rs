@@ -7,10 +7,10 @@
 mod lifecycle_tests;
 mod list;
 mod obstacles;
-pub(crate) mod renew;
+pub mod renew;
 mod revoke;
 mod rotate;
-pub(crate) mod store;
+pub mod store;
 mod usage;
 
 use std::net::IpAddr;
@@ -30,9 +30,9 @@ use crate::saved;
 use crate::session::{Outcome, Session};
 
 /// Mode of files with keys: the owner reads and writes.
-pub(crate) const KEY_MODE: u32 = 0o600;
+pub const KEY_MODE: u32 = 0o600;
 /// Mode of files with certificates.
-pub(crate) const CERT_MODE: u32 = 0o644;
+pub const CERT_MODE: u32 = 0o644;
 /// Days for which a certificate is valid where nobody says.
 pub(crate) const DAYS: u32 = 365;
 

@@ -2,16 +2,19 @@
 //!
 //! Nothing is reported to anybody: it helps to understand a check, or to try one before it is applied.
 
+mod probe_once;
+
 use std::path::PathBuf;
 
-use holdfast_agent::{AddressPolicy, ProbeReport, probe_once};
 use holdfast_core::sample::{AbstentionKind, Finding};
 use holdfast_core::spec::{Check, Endpoint, Service};
 use holdfast_core::time::millis;
 use holdfast_core::{CheckName, EndpointName, ServiceId};
+use holdfast_probe::{AddressPolicy, ProbeReport};
 use holdfast_seal::{change_secrets, is_sealed};
 use serde_json::{Value, json};
 
+use self::probe_once::probe_once;
 use crate::command::{export, service};
 use crate::exit::Exit;
 use crate::failure::Failure;

@@ -4,7 +4,7 @@ mod change;
 mod members;
 mod region_groups;
 mod status;
-pub(crate) mod token;
+pub mod token;
 
 use futures_util::FutureExt as _;
 

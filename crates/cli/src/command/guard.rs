@@ -24,9 +24,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
 use std::time::Duration;
 
-use holdfast_agent::SystemClock;
 use holdfast_core::seam::Clock as _;
 use holdfast_core::{CheckName, EndpointName, ServiceId};
+use holdfast_host::SystemClock;
 use rustix::io::{FdFlags, fcntl_setfd};
 
 use self::keeper::StopSignal;

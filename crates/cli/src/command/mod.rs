@@ -4,21 +4,18 @@
 //! a request number.
 
 pub(crate) mod access;
-pub(crate) mod agent;
 pub(crate) mod alert;
 pub(crate) mod apply;
 pub(crate) mod audit;
 pub(crate) mod backup;
-pub(crate) mod ca;
+pub mod ca;
 pub(crate) mod change;
 pub(crate) mod check;
-pub(crate) mod check_config;
-pub(crate) mod cluster;
+pub mod cluster;
 pub(crate) mod cluster_recover;
 pub(crate) mod cluster_upgrade;
 pub(crate) mod completion;
 pub(crate) mod coverage;
-pub(crate) mod demo;
 pub(crate) mod diff;
 pub(crate) mod dns;
 pub(crate) mod dns_propagation;
@@ -31,6 +28,7 @@ pub(crate) mod exclusion;
 pub(crate) mod export;
 pub(crate) mod freeze;
 pub(crate) mod gate;
+#[cfg(target_os = "linux")]
 pub(crate) mod guard;
 pub(crate) mod history;
 pub(crate) mod hook;
@@ -51,14 +49,14 @@ pub(crate) mod resources;
 pub(crate) mod restore;
 pub(crate) mod safety;
 pub(crate) mod schema;
-pub(crate) mod secret;
+pub mod secret;
 pub(crate) mod service;
 pub(crate) mod settings;
 pub(crate) mod silence;
 pub(crate) mod slo;
 pub(crate) mod status;
 pub(crate) mod tsig;
-pub(crate) mod ui;
+pub mod ui;
 pub(crate) mod upgrade;
 pub(crate) mod version;
 pub(crate) mod wait_applied;
@@ -68,15 +66,17 @@ mod zone_file;
 mod zone_move;
 
 use crate::cli::Command;
+use crate::failure::Failure;
 use crate::session::{Outcome, Session};
 
 /// Runs the command.
 #[expect(clippy::cognitive_complexity, reason = "one arm for each command")]
 pub(crate) async fn run(command: Command, session: &Session) -> Outcome {
     match command {
-        Command::Demo(args) => demo::run(&args, session).await,
-        Command::Agent(args) => agent::run(args, session).await,
-        Command::CheckConfig(args) => check_config::run(&args, session),
+        Command::Server(_) => {
+            Err(Failure::error("this command needs the agent, which runs only on Linux")
+                .next("run it on a Linux host; this build has the client commands"))
+        }
         Command::Ca(args) => ca::run(args, session).await,
         Command::Secret(args) => secret::run(args, session).await,
         Command::Status(args) => status::run(&args, session).await,
@@ -89,7 +89,9 @@ pub(crate) async fn run(command: Command, session: &Session) -> Outcome {
         Command::Zone(args) => zone::run(args, session).await,
         Command::Tsig(args) => tsig::run(args, session).await,
         Command::Endpoint(args) => endpoint::run(args, session).await,
+        #[cfg(target_os = "linux")]
         Command::Guard(args) => guard::run(&args, session).await,
+        #[cfg(target_os = "linux")]
         Command::GuardKeeper(args) => guard::keeper::run(&args).await,
         Command::Check(args) => check::run(args, session).await,
         Command::Override(args) => overrides::run(args, session).await,

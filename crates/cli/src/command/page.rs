@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_agent::write_files;
 use holdfast_core::ResourceName;
+use holdfast_host::write_files;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 

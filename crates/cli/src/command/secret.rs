@@ -105,7 +105,7 @@ fn make_key(NewKeyArgs { file, add }: NewKeyArgs, session: &Session) -> Outcome 
 
 /// Makes a key in a new file, and says its id. When it returns, the key outlasts a power cut: the log may hold what is
 /// sealed with it from then on.
-pub(crate) fn write_new_key(path: &Path) -> Result<String, Failure> {
+pub fn write_new_key(path: &Path) -> Result<String, Failure> {
     let failed = |error: std::io::Error| {
         Failure::error(format!("cannot make a key in {}: {error}", path.display()))
             .next(durable::advice(&error, "name a new file, or add a key to this one with --add"))

@@ -26,7 +26,7 @@ const PORT: u16 = 7470;
 
 /// Arguments of `ui`.
 #[derive(Debug, Default, clap::Args)]
-pub(crate) struct Args {
+pub struct Args {
     /// Port at 127.0.0.1; 0 takes a free one [default: 7470, or a free one if that is taken].
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
@@ -37,7 +37,7 @@ pub(crate) struct Args {
 
 /// A console that serves until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Console {
+pub struct Console {
     /// Link that lets a browser in.
     pub link: String,
     serving: JoinSet<std::io::Result<()>>,
@@ -75,7 +75,7 @@ impl Console {
     /// Starts a console of the cluster that the options name, whether that answers or not.
     ///
     /// Errors: the options name none, or the port cannot be had.
-    pub(crate) async fn start(options: &Options, args: &Args) -> Result<Self, Failure> {
+    pub async fn start(options: &Options, args: &Args) -> Result<Self, Failure> {
         let (stop, port) = (CancellationToken::new(), args.port);
         let source = Arc::new(Source::new(options, args.grafana.clone(), stop.clone())?);
         let wanted = port.unwrap_or(PORT);

@@ -40,11 +40,11 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use holdfast_agent::config::mistakes;
 use holdfast_core::erased::{self, Substitution};
 use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_core::spec::{Service, SpecError, Zone};
 use holdfast_core::{DnsName, ResourceName, ServiceId};
+use holdfast_host::mistakes;
 use holdfast_wire::convert::spec_to_json;
 use serde::de::{self, DeserializeOwned, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};

@@ -1,9 +1,9 @@
 //! What the parsers of YAML and TOML say, in words of manifests.
 
-use holdfast_agent::config::mistakes;
 use holdfast_core::alert::AlertRoute;
 use holdfast_core::resource::ResourceSpec;
 use holdfast_core::spec::SpecError;
+use holdfast_host::mistakes;
 
 use super::variables;
 use crate::saved;

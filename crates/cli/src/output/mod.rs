@@ -27,7 +27,7 @@ use crate::groups::Told;
 
 /// The form of the output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Format {
+pub enum Format {
     /// For people.
     #[default]
     Table,
@@ -69,7 +69,7 @@ struct Screen {
 
 /// What a command has to show.
 #[derive(Debug, Clone)]
-pub(crate) struct Page {
+pub struct Page {
     data: Value,
     blocks: Vec<Block>,
     /// What csv prints of a page of several groups.
@@ -83,18 +83,18 @@ impl Page {
     }
 
     /// A page with one line for people.
-    pub(crate) fn line(data: Value, text: impl Into<String>) -> Self {
+    pub fn line(data: Value, text: impl Into<String>) -> Self {
         Self::new(data).text(text)
     }
 
     /// Lines for people.
-    pub(crate) fn text(mut self, text: impl Into<String>) -> Self {
+    pub fn text(mut self, text: impl Into<String>) -> Self {
         self.blocks.push(Block::Text(text.into()));
         self
     }
 
     /// Lines that people must not miss.
-    pub(crate) fn warnings(mut self, texts: impl IntoIterator<Item = String>) -> Self {
+    pub fn warnings(mut self, texts: impl IntoIterator<Item = String>) -> Self {
         self.blocks.extend(texts.into_iter().map(Block::Warning));
         self
     }
@@ -199,14 +199,14 @@ pub(crate) type AsOf = Arc<OnceLock<Value>>;
 
 /// Where output goes, and in which form.
 #[derive(Debug, Clone)]
-pub(crate) struct Output {
+pub struct Output {
     /// The form.
     pub format: Format,
     screen: Screen,
     /// Told with the data.
     pub as_of: AsOf,
     /// What the answers have said of the groups.
-    pub told: Arc<Told>,
+    pub(crate) told: Arc<Told>,
     /// Whether the agent chooses the group, so that programs must be told whose log an index is of.
     pub names_group: bool,
     /// Takes its pages, where they are not printed at once.
@@ -224,7 +224,7 @@ impl Output {
     }
 
     /// Prints a page.
-    pub(crate) fn page(&self, page: &Page) -> Result<(), Failure> {
+    pub fn page(&self, page: &Page) -> Result<(), Failure> {
         if self.hold(page) || capture::keep_page(page) {
             return Ok(());
         }
@@ -292,7 +292,7 @@ fn write(text: &str) -> Result<(), Failure> {
 }
 
 /// Tells people something beside the output.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     if capture::keep_note(text) {
         return;
     }

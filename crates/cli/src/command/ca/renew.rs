@@ -150,7 +150,7 @@ pub(crate) fn failed(error: CaError) -> Failure {
 }
 
 /// What a certificate that was just made says.
-pub(crate) fn facts_of(text: &str) -> Result<CertificateFacts, Failure> {
+pub fn facts_of(text: &str) -> Result<CertificateFacts, Failure> {
     let all = CertificateFacts::all_in(text.as_bytes(), "the new certificate");
     Ok(all.map_err(|error| Failure::error(error.to_string()))?.remove(0))
 }

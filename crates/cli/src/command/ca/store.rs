@@ -11,7 +11,7 @@
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use holdfast_agent::replace_files;
+use holdfast_host::replace_files;
 use holdfast_wire::tls::CertificateFacts;
 
 use super::CERT_MODE;
@@ -43,7 +43,7 @@ pub(super) fn read(file: &Path) -> Result<Vec<CertificateFacts>, Failure> {
 }
 
 /// Writes or replaces files, each with its text and mode.
-pub(crate) fn put(files: &[(&Path, &str, u32)]) -> Result<(), Failure> {
+pub fn put(files: &[(&Path, &str, u32)]) -> Result<(), Failure> {
     replace_files(files).map_err(|error| {
         Failure::error(format!("cannot write {error}")).next("mend that, and run the command again")
     })
@@ -51,11 +51,11 @@ pub(crate) fn put(files: &[(&Path, &str, u32)]) -> Result<(), Failure> {
 
 /// The directory of an authority.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Store<'a>(pub(crate) &'a Path);
+pub struct Store<'a>(pub &'a Path);
 
 impl Store<'_> {
     /// Keeps other commands from changing the directory while the result lives.
-    pub(crate) fn lock(self) -> Result<File, Failure> {
+    pub fn lock(self) -> Result<File, Failure> {
         let dir = self.0.display();
         let file = File::open(self.0).map_err(|error| {
             Failure::error(format!("cannot open {dir}: {error}"))

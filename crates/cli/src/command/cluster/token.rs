@@ -68,10 +68,10 @@ pub(crate) struct Args {
 }
 
 /// Beginning of the line that names the roles in a token's parcel, before the certificate.
-pub(crate) const ROLES: &str = "roles: ";
+pub const ROLES: &str = "roles: ";
 
 /// Reads roles with commas between them.
-pub(crate) fn roles(text: &str) -> Result<AgentRoles, String> {
+pub fn roles(text: &str) -> Result<AgentRoles, String> {
     AgentRoles::from_names(&text.split(',').map(str::trim).collect::<Vec<_>>())
 }
 

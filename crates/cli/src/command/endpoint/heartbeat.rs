@@ -63,6 +63,7 @@ pub(crate) struct Args {
 }
 
 /// Beats beside other work, and waits for a cluster that is away. Errors: as those of [`run`].
+#[cfg(target_os = "linux")]
 pub(crate) async fn quietly(
     service: &ServiceId,
     name: &EndpointName,

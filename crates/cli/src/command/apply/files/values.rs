@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_agent::config::key_and_value;
+use holdfast_host::variables::key_and_value;
 use serde_json::Value;
 
 use super::name_of;

@@ -35,7 +35,7 @@ impl FromStr for ConfigVariable {
 }
 
 /// The text with its variables filled. Of two values for one key, the later counts. Errors: a key that the text lacks.
-pub(super) fn filled<'v>(text: &str, variables: &'v [ConfigVariable]) -> Result<String, &'v str> {
+pub fn filled<'v>(text: &str, variables: &'v [ConfigVariable]) -> Result<String, &'v str> {
     variables.iter().rev().try_fold(text.to_owned(), |so_far, ConfigVariable { key, value }| {
         let written = format!("${{{key}}}");
         if text.contains(&written) {

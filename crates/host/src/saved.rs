@@ -12,7 +12,7 @@ pub fn read(path: &Path) -> io::Result<String> {
 }
 
 /// Reads the file that a key names, without blanks around it. Errors: it is empty or unreadable.
-pub(crate) fn filled(key: &str, file: &Path) -> Result<String, String> {
+pub fn filled(key: &str, file: &Path) -> Result<String, String> {
     let name = file.display();
     match read(file) {
         Ok(text) if text.trim().is_empty() => Err(format!("{key}: {name} is empty")),

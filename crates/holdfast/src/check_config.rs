@@ -1,44 +1,22 @@
 //! `holdfast check-config FILE`: says whether an agent would start with this file, without starting one.
 
-use std::path::PathBuf;
-
-use holdfast_agent::config::{ConfigVariable, Tls};
+use holdfast_agent::config::Tls;
 use holdfast_agent::{
     AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_collectors,
     check_commands,
 };
+use holdfast_cli::clock;
+use holdfast_cli::exit::Exit;
+use holdfast_cli::failure::Failure;
+use holdfast_cli::output::Page;
+use holdfast_cli::placement;
+use holdfast_cli::server_args::{CheckConfigArgs, Variables};
+use holdfast_cli::session::{Outcome, Session};
 use holdfast_wire::tls::TlsError;
 use serde_json::json;
 
-use crate::clock;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::output::Page;
-use crate::placement;
-use crate::session::{Outcome, Session};
-
-/// Arguments of `check-config`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// The agent's configuration file in TOML.
-    file: PathBuf,
-    /// Check the file alone, without the certificates and keys that it names.
-    #[arg(long)]
-    syntax_only: bool,
-    #[command(flatten)]
-    variables: Variables,
-}
-
-/// The values of a configuration's variables.
-#[derive(Debug, Default, clap::Args)]
-pub(crate) struct Variables {
-    /// Value for `${KEY}` in the configuration; may be given again.
-    #[arg(long, value_name = "KEY=VALUE")]
-    pub set: Vec<ConfigVariable>,
-}
-
 /// Reads and checks the file, and the certificates that it names.
-pub(crate) fn run(args: &Args, session: &Session) -> Outcome {
+pub(crate) fn run(args: &CheckConfigArgs, session: &Session) -> Outcome {
     let config = read(&args.file, &args.variables)?;
     if let Some(why) = config.telemetry.wrong_level() {
         let what = format!("{}: telemetry.filter: {why}", args.file.display());
@@ -136,6 +114,8 @@ fn unusable(error: &CertificateError, agent: &str, authority: &str) -> Failure {
 
 #[cfg(test)]
 mod tests {
+    use std::path::PathBuf;
+
     use super::*;
 
     #[test]

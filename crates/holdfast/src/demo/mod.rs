@@ -13,6 +13,7 @@ macro_rules! say {
 }
 
 mod cluster;
+pub(crate) mod command;
 mod drill;
 mod duty;
 mod inbox;
@@ -27,13 +28,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use holdfast_agent::SystemClock;
+use holdfast_cli::command::ui::{self, Console};
+use holdfast_cli::options::Options;
 use holdfast_core::seam::Clock as _;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use tokio::signal::unix::{SignalKind, signal};
 use tonic::transport::ClientTlsConfig;
 
-use crate::command::ui::{self, Console};
-use crate::options::Options;
 use cluster::Cluster;
 use report::Report;
 use story::Story;

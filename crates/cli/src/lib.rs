@@ -1,27 +1,25 @@
-//! Operates: the one binary, which is the agent, the demo and every operator command.
+//! The command line and every client command.
 //!
-//! Here a command line becomes a command, and what came of it an exit code; everything else is in its module.
+//! The crate does not depend on the agent, so it builds beside it, and on systems other than Linux.
 //! Nothing is decided here that the cluster has to decide: commands send and show.
 
 mod cli;
-mod client;
-mod clock;
-mod command;
+pub mod client;
+pub mod clock;
+pub mod command;
 mod context;
-mod demo;
 mod dns_client;
-mod durable;
+pub mod durable;
 mod events;
-mod exit;
-mod failure;
+pub mod exit;
+pub mod failure;
 mod following;
 mod groups;
 mod manifest;
 mod number;
-mod open_files;
-mod options;
-mod output;
-mod placement;
+pub mod options;
+pub mod output;
+pub mod placement;
 mod polling;
 mod reading;
 #[cfg(test)]
@@ -31,41 +29,47 @@ mod released;
 #[path = "../../../tests/released/keys.rs"]
 mod released_keys;
 mod saved;
-mod session;
+pub mod server_args;
+pub mod session;
 mod survey;
 #[cfg(test)]
 mod testing;
 mod words;
 
 use std::path::Path;
-use std::process::ExitCode;
 
 use clap::error::ContextKind;
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
+use futures_util::future::LocalBoxFuture;
 use holdfast_core::pem;
+use tokio::runtime::Runtime;
 
-use crate::cli::Cli;
+use crate::cli::{Cli, Command};
 use crate::exit::Exit;
 use crate::options::Options;
-use crate::session::Session;
+use crate::server_args::ServerCommand;
+use crate::session::{Outcome, Session};
 
-/// The least number of threads for tasks: on a small machine two long ones must not hold up an agent's heartbeats.
-const LEAST_THREADS: usize = 4;
+/// Runs a command that contains an agent.
+pub type Server = fn(ServerCommand, &Session) -> LocalBoxFuture<'_, Outcome>;
 
-fn threads() -> usize {
-    std::thread::available_parallelism()
-        .map_or(LEAST_THREADS, |cores| cores.get().max(LEAST_THREADS))
+/// A parsed command line.
+#[derive(Debug)]
+pub struct Invocation {
+    options: Options,
+    line: ArgMatches,
 }
 
-fn main() -> ExitCode {
+/// Parses the process's arguments. Errors: the exit code, after help or a usage error was printed.
+pub fn parse() -> Result<Invocation, Exit> {
     let parsed = Cli::command().try_get_matches();
     let parsed = parsed.and_then(|line| Ok((Options::from_arg_matches(&line)?, line)));
-    let (options, line) = match parsed {
-        Ok(parsed) => parsed,
+    match parsed {
+        Ok((options, line)) => Ok(Invocation { options, line }),
         // The parser's error would quote the key.
         Err(error) if pem::holds_key(&error.to_string()) => {
             output::note(&format!("error: {}", pem::NO_FILE));
-            return Exit::Usage.into();
+            Err(Exit::Usage)
         }
         Err(error) => {
             let mut error = cli::as_written(error, Cli::command(), std::env::args_os());
@@ -77,7 +81,7 @@ fn main() -> ExitCode {
             // Nothing can be told where the output is closed.
             let _ = error.print();
             if !error.use_stderr() {
-                return Exit::Success.into();
+                return Err(Exit::Success);
             }
             let next = cli::taken_for_an_option(std::env::args_os(), Path::new(""))
                 .map(|file| format!("if the file {file} is meant, write ./{file}"))
@@ -86,30 +90,30 @@ fn main() -> ExitCode {
             if let Some(next) = next {
                 output::note(&format!("  next:    {next}"));
             }
-            return Exit::Usage.into();
+            Err(Exit::Usage)
         }
-    };
-    if line.subcommand_name() != Some("agent") {
-        holdfast_alloc::restore_huge_pages();
     }
-    // Another part of the process may have chosen already; both choose ring.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    holdfast_alloc::prepare(&mut runtime);
-    let runtime = match runtime.worker_threads(threads()).enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            output::note(&format!("error: cannot start threads: {error}"));
-            return Exit::Error.into();
-        }
-    };
-    match runtime.block_on(groups::run(&line, Session::new(options), command::run)) {
-        Ok(exit) => exit.into(),
-        Err(failure) => {
+}
+
+impl Invocation {
+    /// Returns `true` for `holdfast agent`.
+    pub fn is_agent(&self) -> bool {
+        self.line.subcommand_name() == Some("agent")
+    }
+
+    /// Runs the command, and prints its error if it fails.
+    pub fn run(self, runtime: &Runtime, server: Option<Server>) -> Exit {
+        let execute = async |command, session: &Session| match (command, server) {
+            (Command::Server(command), Some(server)) => server(command, session).await,
+            (command, _) => command::run(command, session).await,
+        };
+        let outcome =
+            runtime.block_on(groups::run(&self.line, Session::new(self.options), execute));
+        outcome.unwrap_or_else(|failure| {
             if !failure.is_quiet() {
                 output::note(&failure.to_string());
             }
-            failure.exit().into()
-        }
+            failure.exit()
+        })
     }
 }

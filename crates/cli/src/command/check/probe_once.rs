@@ -4,12 +4,11 @@ use std::sync::Arc;
 
 use holdfast_core::observation::Target;
 use holdfast_core::spec::{Check, Endpoint, Service};
+use holdfast_host::SystemClock;
 use holdfast_probe::{AddressPolicy, NetProber, ProbeReport, ProbeSpec};
 
-use crate::seams::SystemClock;
-
 /// Probes an endpoint from this machine, once, under the given address policy. Nothing is reported to anybody.
-pub async fn probe_once(
+pub(super) async fn probe_once(
     service: &Service,
     check: &Check,
     endpoint: &Endpoint,

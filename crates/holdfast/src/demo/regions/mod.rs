@@ -14,12 +14,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
+use holdfast_cli::options::Options;
 use holdfast_record::Recorder;
 use tokio::time::{Instant, sleep};
 
 use super::report::Report;
 use super::{DemoArgs, Told, serve_console};
-use crate::options::Options;
 use stage::Stage;
 
 /// Each step must have happened by then, also in a debug build on two busy processors.

@@ -10,9 +10,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_agent::AgentConfig;
+use holdfast_cli::command::ca::renew::facts_of;
+use holdfast_cli::command::ca::store::{Store, put};
+use holdfast_cli::command::ca::{CERT_MODE, KEY_MODE};
+use holdfast_cli::command::cluster::token::{ROLES, roles};
+use holdfast_cli::exit::Exit;
+use holdfast_cli::failure::Failure;
+use holdfast_cli::output::Page;
+use holdfast_cli::server_args::JoinArgs;
+use holdfast_cli::session::Session;
+use holdfast_cli::{clock, durable};
 use holdfast_core::credentials::Invitation;
 use holdfast_core::hash::Hash;
 use holdfast_core::roles::AgentRoles;
+use holdfast_host::saved;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::internal::v1::JoinGrant;
 use holdfast_wire::tls::{TlsMaterial, redeem_token};
@@ -20,16 +31,6 @@ use holdfast_wire::token::{JoinSecret, random_bytes};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use toml::{Table, Value};
-
-use crate::command::ca::renew::facts_of;
-use crate::command::ca::store::{Store, put};
-use crate::command::ca::{CERT_MODE, KEY_MODE};
-use crate::command::cluster::token::{ROLES, roles};
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::output::Page;
-use crate::session::Session;
-use crate::{clock, durable, saved};
 
 /// Name of the configuration in the directory.
 const CONFIG: &str = "holdfast.toml";
@@ -40,34 +41,8 @@ const LONGEST_TOKEN: u64 = 4096;
 /// Pause before the agents are asked again.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
-/// Arguments of `agent join`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct Args {
-    /// API address of an agent of the cluster; more are asked one after the other.
-    #[arg(value_name = "IP:PORT", required = true)]
-    addresses: Vec<String>,
-    /// File with the token from `holdfast cluster token`; - is standard input.
-    #[arg(long, value_name = "FILE")]
-    token_file: PathBuf,
-    /// Directory for holdfast.toml, certificates and keys.
-    #[arg(long, default_value = "/etc/holdfast", value_name = "DIR")]
-    dir: PathBuf,
-    /// Data directory of the new agent.
-    #[arg(long, default_value = "/var/lib/holdfast", value_name = "DIR")]
-    data_dir: PathBuf,
-    /// Address at which it answers DNS; may be given again [default: its own, at the other agent's port].
-    #[arg(long, value_name = "IP:PORT")]
-    dns: Vec<SocketAddr>,
-    /// Address for metrics and readiness [default: as the other agent's].
-    #[arg(long, value_name = "IP:PORT")]
-    http: Option<SocketAddr>,
-    /// Run the agent at once.
-    #[arg(long)]
-    pub(super) start: bool,
-}
-
 /// Joins, and returns the file of the configuration.
-pub(super) async fn run(args: &Args, session: &Session) -> Result<PathBuf, Failure> {
+pub(super) async fn run(args: &JoinArgs, session: &Session) -> Result<PathBuf, Failure> {
     let addresses: Vec<SocketAddr> =
         args.addresses.iter().map(|one| address(one)).collect::<Result<_, _>>()?;
     let token = read_token(&args.token_file)?;
@@ -122,7 +97,7 @@ fn read_token(file: &Path) -> Result<JoinSecret, Failure> {
 }
 
 /// Errors: the machine has an agent, or files that a join would replace.
-fn check_place(args: &Args, is_repeated: bool) -> Result<(), Failure> {
+fn check_place(args: &JoinArgs, is_repeated: bool) -> Result<(), Failure> {
     // A run that died may have written all but the configuration.
     let own: &[&str] = if is_repeated { &[CONFIG] } else { &[CONFIG, "ca.pem", "seal.key"] };
     if let Some(file) = own.iter().map(|name| args.dir.join(name)).find(|file| file.exists()) {
@@ -183,7 +158,7 @@ async fn redeem(
 }
 
 /// Checks what the agent has given, and writes it.
-fn install(args: &Args, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, Failure> {
+fn install(args: &JoinArgs, token: &JoinSecret, grant: &JoinGrant) -> Result<Page, Failure> {
     let wrong = |why: String| {
         Failure::error(format!("the cluster's answer is not usable: {why}"))
             .next("mend that, and run the same command again")
@@ -266,7 +241,7 @@ fn warnings(grant: &JoinGrant, config: &AgentConfig) -> Vec<String> {
 
 /// The text of the configuration. Errors: why there is none.
 fn configuration(
-    args: &Args,
+    args: &JoinArgs,
     grant: &JoinGrant,
     invitation: &Invitation,
     roles: AgentRoles,

@@ -8,15 +8,14 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow};
 use holdfast_agent::telemetry::OwnMetrics;
 use holdfast_agent::{AgentConfig, Barrier, Start, SystemClock};
+use holdfast_cli::command::ca::KEY_MODE;
+use holdfast_cli::command::secret::write_new_key;
+use holdfast_cli::durable::write_new;
 use holdfast_core::Timestamp;
 use holdfast_core::seam::Clock as _;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
-
-use crate::command::ca::KEY_MODE;
-use crate::command::secret::write_new_key;
-use crate::durable::write_new;
 
 /// The names and regions of the first demo's agents.
 pub(crate) const THREE: [(&str, &str); 3] = [("a1", "eu"), ("a2", "us"), ("a3", "ap")];

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use holdfast_cli::client::drills;
 use holdfast_core::ServiceId;
 use holdfast_core::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
@@ -12,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use super::duty::apply;
 use super::story::LIMIT;
 use super::witness::Api;
-use crate::client::drills;
 
 /// Name of the drill.
 const NAME: &str = "lose-eu";

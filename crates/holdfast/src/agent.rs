@@ -3,47 +3,27 @@
 mod join;
 
 use std::error::Error;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use holdfast_agent::{Start, telemetry};
+use holdfast_cli::exit::Exit;
+use holdfast_cli::failure::Failure;
+use holdfast_cli::output;
+use holdfast_cli::server_args::{AgentArgs, AgentSubcommand, Variables};
+use holdfast_cli::session::{Outcome, Session};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::command::check_config;
-use crate::exit::Exit;
-use crate::failure::Failure;
-use crate::output;
-use crate::session::{Outcome, Session};
-
-/// Arguments of `agent`.
-#[derive(Debug, clap::Args)]
-#[command(subcommand_negates_reqs = true)]
-pub(crate) struct Args {
-    #[command(subcommand)]
-    command: Option<Below>,
-    /// The agent's configuration file in TOML.
-    #[arg(long, short, value_name = "FILE", required = true)]
-    config: Option<PathBuf>,
-    /// Replace the running agent of this data directory without a lost DNS answer; if none runs, start as usual.
-    #[arg(long)]
-    replace: bool,
-    #[command(flatten)]
-    variables: check_config::Variables,
-}
-
-/// Commands of `agent`.
-#[derive(Debug, clap::Subcommand)]
-enum Below {
-    /// Get certificate, keys and configuration of a new agent for a token.
-    Join(join::Args),
-}
+use crate::check_config;
 
 /// Runs an agent, or prepares a new one.
-pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+pub(crate) async fn run(args: AgentArgs, session: &Session) -> Outcome {
     match (args.command, args.config) {
         (None, Some(file)) => serve(&file, &args.variables, args.replace).await,
-        (Some(Below::Join(join)), None) if !args.replace && args.variables.set.is_empty() => {
+        (Some(AgentSubcommand::Join(join)), None)
+            if !args.replace && args.variables.set.is_empty() =>
+        {
             let file = join::run(&join, session).await?;
             if join.start { serve(&file, &args.variables, false).await } else { Ok(Exit::Success) }
         }
@@ -53,7 +33,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 }
 
 /// Runs an agent until it is told to stop or another one has taken its place. SIGTERM and SIGINT stop it in good order; a second one ends the process at once.
-async fn serve(file: &Path, variables: &check_config::Variables, replace: bool) -> Outcome {
+async fn serve(file: &Path, variables: &Variables, replace: bool) -> Outcome {
     let config = check_config::read(file, variables)?;
     let unusable = |error| Failure::error(format!("{}: {error}", file.display()));
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
