@@ -8,6 +8,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
@@ -63,25 +64,28 @@ pub enum LookupError {
 }
 
 /// Looks up a name at `server`. `resolve` asks for recursion, which only resolvers offer.
-pub async fn look_up(
+#[inline(never)]
+pub fn look_up(
     server: SocketAddr,
     (name, asked): (&DnsName, QueryType),
     resolve: bool,
-) -> Result<Seen, LookupError> {
-    let kind = match asked {
-        QueryType::A => RecordType::A,
-        QueryType::Aaaa => RecordType::AAAA,
-        QueryType::Cname => RecordType::CNAME,
-    };
-    let answer = exchange(server, name, kind, resolve).await?;
-    let data = answer.answers.iter().filter_map(|record| text_of(&record.data)).collect();
-    Ok(Seen {
-        code: answer.metadata.response_code.into(),
-        extended_error: extended_error(&answer),
-        authoritative: answer.metadata.authoritative,
-        data,
-        ttl: answer.answers.iter().map(|record| record.ttl).min(),
-        serial: None,
+) -> BoxFuture<'_, Result<Seen, LookupError>> {
+    Box::pin(async move {
+        let kind = match asked {
+            QueryType::A => RecordType::A,
+            QueryType::Aaaa => RecordType::AAAA,
+            QueryType::Cname => RecordType::CNAME,
+        };
+        let answer = exchange(server, name, kind, resolve).await?;
+        let data = answer.answers.iter().filter_map(|record| text_of(&record.data)).collect();
+        Ok(Seen {
+            code: answer.metadata.response_code.into(),
+            extended_error: extended_error(&answer),
+            authoritative: answer.metadata.authoritative,
+            data,
+            ttl: answer.answers.iter().map(|record| record.ttl).min(),
+            serial: None,
+        })
     })
 }
 

@@ -108,8 +108,9 @@ impl NetProber {
     }
 
     /// Carries out one probe, and reports each of its steps.
-    pub async fn probe_debug(&self, spec: &ProbeSpec) -> ProbeReport {
-        self.run(spec, true).await
+    #[inline(never)]
+    pub fn probe_debug<'a>(&'a self, spec: &'a ProbeSpec) -> BoxFuture<'a, ProbeReport> {
+        Box::pin(async move { self.run(spec, true).await })
     }
 
     async fn run(&self, spec: &ProbeSpec, verbose: bool) -> ProbeReport {

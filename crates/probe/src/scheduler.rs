@@ -18,6 +18,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use holdfast_core::observation::{ObserverState, Target};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_core::seam::Clock;
@@ -195,41 +196,48 @@ impl Scheduler {
     }
 
     /// Probes what the view declares until `cancel`. Goes on with the last view when its sender is gone.
-    pub async fn run(mut self, mut view: watch::Receiver<Arc<View>>, cancel: CancellationToken) {
-        let mut watched = true;
-        let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
-        let means = Arc::new(Means {
-            prober: self.prober.clone(),
-            clock: self.clock.clone(),
-            sentinels: self.sentinels.clone(),
-            global: Gate::new(Descriptors::of_process().probes(self.config.max_concurrency)),
-            meters: metrics::Meters::default(),
-            overdue: overdue.clone(),
-        });
-        let first = view.borrow_and_update().clone();
-        self.reconcile(&first);
-        loop {
-            let due = self.board.next_due().map(|due| due.max(self.gathers_until));
-            let look = self.next_look;
-            tokio::select! {
-                biased;
-                () = cancel.cancelled() => break,
-                // Panics are caught inside; a task is cancelled only when the scheduler ends.
-                Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
-                ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
-                changed = view.changed(), if watched => {
-                    watched = changed.is_ok();
-                    let latest = view.borrow_and_update().clone();
-                    self.reconcile(&latest);
+    #[inline(never)]
+    pub fn run(
+        mut self,
+        mut view: watch::Receiver<Arc<View>>,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut watched = true;
+            let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
+            let means = Arc::new(Means {
+                prober: self.prober.clone(),
+                clock: self.clock.clone(),
+                sentinels: self.sentinels.clone(),
+                global: Gate::new(Descriptors::of_process().probes(self.config.max_concurrency)),
+                meters: metrics::Meters::default(),
+                overdue: overdue.clone(),
+            });
+            let first = view.borrow_and_update().clone();
+            self.reconcile(&first);
+            loop {
+                let due = self.board.next_due().map(|due| due.max(self.gathers_until));
+                let look = self.next_look;
+                tokio::select! {
+                    biased;
+                    () = cancel.cancelled() => break,
+                    // Panics are caught inside; a task is cancelled only when the scheduler ends.
+                    Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
+                    ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
+                    changed = view.changed(), if watched => {
+                        watched = changed.is_ok();
+                        let latest = view.borrow_and_update().clone();
+                        self.reconcile(&latest);
+                    }
+                    () = confirms.0.news.notified() => self.burst(),
+                    () = overdue.0.news.notified() => self.hint_overdue(),
+                    () = at(due) => self.start_due(&means),
+                    () = at(look) => self.look_for_sentinels(),
                 }
-                () = confirms.0.news.notified() => self.burst(),
-                () = overdue.0.news.notified() => self.hint_overdue(),
-                () = at(due) => self.start_due(&means),
-                () = at(look) => self.look_for_sentinels(),
             }
-        }
-        self.running.shutdown().await;
-        self.batches.shutdown().await;
+            self.running.shutdown().await;
+            self.batches.shutdown().await;
+        })
     }
 
     fn reconcile(&mut self, view: &View) {

@@ -40,6 +40,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use holdfast_core::audit::{Hash, Head};
 use holdfast_core::overrides::Order;
 use holdfast_core::resource::Resource;
@@ -189,61 +190,67 @@ impl Group {
     }
 
     /// As [`Group::propose`], with the caller's own time limit.
-    pub async fn propose_within(
+    #[inline(never)]
+    pub fn propose_within(
         &self,
         proposal: Proposal,
         patience: Duration,
-    ) -> Result<Outcome, ProposeError> {
-        // An older member would not understand it, and would stop or decide otherwise.
-        let needed = proposal.command.needed_version();
-        if needed > self.logic_version() {
-            // The view may lag, as after a start.
-            self.read_index().await.map_err(ProposeError::from)?;
-            self.await_first_rules(needed).await;
-            let in_force = self.logic_version();
-            if needed > in_force {
-                return Err(ProposeError::Gated { needed, in_force });
-            }
-        }
-        match self.route(Request::Propose(Box::new(proposal)), patience).await {
-            Ok(LeaderReply::Outcome(outcome)) => Ok(outcome),
-            Ok(LeaderReply::Index(_)) => Err(ProposeError::Invalid("no outcome".to_owned())),
-            Err(given_up) => Err(match given_up.kind {
-                FailureKind::NotLeader => ProposeError::NoLeader(given_up.attempts),
-                FailureKind::NoQuorum => ProposeError::NoQuorum(given_up.attempts),
-                FailureKind::Overloaded => ProposeError::Overloaded(given_up.message),
-                FailureKind::AuditRefused => ProposeError::AuditRefused(given_up.message),
-                FailureKind::Unknown => ProposeError::Unknown(given_up.attempts),
-                FailureKind::Invalid | FailureKind::Denied | FailureKind::Unspecified => {
-                    ProposeError::Invalid(given_up.message)
+    ) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+        Box::pin(async move {
+            // An older member would not understand it, and would stop or decide otherwise.
+            let needed = proposal.command.needed_version();
+            if needed > self.logic_version() {
+                // The view may lag, as after a start.
+                self.read_index().await.map_err(ProposeError::from)?;
+                self.await_first_rules(needed).await;
+                let in_force = self.logic_version();
+                if needed > in_force {
+                    return Err(ProposeError::Gated { needed, in_force });
                 }
-                FailureKind::Stopped => ProposeError::Stopped(given_up.message),
-            }),
-        }
+            }
+            match self.route(Request::Propose(Box::new(proposal)), patience).await {
+                Ok(LeaderReply::Outcome(outcome)) => Ok(outcome),
+                Ok(LeaderReply::Index(_)) => Err(ProposeError::Invalid("no outcome".to_owned())),
+                Err(given_up) => Err(match given_up.kind {
+                    FailureKind::NotLeader => ProposeError::NoLeader(given_up.attempts),
+                    FailureKind::NoQuorum => ProposeError::NoQuorum(given_up.attempts),
+                    FailureKind::Overloaded => ProposeError::Overloaded(given_up.message),
+                    FailureKind::AuditRefused => ProposeError::AuditRefused(given_up.message),
+                    FailureKind::Unknown => ProposeError::Unknown(given_up.attempts),
+                    FailureKind::Invalid | FailureKind::Denied | FailureKind::Unspecified => {
+                        ProposeError::Invalid(given_up.message)
+                    }
+                    FailureKind::Stopped => ProposeError::Stopped(given_up.message),
+                }),
+            }
+        })
     }
 
     /// Waits until the view includes every entry that was committed before the call, and returns
     /// its index.
-    pub async fn read_index(&self) -> Result<u64, ReadError> {
-        let patience = self.0.config.patience;
-        let until = Instant::now() + patience;
-        let index = match self.route(Request::ReadIndex, patience).await {
-            Ok(LeaderReply::Index(index)) => index,
-            Ok(LeaderReply::Outcome(outcome)) => outcome.index,
-            Err(given_up) if given_up.kind == FailureKind::Stopped => {
-                return Err(ReadError::Stopped(given_up.message));
+    #[inline(never)]
+    pub fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        Box::pin(async move {
+            let patience = self.0.config.patience;
+            let until = Instant::now() + patience;
+            let index = match self.route(Request::ReadIndex, patience).await {
+                Ok(LeaderReply::Index(index)) => index,
+                Ok(LeaderReply::Outcome(outcome)) => outcome.index,
+                Err(given_up) if given_up.kind == FailureKind::Stopped => {
+                    return Err(ReadError::Stopped(given_up.message));
+                }
+                Err(given_up) => return Err(ReadError::Unavailable(given_up.attempts)),
+            };
+            let mut progress = self.0.machine.progress();
+            let caught_up = progress.wait_for(|progress| progress.applied >= index);
+            match tokio::time::timeout_at(until, caught_up).await {
+                Ok(Ok(_)) => Ok(index),
+                _ => {
+                    let applied = self.0.machine.progress().borrow().applied;
+                    Err(ReadError::Behind { applied, wanted: index })
+                }
             }
-            Err(given_up) => return Err(ReadError::Unavailable(given_up.attempts)),
-        };
-        let mut progress = self.0.machine.progress();
-        let caught_up = progress.wait_for(|progress| progress.applied >= index);
-        match tokio::time::timeout_at(until, caught_up).await {
-            Ok(Ok(_)) => Ok(index),
-            _ => {
-                let applied = self.0.machine.progress().borrow().applied;
-                Err(ReadError::Behind { applied, wanted: index })
-            }
-        }
+        })
     }
 
     /// The state of the group after the last batch that this agent applied.

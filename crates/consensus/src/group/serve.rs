@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_core::AgentId;
 use holdfast_core::audit::Hash;
@@ -121,27 +122,37 @@ pub(super) fn internal(error: impl std::fmt::Display) -> PeerRefusal {
 
 impl Group {
     /// Answers a message of another member. Errors: the message is refused.
-    pub async fn handle(&self, sender: &Sender, message: Message) -> Result<Bytes, PeerRefusal> {
-        let answer = self.until_stop(self.answer(sender, message)).await;
-        if let Err(refusal) = &answer {
-            self.note_refusal(refusal);
-        }
-        answer
+    #[inline(never)]
+    pub fn handle<'a>(
+        &'a self,
+        sender: &'a Sender,
+        message: Message,
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            let answer = self.until_stop(self.answer(sender, message)).await;
+            if let Err(refusal) = &answer {
+                self.note_refusal(refusal);
+            }
+            answer
+        })
     }
 
     /// Installs a snapshot from the leader. Errors: the message is refused, or the snapshot is
     /// damaged.
-    pub async fn handle_snapshot(
-        &self,
-        sender: &Sender,
+    #[inline(never)]
+    pub fn handle_snapshot<'a>(
+        &'a self,
+        sender: &'a Sender,
         head: Message,
         chunks: BoxStream<'static, Result<Bytes, WireError>>,
-    ) -> Result<Bytes, PeerRefusal> {
-        let answer = self.until_stop(self.answer_snapshot(sender, head, chunks)).await;
-        if let Err(refusal) = &answer {
-            self.note_refusal(refusal);
-        }
-        answer
+    ) -> BoxFuture<'a, Result<Bytes, PeerRefusal>> {
+        Box::pin(async move {
+            let answer = self.until_stop(self.answer_snapshot(sender, head, chunks)).await;
+            if let Err(refusal) = &answer {
+                self.note_refusal(refusal);
+            }
+            answer
+        })
     }
 
     pub(super) fn note_refusal(&self, refusal: &PeerRefusal) {

@@ -12,6 +12,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use holdfast_core::{BootId, State, View};
 use openraft::vote::RaftLeaderId as _;
 use openraft_rt::AsyncRuntime as _;
@@ -59,18 +60,24 @@ const THE_LOG: &str = "the raft log";
 
 impl Group {
     /// Starts the group on this agent. Errors: see [`StartError`]; each names the next step.
-    pub async fn start(config: GroupConfig, seams: Seams) -> Result<Self, StartError> {
-        let config = config.with_contacts();
-        if is_retired(&config.storage) {
-            let reason = outdated(config.me.id);
-            return idle(config, &seams, false, |machine| machine.halt(reason));
-        }
-        match Self::start_on_log(config.clone(), &seams).await {
-            Err(damaged @ StartError::Unreadable { .. }) => {
-                Self::look_on(config, &seams, damaged.to_string(), true)
+    #[inline(never)]
+    pub fn start(
+        config: GroupConfig,
+        seams: Seams,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(async move {
+            let config = config.with_contacts();
+            if is_retired(&config.storage) {
+                let reason = outdated(config.me.id);
+                return idle(config, &seams, false, |machine| machine.halt(reason));
             }
-            started => started,
-        }
+            match Self::start_on_log(config.clone(), &seams).await {
+                Err(damaged @ StartError::Unreadable { .. }) => {
+                    Self::look_on(config, &seams, damaged.to_string(), true)
+                }
+                started => started,
+            }
+        })
     }
 
     /// A group that did not start for `why`: this agent takes part in nothing, and hears what the others decide. It ends

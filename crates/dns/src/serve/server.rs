@@ -11,6 +11,7 @@ use std::sync::atomic::AtomicU32;
 use std::thread;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use holdfast_core::seam::Clock;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -67,32 +68,35 @@ pub struct DnsServer {
 impl DnsServer {
     /// Starts to answer from `source` until `shutdown`; `clock` stamps what is logged. Errors: the configuration is not possible, or a socket or
     /// thread cannot be had; nothing is left open then.
-    pub async fn start(
+    pub fn start(
         config: DnsConfig,
         source: AnswersSource,
         clock: Arc<dyn Clock>,
         shutdown: CancellationToken,
-    ) -> Result<Self, DnsError> {
-        Self::succeed(config, Inherited::default(), source, clock, shutdown).await
+    ) -> BoxFuture<'static, Result<Self, DnsError>> {
+        Self::succeed(config, Inherited::default(), source, clock, shutdown)
     }
 
     /// Starts likewise, at the sockets that a running server gave; those of other addresses are closed. Errors: as of
     /// [`start`](Self::start), and where the last-known-good file holds less than that server answered from.
-    pub async fn succeed(
+    #[inline(never)]
+    pub fn succeed(
         config: DnsConfig,
         inherited: Inherited,
         source: AnswersSource,
         clock: Arc<dyn Clock>,
         shutdown: CancellationToken,
-    ) -> Result<Self, DnsError> {
-        config.validate()?;
-        // Reads a file, and may have to drop runtimes that it made: neither belongs on a runtime's own thread.
-        let started = tokio::task::spawn_blocking(move || {
-            let start = Start::new(config, source, clock, shutdown)?;
-            start.run(inherited).inspect_err(|_| start.shutdown.cancel())
+    ) -> BoxFuture<'static, Result<Self, DnsError>> {
+        Box::pin(async move {
+            config.validate()?;
+            // Reads a file, and may have to drop runtimes that it made: neither belongs on a runtime's own thread.
+            let started = tokio::task::spawn_blocking(move || {
+                let start = Start::new(config, source, clock, shutdown)?;
+                start.run(inherited).inspect_err(|_| start.shutdown.cancel())
+            })
+            .await;
+            started.expect("starting does not panic and is not aborted")
         })
-        .await;
-        started.expect("starting does not panic and is not aborted")
     }
 
     /// Where clients are, as this server looks it up.

@@ -19,6 +19,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use holdfast_core::DnsName;
 use holdfast_core::answer::{Kind, zone_of};
 use holdfast_core::spec::RecordData;
@@ -72,21 +73,24 @@ impl Presigner {
     }
 
     /// Signs until `shutdown`: after each publication what it changed, and everything anew in time.
-    pub async fn run(mut self, shutdown: CancellationToken) {
-        let mut changes = self.source.whole_changes();
-        while !shutdown.is_cancelled() {
-            changes.borrow_and_update();
-            if self.work() {
-                tokio::task::yield_now().await;
-                continue;
+    #[inline(never)]
+    pub fn run(mut self, shutdown: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut changes = self.source.whole_changes();
+            while !shutdown.is_cancelled() {
+                changes.borrow_and_update();
+                if self.work() {
+                    tokio::task::yield_now().await;
+                    continue;
+                }
+                tokio::select! {
+                    () = shutdown.cancelled() => return,
+                    // The source holds the sender, so the channel cannot close while this runs.
+                    _ = changes.changed() => {}
+                    () = tokio::time::sleep(ROUND_EVERY) => self.renew(),
+                }
             }
-            tokio::select! {
-                () = shutdown.cancelled() => return,
-                // The source holds the sender, so the channel cannot close while this runs.
-                _ = changes.changed() => {}
-                () = tokio::time::sleep(ROUND_EVERY) => self.renew(),
-            }
-        }
+        })
     }
 
     /// Goes through everything once more: what was not needed is forgotten, and what is needed soon is made.

@@ -28,6 +28,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
+use futures_util::future::BoxFuture;
 use holdfast_core::seam::Clock;
 use holdfast_core::view::{Answers, NameAnswers, ServiceStatus};
 use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap, View};
@@ -335,19 +336,26 @@ impl Publisher {
     ///
     /// If views arrive faster than they can be published, only the newest is. Between them, it frees the
     /// replaced views of all lanes.
-    pub async fn follow(self, views: watch::Receiver<Arc<View>>, shutdown: CancellationToken) {
-        let publishing = self.publish_each(views, &shutdown);
-        let freeing = async {
-            while !shutdown.is_cancelled() {
-                tokio::time::sleep(LOOK_EVERY).await;
-                self.lanes.free_unread();
+    #[inline(never)]
+    pub fn follow(
+        self,
+        views: watch::Receiver<Arc<View>>,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let publishing = self.publish_each(views, &shutdown);
+            let freeing = async {
+                while !shutdown.is_cancelled() {
+                    tokio::time::sleep(LOOK_EVERY).await;
+                    self.lanes.free_unread();
+                }
+            };
+            tokio::select! {
+                biased;
+                () = publishing => {}
+                () = freeing => {}
             }
-        };
-        tokio::select! {
-            biased;
-            () = publishing => {}
-            () = freeing => {}
-        }
+        })
     }
 
     async fn publish_each(
