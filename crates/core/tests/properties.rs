@@ -3,17 +3,11 @@
 //! A case is a list of intents, which become entries against a first state (a report needs to know what is
 //! declared). The log that comes out is then fed to other states. `PROPTEST_CASES` sets how many cases.
 
-#[path = "properties/intent.rs"]
 mod intent;
-#[path = "properties/lower.rs"]
 mod lower;
-#[path = "properties/objectives.rs"]
 mod objectives;
-#[path = "properties/runs.rs"]
 mod runs;
-#[path = "properties/safety.rs"]
 mod safety;
-#[path = "properties/secondary.rs"]
 mod secondary;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -5,33 +5,19 @@
 //! anew; the difference is then for a reviewer to judge. `HOLDFAST_WRITE_RELEASED=RELEASE` records the scripts' logs
 //! for the golden files of a release, which the tests of `wire` finish.
 
-#[path = "scenarios/alerts.rs"]
 mod alerts;
-#[path = "scenarios/calls.rs"]
 mod calls;
-#[path = "scenarios/custody.rs"]
 mod custody;
-#[path = "scenarios/incidents.rs"]
 mod incidents;
-#[path = "scenarios/keys.rs"]
 mod keys;
-#[path = "scenarios/parse.rs"]
 mod parse;
-#[path = "scenarios/placements.rs"]
 mod placements;
-#[path = "scenarios/plans.rs"]
 mod plans;
-#[path = "scenarios/replays.rs"]
 mod replays;
-#[path = "scenarios/resources.rs"]
 mod resources;
-#[path = "scenarios/revisions.rs"]
 mod revisions;
-#[path = "scenarios/trace.rs"]
 mod trace;
-#[path = "scenarios/walks.rs"]
 mod walks;
-#[path = "scenarios/world.rs"]
 mod world;
 
 use std::ffi::OsStr;

@@ -1,18 +1,11 @@
 //! Dynamic updates: each rule of RFC 2136, 3 that has a form here, and what holds of zones whatever is asked of them.
 
-#[path = "updates/bounds.rs"]
 mod bounds;
-#[path = "updates/group.rs"]
 mod group;
-#[path = "updates/keys.rs"]
 mod keys;
-#[path = "updates/once.rs"]
 mod once;
-#[path = "updates/possible.rs"]
 mod possible;
-#[path = "updates/serials.rs"]
 mod serials;
-#[path = "updates/services.rs"]
 mod services;
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -3,9 +3,7 @@
 
 use serde_json::Value;
 
-mod sandbox;
-
-use sandbox::{Agent, Sandbox, free};
+use crate::sandbox::{Agent, Sandbox, free};
 
 /// Two services and a role; the second service lies in no zone.
 const STOPS: &str = r#"

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-mod sandbox;
-
-use sandbox::Sandbox;
+use crate::sandbox::Sandbox;
 
 /// Rounds of heartbeats until the failover, with pauses between them.
 const ROUNDS: u32 = 300;

@@ -6,10 +6,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-#[expect(dead_code, reason = "no endpoint here is the agent itself")]
-mod sandbox;
-
-use sandbox::{Agent, Sandbox};
+use crate::sandbox::{Agent, Sandbox};
 
 /// Looks at a condition, with pauses between them.
 const LOOKS: u32 = 3000;

@@ -8,9 +8,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-mod sandbox;
-
-use sandbox::{Sandbox, free};
+use crate::sandbox::{Sandbox, free};
 
 /// The longest that a command may take, on a busy machine as well.
 const LIMIT: Duration = Duration::from_secs(60);

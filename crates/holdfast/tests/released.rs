@@ -15,11 +15,9 @@ use serde_json::Value;
 
 #[path = "../../../tests/released/list.rs"]
 mod list;
-#[expect(dead_code, reason = "the commands that prepare a sandbox are under test here")]
-mod sandbox;
 
+use crate::sandbox::Sandbox;
 use list::List;
-use sandbox::Sandbox;
 
 /// What needs no cluster, in this order.
 const ALONE: &[&str] = &[

@@ -2,10 +2,7 @@
 
 use serde_json::{Value, json};
 
-#[expect(dead_code, reason = "other tests need more of it")]
-mod sandbox;
-
-use sandbox::Sandbox;
+use crate::sandbox::Sandbox;
 
 /// Attempts until the audit store has a record.
 const ATTEMPTS: usize = 200;

@@ -8,8 +8,8 @@ use holdfast_core::spec::SettingsChange;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::objectives::{Measured, measured};
-use crate::safety::Careful;
+use crate::properties::objectives::{Measured, measured};
+use crate::properties::safety::Careful;
 
 /// How time goes on before an entry.
 #[derive(Debug, Clone, Copy)]
@@ -109,7 +109,7 @@ pub(crate) enum What {
     Logic(u32),
     Objective(Measured),
     Safety(Careful),
-    Run(crate::runs::Planned),
+    Run(crate::properties::runs::Planned),
 }
 
 #[derive(Debug, Clone)]

@@ -17,7 +17,7 @@ use holdfast_core::{
     OverrideId, PoolName, RegionName, RequestId, ServiceId, State, Timestamp,
 };
 
-use crate::intent::{Declared, Given, Intent, Ordered, Passing, Said, What};
+use crate::properties::intent::{Declared, Given, Intent, Ordered, Passing, Said, What};
 
 pub(crate) fn lower(intent: &Intent, state: &State, clock: &mut Timestamp) -> Entry {
     let at = match intent.passing {

@@ -13,7 +13,7 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-use crate::intent::{Intent, Passing, What, intents};
+use crate::properties::intent::{Intent, Passing, What, intents};
 
 /// What somebody does about plans.
 #[derive(Debug, Clone)]

@@ -12,7 +12,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use crate::intent::{Intent, Passing, What, intents};
+use crate::properties::intent::{Intent, Passing, What, intents};
 
 /// What somebody does about the safety of the first service.
 #[derive(Debug, Clone, Copy)]

@@ -9,7 +9,7 @@ use holdfast_core::answer::{AnswerRecord, all_records};
 use holdfast_core::spec::{NameServer, Soa};
 use holdfast_core::view::Answers;
 
-use crate::intent::{Intent, Passing, What};
+use crate::properties::intent::{Intent, Passing, What};
 
 /// A log in which, again and again, a service comes to lead into a zone that changes.
 pub(crate) fn leading_away(intents: Vec<Intent>) -> Vec<Intent> {

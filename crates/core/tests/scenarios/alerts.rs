@@ -13,8 +13,8 @@ use holdfast_core::state::conditions;
 use holdfast_core::view::View;
 use holdfast_core::{AgentId, BootId, Command, State, Timestamp};
 
-use crate::parse::{Words, parse};
-use crate::trace::{moment, span};
+use crate::scenarios::parse::{Words, parse};
+use crate::scenarios::trace::{moment, span};
 
 /// Logic version from which a state has alerts.
 const ALERTS: u32 = 9;

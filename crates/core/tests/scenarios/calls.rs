@@ -4,7 +4,7 @@ use holdfast_core::call::{Call, CallPhase, CallResult, CallStatus, HookTest};
 use holdfast_core::resource::Hook;
 use holdfast_core::{Command, State, View};
 
-use crate::parse::{Words, parse};
+use crate::scenarios::parse::{Words, parse};
 
 /// `call HOOK ACTION answers [NUMBER]`, `… fails` or `… refuses`: an agent answers each such call
 /// that waits, or those of `service=NAME`.

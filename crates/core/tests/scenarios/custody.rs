@@ -12,7 +12,7 @@ use holdfast_core::spec::CheckKind;
 use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
 use holdfast_core::{AgentId, Command, View};
 
-use crate::parse::{Words, parse, service};
+use crate::scenarios::parse::{Words, parse, service};
 
 /// The verbs of [`command`].
 pub(crate) const VERBS: [&str; 12] = [

@@ -10,8 +10,8 @@ use holdfast_core::incident::{
 use holdfast_core::view::View;
 use holdfast_core::{Command, ResourceName, Timestamp};
 
-use crate::parse::{Words, parse};
-use crate::trace::moment;
+use crate::scenarios::parse::{Words, parse};
+use crate::scenarios::trace::moment;
 
 /// `incident TITLE [services="shop web"]`, `remark 8 TEXT [status=resolved] [public=yes]`,
 /// `approve 8 12`, `begins TEXT [service=shop] [key=build-7]` and `ends 9`.

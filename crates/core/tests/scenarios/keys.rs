@@ -8,7 +8,7 @@ use holdfast_core::spec::{Dnssec, KeyAlgorithm, PropagationDelays, Zone};
 use holdfast_core::state::ZoneState;
 use holdfast_core::{Command, DnsName, Timestamp};
 
-use crate::parse::{self, Words};
+use crate::scenarios::parse::{self, Words};
 
 fn key(number: u8) -> ZoneKey {
     let private = Sealed { key: SealingKeyId([0; 8]), nonce: [0; 12], ciphertext: Vec::new() };

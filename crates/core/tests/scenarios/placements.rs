@@ -9,7 +9,7 @@ use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Tar
 use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
 use holdfast_core::{Actor, AgentId, BootId, Command, Entry, State, Timestamp};
 
-use crate::world::World;
+use crate::scenarios::world::World;
 
 /// How an agent is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use holdfast_core::plan::Plan;
 use holdfast_core::resource::ResourceKey;
 use holdfast_core::{Command, State, Timestamp};
 
-use crate::parse::{Words, duration, parse};
-use crate::trace::START;
+use crate::scenarios::parse::{Words, duration, parse};
+use crate::scenarios::trace::START;
 
 /// `plan Maintenance racks 0s..1h 7d..169h [revision=4] [term=1]`: times since the start of the script.
 pub(crate) fn command(state: &State, words: &Words) -> Command {

@@ -5,8 +5,8 @@ use holdfast_core::explain::explain;
 use holdfast_core::steer::Client;
 
 use super::World;
-use crate::parse::{self, Words};
-use crate::trace;
+use crate::scenarios::parse::{self, Words};
+use crate::scenarios::trace;
 
 impl World {
     pub(super) fn ask(&mut self, words: &Words) {

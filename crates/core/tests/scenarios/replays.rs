@@ -10,8 +10,8 @@ use holdfast_core::policy_replay::{AnswerMoves, PolicyReplay, ReplayedPolicy, pa
 use holdfast_core::spec::{Failback, Mode, Quorum, RegionRule, Service};
 use holdfast_core::state::OpinionLog;
 
-use crate::trace;
-use crate::world::World;
+use crate::scenarios::trace;
+use crate::scenarios::world::World;
 
 /// Scripts in which observers that are heard drop their opinions, which leaves no audit record.
 const UNRECORDED: &[&str] = &[
@@ -64,7 +64,7 @@ fn played(script: &str) -> World {
 fn replayed(world: &World, service: &Service, first: usize, lost: Option<&str>) -> ReplayedPolicy {
     let mut replay = PolicyReplay::new(service, Timestamp(0)).expect("it is valid");
     world.records[first..].iter().for_each(|record| replay.record(&record.content));
-    replay.finish(world.now, lost.map(crate::parse::parse).as_ref())
+    replay.finish(world.now, lost.map(crate::scenarios::parse::parse).as_ref())
 }
 
 /// Replays with the latest `most` changes of opinions.
@@ -73,7 +73,7 @@ fn recounted(world: &World, service: &Service, most: usize, lost: Option<&str>) 
     let replay = PolicyReplay::new(service, Timestamp(0)).expect("it is valid");
     let mut replay = replay.with_opinions(history.as_ref());
     world.records.iter().for_each(|record| replay.record(&record.content));
-    replay.finish(world.now, lost.map(crate::parse::parse).as_ref())
+    replay.finish(world.now, lost.map(crate::scenarios::parse::parse).as_ref())
 }
 
 fn stored(world: &World) -> Service {
@@ -98,7 +98,7 @@ fn with(change: impl Fn(&mut Service), lost: Option<&str>) -> ReplayedPolicy {
 #[test]
 fn an_unchanged_declaration_makes_the_recorded_moves() {
     let (mut moves, mut differing) = (0, Vec::new());
-    for path in crate::scripts() {
+    for path in crate::scenarios::scripts() {
         let text = fs::read_to_string(&path).expect("a script is text");
         // A replay goes by the newest rules.
         if !text.contains("\nverdict ") || text.contains("\nrules ") {
@@ -155,9 +155,10 @@ fn other_rules_and_priorities_make_other_moves() {
 
 #[test]
 fn an_endpoint_that_nobody_probed_is_named_and_never_up() {
-    let found = with(|it| it.pools[1].endpoints[0].name = crate::parse::parse("e9"), None);
-    assert_eq!(found.unobserved, [crate::parse::parse("e9")]);
-    assert_eq!(found.undeclared, [crate::parse::parse("e2")].into());
+    let found =
+        with(|it| it.pools[1].endpoints[0].name = crate::scenarios::parse::parse("e9"), None);
+    assert_eq!(found.unobserved, [crate::scenarios::parse::parse("e9")]);
+    assert_eq!(found.undeclared, [crate::scenarios::parse::parse("e2")].into());
     assert!(found.replayed.moves.iter().all(|one| one.to != found.recorded.moves[0].to));
 }
 
@@ -178,7 +179,7 @@ fn records_that_begin_late_take_the_endpoints_for_up() {
 fn a_lost_region_is_left_if_the_other_observers_can_decide() {
     let loss = |regions| {
         let change = |service: &mut Service| {
-            service.pools[0].region = Some(crate::parse::parse("eu"));
+            service.pools[0].region = Some(crate::scenarios::parse::parse("eu"));
             service.quorum.regions = regions;
         };
         let loss = with(change, Some("eu")).loss.expect("it was asked for");

@@ -5,7 +5,7 @@ use holdfast_core::Command;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceSpec};
 use serde_json::{Map, Value};
 
-use crate::parse::{Words, parse};
+use crate::scenarios::parse::{Words, parse};
 
 pub(crate) fn command(words: &Words) -> Command {
     let (kind, name) = (parse(words.nth(0)), parse(words.nth(1)));

@@ -3,8 +3,8 @@
 use holdfast_core::revision::{Note, Provisional, Revision};
 use holdfast_core::{Command, RequestId, View};
 
-use crate::parse::Words;
-use crate::trace::moment;
+use crate::scenarios::parse::Words;
+use crate::scenarios::trace::moment;
 
 /// What `note reason=x ticket=y owner=z run=7 within=10m` says of the changes after it in its line.
 pub(crate) fn note(words: &Words) -> Note {

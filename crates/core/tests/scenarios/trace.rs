@@ -235,7 +235,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
 
 /// A line for each endpoint of a service, with what each region says of it.
 pub(crate) fn sights(view: &View, service: &str) -> Vec<String> {
-    let id: holdfast_core::ServiceId = crate::parse::parse(service);
+    let id: holdfast_core::ServiceId = crate::scenarios::parse::parse(service);
     let status = view.services.get(&id).expect("it is declared");
     let lines = status.endpoints.iter().map(|endpoint| {
         let all = status.sights(endpoint).into_iter();

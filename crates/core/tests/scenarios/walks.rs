@@ -8,8 +8,8 @@ use holdfast_core::reroute::SpotPhase;
 use holdfast_core::steer::Client;
 use holdfast_core::view::{ServiceStatus, View};
 
-use crate::parse::parse;
-use crate::world::World;
+use crate::scenarios::parse::parse;
+use crate::scenarios::world::World;
 
 const SEEDS: u64 = 12;
 const STEPS: usize = 120;

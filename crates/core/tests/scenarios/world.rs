@@ -23,10 +23,10 @@ use holdfast_core::{
     Timestamp,
 };
 
-use crate::keys;
-use crate::parse::{self, Words};
-use crate::trace;
-use crate::{alerts, calls, incidents, plans, resources, revisions};
+use crate::scenarios::keys;
+use crate::scenarios::parse::{self, Words};
+use crate::scenarios::trace;
+use crate::scenarios::{alerts, calls, incidents, plans, resources, revisions};
 
 /// More deadlines than this within one step of the clock are a ticker that runs in place.
 const MOST_TICKS: usize = 1000;
@@ -195,9 +195,9 @@ impl World {
     /// Sealing keys, requests for access and lockdowns.
     fn guard(&mut self, words: &Words) {
         match words.verb.as_str() {
-            "sealed" => self.trace.extend(crate::custody::shown(&self.state.view())),
-            verb if crate::custody::VERBS.contains(&verb) => {
-                let command = crate::custody::command(words, &self.state.view());
+            "sealed" => self.trace.extend(crate::scenarios::custody::shown(&self.state.view())),
+            verb if crate::scenarios::custody::VERBS.contains(&verb) => {
+                let command = crate::scenarios::custody::command(words, &self.state.view());
                 self.apply_as_person(command);
             }
             _ => self.lead(words),

@@ -1,0 +1,9 @@
+//! The tests that run the binary, as one program that is linked once.
+
+mod declared;
+mod foresight;
+mod guard;
+mod habits;
+mod released;
+mod reports;
+mod sandbox;
