@@ -22,12 +22,12 @@ pub(crate) fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released")
 }
 
-/// The releases that have a file of this name, each with its text.
+/// The releases, and the logic versions between them, that have a file of this name, each with its text.
 pub(crate) fn of_each_release(file: &str) -> Vec<(String, String)> {
-    let entries = std::fs::read_dir(root()).expect("the checkout has tests/released");
+    let list = |folder| std::fs::read_dir(folder).expect("the checkout has tests/released");
+    let entries = list(root()).chain(list(root().join("between")));
     let folders = entries.map(|entry| entry.expect("an entry can be read").path());
-    let name =
-        |folder: &Path| folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let name = |folder: &Path| folder.strip_prefix(root()).unwrap_or(folder).display().to_string();
     let text = |folder: PathBuf| {
         std::fs::read_to_string(folder.join(file)).ok().map(|text| (name(&folder), text))
     };

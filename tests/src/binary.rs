@@ -38,8 +38,13 @@ pub fn holdfast() -> Result<PathBuf> {
     }
 }
 
-/// The released binary, which the newer one takes the place of; made where it is absent. Errors: it cannot be.
-pub fn released() -> Result<PathBuf> {
-    let said = run(&mut Command::new(workspace().join("tests/released/binary")))?.ok()?;
+/// The release with logic version 1.
+pub const FIRST_RELEASE: &str = "3d42453";
+/// The release with logic version 17.
+pub const LATEST_RELEASE: &str = "7adf2b14";
+
+/// The binary of a release, which is unpacked or built if it is absent. Errors: it cannot be.
+pub fn released(commit: &str) -> Result<PathBuf> {
+    let said = run(Command::new(workspace().join("tests/released/binary")).arg(commit))?.ok()?;
     Ok(PathBuf::from(said.trim_end()))
 }

@@ -45,6 +45,7 @@ const CHECKS: [(&str, Check); 8] = [
 /// A copy of an archive, and the agents that run on it.
 struct Stored {
     agents: Vec<(u16, Process)>,
+    _servers: Option<Process>,
     home: PathBuf,
     host: Host,
     binary: PathBuf,
@@ -60,7 +61,21 @@ impl Stored {
         let mut lab = Lab::new()?;
         let host = lab.host("stored", Ipv4Addr::new(10, 77, 0, 2))?;
         let (home, binary) = (place.path().join(name), holdfast()?);
-        Ok(Self { agents: Vec::new(), home, host, binary, _lab: lab, _place: place })
+        // The endpoints, receivers and hooks that the archive's declarations name.
+        let servers = home.join("servers.py").exists().then(|| {
+            let mut command = host.command("python3");
+            command.args(["servers.py", "127.0.2.1", "127.0.3.1"]).current_dir(&home);
+            Process::start("servers", &mut command, &home.join("servers.log"))
+        });
+        Ok(Self {
+            agents: Vec::new(),
+            _servers: servers.transpose()?,
+            home,
+            host,
+            binary,
+            _lab: lab,
+            _place: place,
+        })
     }
 
     fn start(&mut self, agent: u16) -> Result<()> {
@@ -140,6 +155,10 @@ impl Stored {
         let new = hashes(&self.cli(&["audit", "export"])?.ok()?)?;
         ensure!(!old.is_empty(), "the archive has no records");
         ensure!(new.starts_with(&old), "it does not begin with the {} stored records", old.len());
+        // 7adf2b14 records the export itself, so the head that it verified afterwards is one further.
+        let verified = self.said("verify.txt")?;
+        let mut ends = new[old.len() - 1..].iter().take(2);
+        ensure!(ends.any(|hash| verified.contains(hash)), "the release verified another head");
         Ok(())
     }
 
@@ -222,11 +241,6 @@ impl Stored {
         let found = verify_export(&mut lines.as_bytes(), Contiguity::Chain, None)?;
         ensure!(found.is_ok(), "{:?}", found.finding);
         ensure!(found.checked == lines.lines().count() as u64, "only {} verify", found.checked);
-        let head = format!("head {}", found.head.hash);
-        ensure!(
-            self.said("verify.txt")?.contains(&head),
-            "they end elsewhere than the release said"
-        );
         Ok(())
     }
 }
@@ -290,7 +304,7 @@ fn what_releases_stored_opens_whole() -> Result<()> {
             names.push(name);
         }
     }
-    let first = ["3d42453", "3d42453-snapshot"].map(str::to_owned);
-    ensure!(first.iter().all(|one| names.contains(one)), "the first release is missing: {names:?}");
+    let wanted = ["3d42453", "3d42453-snapshot", "7adf2b14"].map(str::to_owned);
+    ensure!(wanted.iter().all(|one| names.contains(one)), "a release is missing: {names:?}");
     Ok(())
 }

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, anyhow, bail, ensure};
-use holdfast_tests::binary::released;
+use holdfast_tests::binary::{FIRST_RELEASE, LATEST_RELEASE, released};
 use holdfast_tests::cluster::{Build, Cluster, LIMIT};
 use holdfast_tests::epilogue::records;
 use holdfast_tests::process::check_no_complaint;
@@ -76,8 +76,11 @@ impl Clients {
 }
 
 /// Tells a story while the clients of three agents of the released binary go on.
-fn under_way(story: impl FnOnce(&mut Scene, &Clients, [&Path; 2]) -> Result<()>) -> Result<()> {
-    let (old, new) = (released()?, holdfast()?);
+fn under_way(
+    release: &str,
+    story: impl FnOnce(&mut Scene, &Clients, [&Path; 2]) -> Result<()>,
+) -> Result<()> {
+    let (old, new) = (released(release)?, holdfast()?);
     let build = Build { binary: old.clone(), snapshot_every: SNAPSHOT_EVERY };
     scenario_as(&build, |scene| {
         let clients = Clients::begin(scene, [&old, &new])?;
@@ -224,7 +227,7 @@ fn fails_over_and_back(scene: &mut Scene, clients: &Clients) -> Result<()> {
 
 #[test]
 fn agents_are_replaced_by_a_newer_release_one_by_one_and_one_goes_back() -> Result<()> {
-    under_way(|scene, clients, [old, new]| {
+    under_way(FIRST_RELEASE, |scene, clients, [old, new]| {
         all_is_well(scene, clients)?;
         for place in [0, 1] {
             replace(scene, clients, place, new)?;
@@ -242,6 +245,28 @@ fn agents_are_replaced_by_a_newer_release_one_by_one_and_one_goes_back() -> Resu
         replace(scene, clients, 0, new)?;
         is_finalized(scene, new)?;
         decides(scene, clients, 0)
+    })
+}
+
+#[test]
+fn both_releases_and_this_build_fail_over_in_one_cluster_whichever_leads() -> Result<()> {
+    let latest = released(LATEST_RELEASE)?;
+    under_way(FIRST_RELEASE, |scene, clients, [_, new]| {
+        replace(scene, clients, 0, new)?;
+        replace(scene, clients, 1, &latest)?;
+        (0..3).try_for_each(|leader| decides(scene, clients, leader))
+    })
+}
+
+#[test]
+fn the_latest_release_and_this_build_exchange_snapshots_and_leadership() -> Result<()> {
+    under_way(LATEST_RELEASE, |scene, clients, [old, new]| {
+        restart(scene, clients, (2, End::LeftBehind), new)?;
+        decides(scene, clients, 2)?;
+        replace(scene, clients, 0, new)?;
+        restart(scene, clients, (1, End::LeftBehind), old)?;
+        restart(scene, clients, (2, End::Killed), old)?;
+        decides(scene, clients, 1)
     })
 }
 
@@ -286,7 +311,7 @@ fn await_rules(cluster: &Cluster, places: &[usize]) -> Result<()> {
 /// The older program sets aside what it cannot read of the chain, and no agent is left that has it.
 #[test]
 fn the_audit_chain_is_whole_after_all_agents_ran_an_older_program() -> Result<()> {
-    let (old, new) = (released()?, holdfast()?);
+    let (old, new) = (released(FIRST_RELEASE)?, holdfast()?);
     let build = Build { binary: new.clone(), snapshot_every: SNAPSHOT_EVERY };
     scenario_as(&build, |scene| {
         await_rules(&scene.cluster, &[0, 1, 2])?;
@@ -314,7 +339,7 @@ fn the_audit_chain_is_whole_after_all_agents_ran_an_older_program() -> Result<()
 /// In a new cluster the newest rules come into force at once, so nobody can go back.
 #[test]
 fn an_agent_that_is_older_than_the_groups_rules_says_so_and_answers_dns_on() -> Result<()> {
-    let old = released()?;
+    let old = released(FIRST_RELEASE)?;
     scenario(|scene| {
         await_rules(&scene.cluster, &[0, 1, 2])?;
         ensure!(scene.cluster.terminate(0)?.success(), "it ended with a failure");
@@ -342,7 +367,7 @@ fn an_agent_that_is_older_than_the_groups_rules_says_so_and_answers_dns_on() -> 
 
 #[test]
 fn agents_that_were_stopped_or_killed_start_as_another_release() -> Result<()> {
-    under_way(|scene, clients, [old, new]| {
+    under_way(FIRST_RELEASE, |scene, clients, [old, new]| {
         restart(scene, clients, (0, End::Asked), new)?;
         restart(scene, clients, (1, End::Killed), new)?;
         restart(scene, clients, (2, End::Asked), new)?;
@@ -355,7 +380,7 @@ fn agents_that_were_stopped_or_killed_start_as_another_release() -> Result<()> {
 
 #[test]
 fn an_agent_that_was_left_behind_gets_the_state_of_the_other_release() -> Result<()> {
-    under_way(|scene, clients, [old, new]| {
+    under_way(FIRST_RELEASE, |scene, clients, [old, new]| {
         restart(scene, clients, (2, End::LeftBehind), new)?;
         replace(scene, clients, 0, new)?;
         replace(scene, clients, 1, new)?;

@@ -18,7 +18,7 @@ use holdfast_core::copied::Fetched;
 use holdfast_core::spec::{Service, Zone};
 use holdfast_core::state::Snapshot;
 use holdfast_core::view::Answers;
-use holdfast_core::{GroupId, State, stored};
+use holdfast_core::{Entry, GroupId, State, stored};
 
 use crate::codec::{entry, outcome, report, snapshot};
 
@@ -114,6 +114,14 @@ fn beginning(logic_version: u32) -> State {
     State::restore(Snapshot { logic_version, ..Snapshot::empty(GroupId(1)) })
 }
 
+fn replay(log: &[(u64, Entry)], logic_version: u32) -> State {
+    let mut state = beginning(logic_version);
+    for (index, entry) in log {
+        state.apply(*index, entry);
+    }
+    state
+}
+
 /// What replicas compare.
 fn outcome_of(state: &State) -> String {
     let head = state.audit_head();
@@ -126,21 +134,21 @@ fn recorded_logs_are_decided_as_the_release_did() {
     for release in releases() {
         let path = release.join("decisions.txt");
         let text = fs::read_to_string(&path).expect("every release has its decisions");
-        let (mut version, mut rule, mut state) = (1, "", beginning(1));
+        let (mut version, mut rule, mut log) = (1, "", Vec::new());
         for line in text.lines() {
             match line.split_once(' ').expect("a line of decisions") {
                 ("version", number) => version = number.parse().expect("a number"),
-                ("#", name) => (rule, state) = (name, beginning(version)),
+                ("#", name) => (rule, log) = (name, Vec::new()),
                 ("=", wanted) => assert_eq!(
-                    outcome_of(&state),
+                    outcome_of(&replay(&log, version)),
                     wanted,
-                    "{}: this is decided otherwise: {rule}. Agents of both versions in one group would halt. Let the \
+                    "{}: version {version} decided otherwise: {rule}. Agents of both versions in one group would halt. Let the \
                      new rule wait for the gate: docs/recipes/change-a-decision.md",
                     path.display()
                 ),
                 (index, bytes) => {
                     let entry = entry::decode(&unhex(bytes)).expect("a release wrote it");
-                    state.apply(index.parse().expect("a log index"), &entry);
+                    log.push((index.parse().expect("a log index"), entry));
                 }
             }
         }

@@ -44,7 +44,7 @@ pub(super) fn blocks(page: &str) -> Vec<(usize, String)> {
 #[test]
 fn every_manifest_that_the_documents_show_is_taken() {
     // Certificates that manifests name lie there.
-    let files = crate::released::root().join("b4d2783");
+    let files = crate::released::root().join("7adf2b14");
     let (mut shown, mut wrong) = (0, Vec::new());
     for path in pages() {
         let page = std::fs::read_to_string(&path).expect("a page is text");
