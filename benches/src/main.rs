@@ -65,7 +65,7 @@ struct Cli {
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct Setup {
     /// The holdfast binary.
-    #[arg(long, global = true, env = "HOLDFAST_BIN", default_value = "target/release/holdfast")]
+    #[arg(long, global = true, env = "HOLDFAST_BIN", default_value = "target/dist/holdfast")]
     pub binary: PathBuf,
     /// Data directories are made under this one; it should lie on a real disk.
     #[arg(long, global = true, default_value = "target")]

@@ -34,6 +34,7 @@ mod leaders;
 mod lost_directories;
 mod lost_majority;
 mod moving;
+mod nginx;
 mod objectives;
 mod observers;
 mod offline;
