@@ -210,7 +210,8 @@ impl Group {
             Request::Propose(proposal)
                 if matches!(proposal.command, Command::RequestMembership(_)) =>
             {
-                self.change_here(proposal, until).await.map(LeaderReply::Outcome)
+                // Boxed, so that the future of every other request stays small.
+                Box::pin(self.change_here(proposal, until)).await.map(LeaderReply::Outcome)
             }
             Request::Propose(proposal) => {
                 self.await_opening(proposal, until).await;

@@ -181,14 +181,15 @@ impl Group {
         self.check_address(&message)?;
         self.entitled(sender, &message)?;
         let body = message.body.clone();
+        // Large futures are boxed, or else each heartbeat would copy the largest of them.
         match message.kind {
-            IDENTIFY => Ok(self.identify(&message).await),
+            IDENTIFY => Ok(Box::pin(self.identify(&message)).await),
             FAREWELL => Ok(self.take_farewell()),
-            READ_ENTRIES => self.give_entries(&body).await,
-            READ_SNAPSHOT => self.give_snapshot(&body).await,
-            READ_STATE => self.give_state(&body).await,
-            MessageKind::Propose => self.answer_proposal(message.from, &body).await,
-            MessageKind::ReadIndex => Ok(self.answer_read().await),
+            READ_ENTRIES => Box::pin(self.give_entries(&body)).await,
+            READ_SNAPSHOT => Box::pin(self.give_snapshot(&body)).await,
+            READ_STATE => Box::pin(self.give_state(&body)).await,
+            MessageKind::Propose => Box::pin(self.answer_proposal(message.from, &body)).await,
+            MessageKind::ReadIndex => Ok(Box::pin(self.answer_read()).await),
             kind if is_raft(kind) => {
                 let raft = self.ready(&message)?;
                 let call = self.check_directories(&message)?;

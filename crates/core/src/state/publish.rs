@@ -78,12 +78,14 @@ impl Renaming {
         new: Vec<(DnsName, NameAnswers)>,
     ) -> Vec<DnsName> {
         let names: Vec<DnsName> = new.iter().map(|(name, _)| name.clone()).collect();
+        // Most changes keep all names, and equality is much cheaper than the canonical order.
+        let same = old == names;
         let changes = |(name, now): &(DnsName, NameAnswers)| {
-            let known = old.binary_search(name).is_ok();
+            let known = same || old.binary_search(name).is_ok();
             !known || present.names.get(name).is_none_or(|was| **was != *now)
         };
         self.new.extend(new.into_iter().filter(changes));
-        self.old.extend(old.into_iter().filter(|name| names.binary_search(name).is_err()));
+        self.old.extend(old.into_iter().filter(|name| !same && names.binary_search(name).is_err()));
         names
     }
 
