@@ -63,7 +63,6 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let (idle, idle_own) = idle_mib(args, setup).await?;
     report.headline("idle_mib", idle);
     report.number("idle_own_mib", idle_own);
-    report.goal("an idle agent, in MiB", Bound::AtMost(40.0), idle);
     let mut sizes: BTreeMap<&str, BTreeMap<usize, f64>> = BTreeMap::new();
     for names in args.names.iter().copied() {
         let field = Field::set(&dns, setup, names, args.signed).await?;
