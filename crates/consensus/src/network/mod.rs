@@ -7,6 +7,7 @@
 
 mod commits;
 mod gate;
+mod lost_probe;
 mod patience;
 mod places;
 mod tidings;
@@ -41,7 +42,7 @@ use crate::config::Listens;
 use crate::generation::Life;
 use crate::group::{Heard, Stamper};
 use crate::promises::{Promise, Promises};
-use crate::types::{NodeRecord, RaftSnapshot, Types, Vote};
+use crate::types::{LogId, NodeRecord, RaftSnapshot, Types, Vote};
 use commits::SparingCommits;
 pub(crate) use gate::Gate;
 use patience::Patience;
@@ -199,7 +200,15 @@ impl RaftNetworkFactory<Types> for Network {
         let address = PeerAddress { id: AgentId(target), address: node.address.clone() };
         let appends = Patience::new(self.0.patience);
         let (link, directory) = (self.0.clone(), node.directory);
-        Peer { link, address, directory, appends, replicates: false, snapshots_failed: 0 }
+        Peer {
+            link,
+            address,
+            directory,
+            appends,
+            replicates: false,
+            unanswered: None,
+            snapshots_failed: 0,
+        }
     }
 }
 
@@ -211,11 +220,41 @@ pub(crate) struct Peer {
     appends: Patience,
     /// True once it was given entries. Heartbeats have a `Peer` of their own.
     replicates: bool,
+    /// The leader and the previous entry of the last append with entries, until the peer answers.
+    unanswered: Option<(Vote, LogId)>,
     /// Since the last one that arrived, those that it may have been too slow for.
     snapshots_failed: u32,
 }
 
 impl Peer {
+    /// Sends one append and waits for its reply.
+    async fn append(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let peer = self.address.id.0;
+        if !self.link.gate.permits(peer) {
+            return Err(Unreachable::from_string("this leader has lost its quorum").into());
+        }
+        let sent = Instant::now();
+        let body = rpc::encode_append(&rpc);
+        self.replicates |= !rpc.entries.is_empty();
+        let timeout = self.append_timeout(&option, body.len());
+        let answer = self.ask(MessageKind::AppendEntries, body, timeout).await?;
+        match rpc.entries.last() {
+            Some(_) => self.appends.end(),
+            None => self.appends.end_empty(),
+        }
+        let reply = rpc::decode_append_reply(&answer.body, &rpc).map_err(undecodable)?;
+        self.note_append(rpc.vote.leader_id().term(), &reply, answer.durable())
+            .map_err(held_back)?;
+        if !matches!(reply, Err(AppendError::HigherVote(_))) {
+            self.link.gate.acknowledge(peer, sent);
+        }
+        Ok(reply)
+    }
+
     async fn ask(
         &self,
         kind: MessageKind,
@@ -315,26 +354,7 @@ impl RaftNetworkV2<Types> for Peer {
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendResult<Types>, RPCError<Types>> {
-        let peer = self.address.id.0;
-        if !self.link.gate.permits(peer) {
-            return Err(Unreachable::from_string("this leader has lost its quorum").into());
-        }
-        let sent = Instant::now();
-        let body = rpc::encode_append(&rpc);
-        self.replicates |= !rpc.entries.is_empty();
-        let timeout = self.append_timeout(&option, body.len());
-        let answer = self.ask(MessageKind::AppendEntries, body, timeout).await?;
-        match rpc.entries.last() {
-            Some(_) => self.appends.end(),
-            None => self.appends.end_empty(),
-        }
-        let reply = rpc::decode_append_reply(&answer.body, &rpc).map_err(undecodable)?;
-        self.note_append(rpc.vote.leader_id().term(), &reply, answer.durable())
-            .map_err(held_back)?;
-        if !matches!(reply, Err(AppendError::HigherVote(_))) {
-            self.link.gate.acknowledge(peer, sent);
-        }
-        Ok(reply)
+        self.append_or_repeat_probe(rpc, option).await
     }
 
     fn stream_append<'s, S>(

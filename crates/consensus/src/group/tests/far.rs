@@ -103,9 +103,7 @@ async fn hand_back(hints: bool) -> Option<Rejection> {
 #[tokio::test(start_paused = true)]
 async fn a_far_voter_that_has_just_returned_takes_over_under_steady_writes() {
     assert_eq!(hand_back(true).await, None);
-    let bisected = hand_back(false).await;
-    let Some(Rejection::Membership { problem, .. }) = bisected else { panic!("{bisected:?}") };
-    assert!(problem.ends_with("entries behind"), "{problem}");
+    assert_eq!(hand_back(false).await, None, "a follower of an earlier release");
 }
 
 #[tokio::test(start_paused = true)]
