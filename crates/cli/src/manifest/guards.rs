@@ -30,6 +30,17 @@ pub(crate) fn with_empty_keys<T>(read: impl FnOnce() -> T) -> (T, Vec<String>) {
     (came, EMPTY.take().told)
 }
 
+/// Calls `read`, and forgets the keys that it noted if it fails.
+pub(super) fn forget_on_error<T, E>(read: impl FnOnce() -> Result<T, E>) -> Result<T, E> {
+    let before = EMPTY.with_borrow(|empty| empty.told.len());
+    read().inspect_err(|_| {
+        EMPTY.with_borrow_mut(|empty| {
+            empty.keys.clear();
+            empty.told.truncate(before);
+        });
+    })
+}
+
 /// Notes a key without a value that is taken.
 pub(super) fn pass(key: &'static str) {
     EMPTY.with_borrow_mut(|empty| empty.keys.insert(key));

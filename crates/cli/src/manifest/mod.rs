@@ -16,6 +16,7 @@ mod dnssec;
 pub(crate) mod duration;
 mod guards;
 mod indent;
+mod kinds;
 mod names;
 mod other;
 mod places;
@@ -40,7 +41,7 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::erased::{self, Substitution};
+use holdfast_core::erased::{self, Erased, ErasedError, Substitution};
 use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_core::spec::{Service, SpecError, Zone};
 use holdfast_core::{DnsName, ResourceName, ServiceId};
@@ -49,6 +50,7 @@ use holdfast_wire::convert::spec_to_json;
 use serde::de::{self, DeserializeOwned, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
+use serde_saphyr::NonFiniteFloatPolicy;
 use thiserror::Error;
 
 use self::binding::BindingForm;
@@ -240,7 +242,7 @@ fn manifests_in(text: &str, format: Format, base: &Path) -> Result<Vec<Manifest>
             }
             _ => error,
         })?,
-        Format::Toml => vec![toml::from_str(text).map_err(|e| toml_error(text, &e))?],
+        Format::Toml => vec![toml_document(text).map_err(|e| toml_error(text, &e))?],
     };
     if documents.is_empty() {
         return Err(ManifestError::Empty);
@@ -304,11 +306,7 @@ pub(crate) fn spec_of(manifest: &Manifest) -> Result<Value, ManifestError> {
 /// The documents of a text in YAML, or in JSON: as lists, or one after the other as `jq` prints them.
 fn parse_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
     match text.trim_start().chars().next() {
-        Some('[') => {
-            let lists: Vec<Vec<Document>> = read_yaml(&marked(text))?;
-            Ok(lists.into_iter().flatten().collect())
-        }
-        Some('{') => read_yaml(&marked(text)),
+        Some('[' | '{') => read_yaml(&marked(text)),
         _ => {
             let zone = if text.len() < LARGE_TEXT { None } else { read_plain_zone(text) };
             zone.map_or_else(|| read_yaml(text), |zone| Ok(vec![zone]))
@@ -319,7 +317,7 @@ fn parse_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
 /// The zone of a text that holds nothing else and has plain records. `None` if the parser has to read all of it.
 fn read_plain_zone(text: &str) -> Option<Document> {
     let (records, rest) = PlainRecords::take(text)?;
-    let mut documents: Vec<Document> = from_yaml(&rest).ok()?;
+    let mut documents = yaml_documents(&rest).ok()?;
     let mut document = documents.pop()?;
     let Form::Zone(form) = &mut document.spec else { return None };
     form.add(records)?;
@@ -350,7 +348,15 @@ type ParserError = (Option<(u64, u64)>, String);
 
 /// The documents of a text. Errors: in the parser's own words.
 pub(crate) fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ParserError> {
+    from_yaml_with(text, NonFiniteFloatPolicy::Reject)
+}
+
+fn from_yaml_with<T: DeserializeOwned>(
+    text: &str,
+    floats: NonFiniteFloatPolicy,
+) -> Result<Vec<T>, ParserError> {
     let options = serde_saphyr::options! {
+        non_finite_float_policy: floats,
         budget: serde_saphyr::budget! {
             max_documents: MAX_DOCUMENTS + 1,
             max_nodes: MAX_NODES,
@@ -368,13 +374,34 @@ pub(crate) fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, Parse
     })
 }
 
-fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ManifestError> {
+fn yaml_documents(text: &str) -> Result<Vec<Document>, ParserError> {
+    fn each<T: DeserializeOwned>(
+        text: &str,
+        floats: NonFiniteFloatPolicy,
+    ) -> Result<Vec<T>, ParserError> {
+        if text.trim_start().starts_with('[') {
+            return Ok(from_yaml_with::<Vec<T>>(text, floats)?.into_iter().flatten().collect());
+        }
+        from_yaml_with(text, floats)
+    }
+    // The scan skips values without knowing their types, and `12e3456` may be a commit hash.
+    kinds::in_any_order(
+        || each(text, NonFiniteFloatPolicy::Reject),
+        || each(text, NonFiniteFloatPolicy::AsString),
+    )
+}
+
+fn toml_document(text: &str) -> Result<Document, toml::de::Error> {
+    kinds::in_any_order(|| toml::from_str(text), || Ok(vec![toml::from_str(text)?]))
+}
+
+fn read_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
     // Only a marker begins like this at the left margin. Counted first, since reading so many takes a while.
     let documents = 1 + text.matches("\n---").count();
     if documents > MAX_DOCUMENTS + 1 {
         return Err(ManifestError::TooMany { documents });
     }
-    from_yaml(text).map_err(|(place, message)| {
+    yaml_documents(text).map_err(|(place, message)| {
         if variables::is_unfilled(&message) {
             return ManifestError::Shape { place: TextPosition(place), message };
         }
@@ -386,7 +413,7 @@ fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ManifestError> {
             true => Cow::Owned(wrong::without_tabs(text)),
             false => Cow::Borrowed(text),
         };
-        let refusal = |changed: &str| from_yaml::<T>(changed).err().map(|(_, words)| words);
+        let refusal = |changed: &str| yaml_documents(changed).err().map(|(_, words)| words);
         let (place, message) =
             if !is_json && let Some((place, message)) = indent::misplaced(&text, &message) {
                 (Some(place), message)
@@ -404,7 +431,7 @@ fn read_yaml<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, ManifestError> {
 fn toml_error(text: &str, error: &toml::de::Error) -> ManifestError {
     let place = mistakes::position_of(text, error);
     let refusal = |changed: &str| {
-        let error = toml::from_str::<Document>(changed).err()?;
+        let error = toml_document(changed).err()?;
         Some(error.message().to_owned())
     };
     let message = match places::keys((text, place), error.message(), '=', refusal) {
@@ -515,16 +542,22 @@ impl<'de> de::DeserializeSeed<'de> for PlainReader {
     }
 }
 
-/// Reads a document in one pass, so that every error keeps its place: `kind` decides how `spec` is read, and
-/// therefore comes first.
+/// Reads a document without buffering, so that every error keeps its line and column.
 impl<'de> Deserialize<'de> for Document {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        variables::current(|variables| {
-            let fill: Substitution<'_> = &|text| variables.fill(text);
-            let fill = (!variables.are_text()).then_some(fill);
-            erased::read(deserializer, fill, |erased| erased.deserialize_map(DocumentReader))
-        })
+        with_substitution(deserializer, |erased| erased.deserialize_map(DocumentReader))
     }
+}
+
+/// Calls `read` with a deserializer that substitutes the current variables.
+fn with_substitution<'de, T, D: Deserializer<'de>>(
+    deserializer: D,
+    read: impl FnOnce(Erased<'_>) -> Result<T, ErasedError>,
+) -> Result<T, D::Error> {
+    variables::current(|variables| {
+        let fill: Substitution<'_> = &|text| variables.fill(text);
+        erased::read(deserializer, (!variables.are_text()).then_some(fill), read)
+    })
 }
 
 struct DocumentReader;
@@ -537,7 +570,7 @@ impl<'de> Visitor<'de> for DocumentReader {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Document, A::Error> {
-        let (mut version, mut kind, mut metadata, mut spec) = (None, None, None, None);
+        let (mut version, mut kind, mut metadata, mut spec) = (None, kinds::next(), None, None);
         while let Some(key) = map.next_key::<String>()? {
             match (key.as_str(), kind) {
                 ("apiVersion", _) => version = Some(map.next_value()?),
@@ -551,7 +584,8 @@ impl<'de> Visitor<'de> for DocumentReader {
                     ))));
                 }
                 ("spec", None) => {
-                    return Err(refuse(&mut map, "kind must stand before spec".into()));
+                    kinds::request_scan();
+                    return Err(de::Error::missing_field("kind"));
                 }
                 (other, _) => {
                     let known = KEYS.join(", ");

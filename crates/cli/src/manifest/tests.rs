@@ -14,6 +14,7 @@ mod as_saved;
 mod defaults;
 mod documented;
 mod examples;
+mod key_order;
 mod misplaced;
 mod released;
 mod zone_names;
@@ -369,7 +370,7 @@ fn what_is_wrong_is_said_with_its_place() {
         ("shop.example.test", "shop example", "line 7, column", "domain name"),
         ("name: eu\n", "name: EU\n", "line 9, column", "only a-z, 0-9 and '-'"),
         ("  dns:", "  policy: best\n  dns:", "line 6, column", "best"),
-        ("kind: Service\n", "", "line 5", "kind must stand before spec"),
+        ("kind: Service\n", "", "line ", "missing field `kind`"),
         ("metadata:", "labels: {}\nmetadata:", "line 3, column", "labels"),
         ("metadata:\n  name: shop\n", "", "", "missing field `metadata`"),
         ("spec:\n", "spec: [\n", "line", ""),
