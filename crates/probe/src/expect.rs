@@ -102,7 +102,7 @@ pub(crate) fn body(
             let regex = patterns.compiled(pattern);
             let regex = regex
                 .map_err(|why| abstained(AbstentionKind::Invalid, format!("expect_body: {why}")))?;
-            if regex.is_match(body) || regex.is_match(unmarked(body)) {
+            if regex.is_match(body) {
                 Ok(format!("the body matches {pattern:?}"))
             } else {
                 Err(format!("{pattern:?} does not match{}", shown()))
@@ -123,7 +123,7 @@ fn pointer(body: &[u8], cut: bool, at: &str, equals: &str) -> Result<String, Str
     if cut {
         return Err(format!("the body is longer than the {BODY_LIMIT} bytes that are judged"));
     }
-    let document: serde_json::Value = serde_json::from_slice(unmarked(body))
+    let document: serde_json::Value = serde_json::from_slice(body)
         .map_err(|error| format!("the body is not JSON ({error}): {}", excerpt(body)))?;
     let Some(found) = document.pointer(at) else {
         return Err(format!("there is nothing at {at:?}"));
@@ -136,11 +136,6 @@ fn pointer(body: &[u8], cut: bool, at: &str, equals: &str) -> Result<String, Str
     } else {
         Err(format!("{at:?} is {}, expected {equals}", excerpt(found.to_string().as_bytes())))
     }
-}
-
-/// A body without the byte-order mark that some programs write before a text.
-fn unmarked(body: &[u8]) -> &[u8] {
-    body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body)
 }
 
 /// Whether `needle` occurs in `haystack`.
@@ -183,8 +178,6 @@ mod tests {
             (pointer("/n", "1"), r#"{"n":1}"#, false, good),
             (pointer("/n", "{\"y\":2,\"x\":1}"), r#"{"n":{"x":1,"y":2}}"#, false, good),
             (pointer("/n", "1"), r#"{"n":2}"#, false, bad),
-            (pointer("/n", "1"), "\u{feff}{\"n\":1}", false, good),
-            (matches("^v[0-9]+$"), "\u{feff}v12", false, good),
             (pointer("/l/1", "b"), r#"{"l":["a","b"]}"#, false, good),
             (pointer("/x", "1"), r#"{"n":2}"#, false, bad),
             (pointer("/n", "2"), r#"{"n":2}"#, true, bad),

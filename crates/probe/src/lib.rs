@@ -19,6 +19,7 @@
 mod attempt;
 mod batch;
 mod board;
+mod charset;
 mod connect;
 mod descriptors;
 mod digest;

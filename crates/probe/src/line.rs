@@ -75,7 +75,7 @@ impl Line {
             }
         }
         let error = loop {
-            match tidy::read(&self.bytes, method) {
+            match tidy::read(&self.bytes, method, upto) {
                 Reading::Odd => break None,
                 Reading::Begun => {}
                 Reading::Head(Tidy { answer, is_whole, stays_open }) => {
@@ -133,7 +133,7 @@ impl Line {
         // Only the answer to another method than HEAD can lack a body.
         let is_idle = !lacks_body
             || matches!(
-                tidy::read(&self.bytes, &Method::GET),
+                tidy::read(&self.bytes, &Method::GET, Upto::Head),
                 Reading::Head(Tidy { is_whole: true, stays_open: true, .. })
             );
         self.bytes.clear();

@@ -12,6 +12,7 @@ use futures_util::future::BoxFuture;
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
+use hickory_proto::serialize::binary::BinDecodable as _;
 use holdfast_core::DnsName;
 use holdfast_core::propagation::{Delegation, QueryType, Seen};
 use holdfast_core::signing::{Ds, ds};
@@ -227,9 +228,15 @@ fn with_edns(mut question: Message) -> Message {
     question
 }
 
+/// Converts a name for a query. Errors: it is too long.
+///
+/// The text form would not do, because hickory reads `\DDD` as octal and rejects some characters.
+pub(crate) fn wire_name(name: &DnsName) -> Result<Name, String> {
+    Name::from_bytes(&name.to_wire()).map_err(|error| error.to_string())
+}
+
 fn question(name: &DnsName, kind: RecordType, resolve: bool) -> Result<Message, LookupError> {
-    let name = Name::from_ascii(format!("{name}."))
-        .map_err(|error| LookupError::Broken(error.to_string()))?;
+    let name = wire_name(name).map_err(LookupError::Broken)?;
     let mut question = Message::new(rand::random(), MessageType::Query, OpCode::Query);
     question.metadata.recursion_desired = resolve;
     question.add_query(Query::query(name, kind));

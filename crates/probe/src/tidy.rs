@@ -6,10 +6,10 @@
 //! Invariant: hyper finds the same status and body in the bytes of a [`Tidy`].
 
 use httparse::{EMPTY_HEADER, Header, Response, Status};
-use hyper::header::{CONTENT_ENCODING, HeaderValue, LOCATION};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, LOCATION};
 use hyper::{HeaderMap, Method, StatusCode};
 
-use crate::exchange::Answer;
+use crate::exchange::{Answer, Upto};
 
 /// The most headers of a tidy answer.
 const MAX_HEADERS: usize = 64;
@@ -46,19 +46,19 @@ enum End {
 }
 
 /// Reads the answer to a request of this method.
-pub(crate) fn read(bytes: &[u8], method: &Method) -> Reading {
+pub(crate) fn read(bytes: &[u8], method: &Method, upto: Upto<'_>) -> Reading {
     let mut headers = [EMPTY_HEADER; MAX_HEADERS];
     let mut head = Response::new(&mut headers);
     match head.parse(bytes) {
         Ok(Status::Partial) => Reading::Begun,
         Ok(Status::Complete(length)) if bytes.starts_with(b"HTTP/") => {
-            tidy(&head, &bytes[length..], method).map_or(Reading::Odd, Reading::Head)
+            tidy(&head, &bytes[length..], method, upto).map_or(Reading::Odd, Reading::Head)
         }
         Ok(Status::Complete(_)) | Err(_) => Reading::Odd,
     }
 }
 
-fn tidy(head: &Response<'_, '_>, rest: &[u8], method: &Method) -> Option<Tidy> {
+fn tidy(head: &Response<'_, '_>, rest: &[u8], method: &Method, upto: Upto<'_>) -> Option<Tidy> {
     let code = head.code.filter(|code| *code >= 200 && method != Method::CONNECT)?;
     let (mut end, mut closes, mut headers) =
         (End::Close, head.version != Some(1), HeaderMap::new());
@@ -75,6 +75,9 @@ fn tidy(head: &Response<'_, '_>, rest: &[u8], method: &Method) -> Option<Tidy> {
             closes |= options.any(|option| option.trim_ascii().eq_ignore_ascii_case(b"close"));
         } else if is("location") {
             headers.append(LOCATION, HeaderValue::from_bytes(value).ok()?);
+        } else if is("content-type") && !matches!(upto, Upto::Head) {
+            // Only a check of the body pays for this allocation.
+            headers.append(CONTENT_TYPE, HeaderValue::from_bytes(value).ok()?);
         } else if is("content-encoding") {
             headers.append(CONTENT_ENCODING, HeaderValue::from_bytes(value).ok()?);
         }
@@ -131,7 +134,7 @@ fn number(digits: &[u8], radix: u32) -> Option<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::exchange::{Heard, Upto, read_again};
+    use crate::exchange::{Heard, read_again};
     use crate::trace::Trace;
 
     /// Whole answers, each with whether its connection stays open.
@@ -154,7 +157,8 @@ mod tests {
 
     /// Panics where hyper finds something else in the bytes; `false` if they are not tidy.
     async fn agrees(bytes: &[u8], method: &Method) -> bool {
-        let Reading::Head(Tidy { answer: ours, is_whole, .. }) = read(bytes, method) else {
+        let Reading::Head(Tidy { answer: ours, is_whole, .. }) = read(bytes, method, Upto::End)
+        else {
             return false;
         };
         let shown = String::from_utf8_lossy(bytes);
@@ -165,7 +169,7 @@ mod tests {
         let theirs = read_again(&mut Trace::new(false), heard, method, upto).await;
         let theirs = theirs.unwrap_or_else(|stop| panic!("{shown:?}: {stop}"));
         assert_eq!((ours.status, &ours.body), (theirs.status, &theirs.body), "{shown:?}");
-        for name in [LOCATION, CONTENT_ENCODING] {
+        for name in [LOCATION, CONTENT_ENCODING, CONTENT_TYPE] {
             assert_eq!(ours.headers.get(&name), theirs.headers.get(&name), "{shown:?}");
         }
         true
@@ -180,12 +184,12 @@ mod tests {
     #[test]
     fn usual_answers_are_read_and_their_beginnings_are_not_odd() {
         for (text, stays_open) in TIDY {
-            let Reading::Head(tidy) = read(text.as_bytes(), &Method::GET) else {
+            let Reading::Head(tidy) = read(text.as_bytes(), &Method::GET, Upto::End) else {
                 panic!("{text:?}")
             };
             assert_eq!((tidy.is_whole, tidy.stays_open), (true, stays_open), "{text:?}");
             for length in (0..text.len()).filter(|_| stays_open) {
-                match read(&text.as_bytes()[..length], &Method::GET) {
+                match read(&text.as_bytes()[..length], &Method::GET, Upto::End) {
                     Reading::Begun | Reading::Head(Tidy { is_whole: false, .. }) => {}
                     other => panic!("{:?}: {other:?}", &text[..length]),
                 }
@@ -204,7 +208,10 @@ mod tests {
             "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n0\r\na: b\r\n\r\n",
             "SSH-2.0-x\r\n",
         ] {
-            assert!(matches!(read(text.as_bytes(), &Method::GET), Reading::Odd), "{text:?}");
+            assert!(
+                matches!(read(text.as_bytes(), &Method::GET, Upto::End), Reading::Odd),
+                "{text:?}"
+            );
         }
     }
 

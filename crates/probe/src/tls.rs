@@ -6,6 +6,7 @@
 
 pub(crate) mod alerts;
 mod algorithms;
+mod expiry;
 mod verify;
 mod words;
 
@@ -15,7 +16,6 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use holdfast_core::DnsName;
-use holdfast_core::Timestamp;
 use holdfast_core::pem;
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_core::seam::Clock;
@@ -116,7 +116,7 @@ impl TlsClients {
         let TlsOptions { ca_pem, client_pem, verify, .. } = options.clone();
         let key = Key { ca_pem, client_pem, verify, alpn };
         let (config, trust) = self.client(key)?;
-        let verifier = trust.map(|trust| self.judge(Some(trust), names));
+        let verifier = trust.clone().map(|trust| self.judge(Some(trust), names));
         let mut config = config.as_ref().clone();
         if let Some(verifier) = &verifier {
             config.dangerous().set_certificate_verifier(verifier.clone());
@@ -141,12 +141,17 @@ impl TlsClients {
             let detail = "the peer does not speak h2 (ALPN)";
             return Err(failed(Phase::Tls, FailureKind::Protocol, detail).into());
         }
-        let shown = connection.peer_certificates().and_then(|chain| chain.first());
-        let Some(leaf) = shown else {
+        let shown = connection.peer_certificates().and_then(|chain| chain.split_first());
+        let Some((leaf, sent)) = shown else {
             let detail = "the peer showed no certificate";
             return Err(failed(Phase::Tls, FailureKind::Certificate, detail).into());
         };
-        judge(trace, leaf, self.clock.now(), options.min_days_left)?;
+        let now = self.clock.now();
+        expiry::of_leaf(trace, leaf, now, options.min_days_left)?;
+        if let Some((trust, min_days)) = trust.zip(options.min_days_left) {
+            let algorithms = self.provider.signature_verification_algorithms;
+            expiry::Chain { leaf, sent, trust: &trust, algorithms }.lasts(now, min_days)?;
+        }
         Ok(stream)
     }
 
@@ -208,9 +213,10 @@ impl TlsClients {
                 (Vec::new(), roots.map_err(|why| abstained(AbstentionKind::Resources, why))?)
             }
         };
-        let chains = WebPkiServerVerifier::builder_with_provider(roots, self.provider.clone());
+        let chains =
+            WebPkiServerVerifier::builder_with_provider(roots.clone(), self.provider.clone());
         let chains = chains.build().expect("there are roots, and no revocation lists");
-        Ok(Trust { given, chains })
+        Ok(Trust { given, roots, chains })
     }
 }
 
@@ -391,34 +397,6 @@ fn handshake_failure(
         Some(rustls::Error::AlertReceived(alert)) => shown.ended(*alert, name),
         Some(other) => failed(Phase::Tls, FailureKind::Protocol, other.to_string()),
         None => broken(Phase::Tls, error),
-    }
-}
-
-const DAY: u64 = 86_400;
-
-/// Judges a certificate's period of validity.
-fn judge(trace: &mut Trace, leaf: &[u8], now: Timestamp, min_days: Option<u16>) -> Step {
-    let fail = |detail: String| Err(failed(Phase::Tls, FailureKind::Certificate, detail));
-    let Ok((_, certificate)) = x509_parser::parse_x509_certificate(leaf) else {
-        return fail("the certificate does not parse".into());
-    };
-    let validity = certificate.validity();
-    let from = u64::try_from(validity.not_before.timestamp()).unwrap_or(0);
-    let until = u64::try_from(validity.not_after.timestamp()).unwrap_or(0);
-    let now = now.0 / 1000;
-    let days = until.saturating_sub(now) / DAY;
-    trace.note(|| format!("certificate of {}: {days} days left", certificate.subject()));
-    if now < from {
-        return fail(format!("the certificate is not valid before {}", validity.not_before));
-    }
-    if now > until {
-        return fail(format!("the certificate expired on {}", validity.not_after));
-    }
-    match min_days {
-        Some(min) if days < u64::from(min) => {
-            fail(format!("the certificate expires in {days} days, less than {min}"))
-        }
-        Some(_) | None => Ok(()),
     }
 }
 

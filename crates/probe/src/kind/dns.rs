@@ -4,17 +4,23 @@
 //! Only an answer with the id and question of the query counts. All other datagrams are ignored, as
 //! a resolver does.
 
+mod data;
+mod fields;
+mod response;
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::str::FromStr as _;
 
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
-use hickory_proto::rr::{Name, RecordType};
+use hickory_proto::rr::RecordType;
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_core::spec::{DnsCheck, Endpoint, Kind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
+use self::response::Response;
 use crate::connect::{self, broken};
+use crate::lookup::wire_name;
 use crate::prober::Course;
 use crate::trace::{Step, Trace, abstained, failed};
 
@@ -31,7 +37,7 @@ pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &
     let addresses = course.resolve(&endpoint.address, port).await?;
     let (server, mut answer) = ask(course, &addresses, &question).await?;
     course.prefer(&endpoint.address, server);
-    if answer.metadata.truncation {
+    if answer.is_truncated {
         course.trace.note(|| "the answer is truncated; asking over TCP".into());
         answer = over_tcp(course, server, &question).await?;
     }
@@ -44,7 +50,7 @@ async fn ask(
     course: &mut Course<'_>,
     addresses: &[SocketAddr],
     question: &ProbeQuery,
-) -> Step<(SocketAddr, Message)> {
+) -> Step<(SocketAddr, Response)> {
     if let [server] = *addresses {
         return Ok((server, over_udp(course.trace, server, question).await?));
     }
@@ -73,10 +79,14 @@ struct ProbeQuery {
 
 impl ProbeQuery {
     fn of(check: &DnsCheck) -> Result<Self, String> {
-        let name = Name::from_ascii(format!("{}.", check.name))
-            .map_err(|error| format!("name: {error}"))?;
-        let kind = RecordType::from_str(&check.record_type.to_ascii_uppercase())
-            .or_else(|_| check.record_type.parse().map(|Kind(number)| RecordType::from(number)))
+        let name = wire_name(&check.name).map_err(|error| format!("name: {error}"))?;
+        let kind = check
+            .record_type
+            .parse()
+            .map(|Kind(number)| RecordType::from(number))
+            .or_else(|why| {
+                RecordType::from_str(&check.record_type.to_ascii_uppercase()).or(Err(why))
+            })
             .map_err(|why| format!("record_type: {why}"))?;
         // They are no records, or come in many messages.
         let meta = [RecordType::AXFR, RecordType::IXFR, RecordType::OPT, RecordType::TSIG];
@@ -104,11 +114,9 @@ impl ProbeQuery {
     }
 
     /// Tells whether `message` answers this query.
-    fn is_answered_by(&self, message: &Message) -> bool {
-        message.metadata.id == self.id
-            && message.metadata.message_type == MessageType::Response
-            // FORMERR and the like may come without the question.
-            && message.queries.first().is_none_or(|query| *query == self.query)
+    fn is_answered_by(&self, message: &Response) -> bool {
+        // FORMERR and the like may come without the question.
+        message.id == self.id && message.query.as_ref().is_none_or(|query| *query == self.query)
     }
 }
 
@@ -134,7 +142,7 @@ fn rcode(text: &str) -> Option<u16> {
     named.map(|(_, code)| u16::from(*code)).or_else(|| text.parse().ok())
 }
 
-async fn over_udp(trace: &mut Trace, server: SocketAddr, question: &ProbeQuery) -> Step<Message> {
+async fn over_udp(trace: &mut Trace, server: SocketAddr, question: &ProbeQuery) -> Step<Response> {
     trace.enter(Phase::Connect);
     trace.address = Some(server);
     let any: IpAddr = match server {
@@ -152,11 +160,11 @@ async fn over_udp(trace: &mut Trace, server: SocketAddr, question: &ProbeQuery) 
     let mut buffer = vec![0; MAX_DATAGRAM];
     loop {
         let length = socket.recv(&mut buffer).await.map_err(at(Phase::FirstByte))?;
-        match Message::from_vec(&buffer[..length]) {
+        match Response::read(&buffer[..length]) {
             Ok(message) if question.is_answered_by(&message) => return Ok(message),
             Ok(_) => trace.note(|| "ignored a datagram that answers another question".into()),
-            Err(error) => {
-                trace.note(|| format!("ignored a datagram that does not parse: {error}"));
+            Err(_) => {
+                trace.note(|| "ignored a datagram that is not a valid DNS response".into());
                 trace.wait_for("only datagrams that are no DNS answers came");
             }
         }
@@ -167,7 +175,7 @@ async fn over_tcp(
     course: &mut Course<'_>,
     server: SocketAddr,
     question: &ProbeQuery,
-) -> Step<Message> {
+) -> Step<Response> {
     let at = |phase| move |error: std::io::Error| broken(phase, &error);
     let (_, mut stream) = course.tcp(&[server]).await?;
     let trace = &mut *course.trace;
@@ -182,7 +190,8 @@ async fn over_tcp(
     let mut body = vec![0; usize::from(length)];
     stream.read_exact(&mut body).await.map_err(at(Phase::Body))?;
     let wrong = |why: String| failed(Phase::Body, FailureKind::Protocol, why);
-    let message = Message::from_vec(&body).map_err(|error| wrong(error.to_string()))?;
+    let message = Response::read(&body)
+        .map_err(|_| wrong("the answer is not a valid DNS response".into()))?;
     if question.is_answered_by(&message) {
         Ok(message)
     } else {
@@ -190,32 +199,22 @@ async fn over_tcp(
     }
 }
 
-fn judge(trace: &mut Trace, question: &ProbeQuery, check: &DnsCheck, answer: &Message) -> Step {
-    let code = answer.metadata.response_code;
+fn judge(trace: &mut Trace, question: &ProbeQuery, check: &DnsCheck, answer: &Response) -> Step {
+    let code = answer.code;
     if u16::from(code) != question.rcode {
         let detail = format!("response code {code:?}, expected {}", check.expect_rcode);
         return Err(failed(Phase::Assert, FailureKind::Status, detail));
     }
     trace.note(|| format!("response code {code:?}"));
-    let found: Vec<String> =
-        answer.answers.iter().map(|record| normal(&record.data.to_string())).collect();
     for wanted in &check.expect_data {
-        if !found.contains(&normal(wanted)) {
+        if !answer.records().any(|record| record.matches(wanted)) {
+            let found: Vec<String> = answer.records().map(|record| record.to_text()).collect();
             let detail = format!("{wanted} is not among the answers: {}", found.join(", "));
             return Err(failed(Phase::Assert, FailureKind::Content, detail));
         }
         trace.note(|| format!("the answers hold {wanted}"));
     }
     Ok(())
-}
-
-/// Normalizes record data: lower case, no quotes, no final dots, addresses in their shortest form.
-fn normal(data: &str) -> String {
-    let word = |word: &str| {
-        let word = word.trim_matches('"').trim_end_matches('.').to_ascii_lowercase();
-        word.parse::<IpAddr>().map_or(word, |ip| ip.to_string())
-    };
-    data.split_whitespace().map(word).collect::<Vec<_>>().join(" ")
 }
 
 #[cfg(test)]
@@ -233,18 +232,6 @@ mod tests {
             ("NOPE", None),
         ] {
             assert_eq!(rcode(text), want, "{text:?}");
-        }
-    }
-
-    #[test]
-    fn data_has_one_spelling() {
-        for (a, b) in [
-            ("192.0.2.1", "192.0.2.1"),
-            ("2001:DB8:0:0::1", "2001:db8::1"),
-            ("10 Mail.Example.TEST.", "10  mail.example.test"),
-            ("\"v=1\"", "v=1"),
-        ] {
-            assert_eq!(normal(a), normal(b));
         }
     }
 }

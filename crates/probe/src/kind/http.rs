@@ -2,7 +2,8 @@
 //!
 //! Each hop is a connection of its own, and its address goes through the same policy. What the check sends to the
 //! endpoint alone (its headers, the declared Host and TLS names) is not sent to another authority. A redirect to a name
-//! of the endpoint stays at the endpoint, as with `curl --connect-to`: DNS may lead to another one.
+//! of the endpoint stays at the endpoint, as with `curl --connect-to`: DNS may lead to another one. If it also keeps the
+//! scheme and the port, it reaches the same server, which gets the headers and the client certificate again.
 //!
 //! A check that reuses connections asks its first hop over that of the last probe. Servers close idle connections at
 //! any time, and some say more than their answer. So if such a connection brings no head of an answer, that is no
@@ -20,11 +21,13 @@ use hyper::header::{
     ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderValue, LOCATION, TRANSFER_ENCODING,
     USER_AGENT,
 };
+use hyper::http::uri::Authority;
 use hyper::{HeaderMap, Method, Request, StatusCode, Uri};
 use tokio::time::Instant;
 use url::{Host, Position, Url};
 
 use crate::batch::give_way;
+use crate::charset::to_utf8;
 use crate::connect::broken;
 use crate::encoding::decoded;
 use crate::exchange::{Answer, Stream, Upto, exchange};
@@ -80,7 +83,12 @@ fn judge(course: &mut Course<'_>, check: &HttpCheck, mut answer: Answer) -> Step
     if let Some(expected) = &check.expect_body {
         let body = decoded(&answer.headers, answer.body, &mut answer.cut);
         let body = body.map_err(|why| failed(Phase::Assert, FailureKind::Content, why))?;
-        expect::body(trace, &net.patterns, expected, &body, answer.cut)?;
+        let mut compare =
+            |body: &[u8]| expect::body(trace, &net.patterns, expected, body, answer.cut);
+        // The bytes count as they are too: servers mislabel UTF-8, and patterns can match binary data.
+        if let Err(mismatch) = compare(&body) {
+            compare(to_utf8(&answer.headers, &body).ok_or(mismatch)?.as_bytes())?;
+        }
     }
     let took = trace.elapsed();
     match check.max_latency {
@@ -99,8 +107,10 @@ fn is_redirect(answer: &Answer) -> bool {
 
 /// Whether a body need not go on: what is expected has come.
 fn is_enough(expected: &BodyExpectation, headers: &HeaderMap, body: &[u8]) -> bool {
-    matches!(expected, BodyExpectation::Contains(text) if expect::contains(body, text.as_bytes()))
-        && !headers.contains_key(CONTENT_ENCODING)
+    let BodyExpectation::Contains(wanted) = expected else { return false };
+    !headers.contains_key(CONTENT_ENCODING)
+        && (expect::contains(body, wanted.as_bytes())
+            || to_utf8(headers, body).is_some_and(|text| text.contains(wanted)))
 }
 
 /// One request to one place.
@@ -130,9 +140,11 @@ impl Hop {
         };
         let port = check.port.unwrap_or(endpoint.port);
         let usual = || usual_authority(&endpoint.address, port, check.tls.is_some(), service);
+        let mut headers = headers(check)?;
+        let header = take_host(&mut headers);
         let mut asked = Vec::new();
         if check.tls.is_some() || check.follow_redirects > 0 {
-            asked.extend(check.host.as_deref().map(host_alone).map(str::to_owned));
+            asked.extend(check.host.iter().chain(&header).map(|host| host_alone(host).to_owned()));
             asked.extend(usual_names(&endpoint.address, service));
         }
         Ok(Self {
@@ -142,8 +154,8 @@ impl Hop {
             asked,
             method,
             path: check.path.clone(),
-            authority: check.host.clone().unwrap_or_else(usual),
-            headers: headers(check)?,
+            authority: header.or_else(|| check.host.clone()).unwrap_or_else(usual),
+            headers,
         })
     }
 
@@ -268,7 +280,7 @@ impl Hop {
         if self.lacks_length() {
             request.headers_mut().insert(CONTENT_LENGTH, const { HeaderValue::from_static("0") });
         }
-        let authority = self.authority.parse::<hyper::http::uri::Authority>();
+        let authority = self.authority.parse::<Authority>();
         authority.map_err(|error| format!("host: {:?}: {error}", self.authority))?;
         *request.uri_mut() = uri(&self.url())?;
         Ok(request)
@@ -316,18 +328,28 @@ impl Hop {
                 }
             };
         let authority = authority(&named, port, default_port(secure));
-        let tls = secure.then(|| self.options_elsewhere());
-        let headers = plain_headers();
         let (host, asked) = match there.host() == home.host() || first.is_asked_for(&named) {
             true => (first.host.clone(), vec![named.to_string()]),
             false => (named, vec![]),
         };
+        let (tls, headers) =
+            if (&host, port, secure) == (&first.host, first.port, first.tls.is_some()) {
+                let tls = first.tls.clone().map(|tls| TlsOptions { server_name: None, ..tls });
+                (tls, first.headers.clone())
+            } else {
+                (secure.then(|| self.options_elsewhere()), plain_headers())
+            };
         Ok(Self { host, port, tls, asked, method, path, authority, headers })
     }
 
     /// Whether clients ask for it by this name.
     fn is_asked_for(&self, host: &Address) -> bool {
-        matches!(host, Address::Name(name) if self.asked.contains(&name.to_string()))
+        let Address::Name(name) = host else { return false };
+        let server_name = self.tls.as_ref().and_then(|tls| tls.server_name.as_ref());
+        self.asked
+            .iter()
+            .chain(server_name)
+            .any(|own| DnsName::new(own).is_ok_and(|own| own == *name))
     }
 
     /// How another authority is judged: as strictly as this one, under its own name.
@@ -343,12 +365,20 @@ fn uri(target: &str) -> Result<Uri, String> {
     target.parse().map_err(|error| format!("path: {target:?}: {error}"))
 }
 
-/// A Host header without its port.
+/// Removes and returns a declared Host header. A value that is not an authority stays, and is sent as it is.
+fn take_host(headers: &mut HeaderMap) -> Option<String> {
+    let host = Authority::try_from(headers.get(HOST)?.as_bytes().trim_ascii()).ok()?;
+    headers.remove(HOST);
+    Some(host.to_string())
+}
+
+/// A Host header without its port, and without the brackets of an IPv6 address.
 fn host_alone(host: &str) -> &str {
-    match host.rsplit_once(':') {
+    let name = match host.rsplit_once(':') {
         Some((name, port)) if port.bytes().all(|c| c.is_ascii_digit()) => name,
         _ => host,
-    }
+    };
+    name.trim_matches(['[', ']'])
 }
 
 fn default_port(tls: bool) -> u16 {
@@ -472,7 +502,19 @@ mod tests {
             Address::Ip([192, 0, 2, 1].into()),
             "the endpoint stays connected by address"
         );
-        for elsewhere in ["http://other.test/", "https://shop.test/", "http://shop.test:81/"] {
+        for own in ["shop.test", "SERVICE.test.", "192.0.2.1"] {
+            let there = redirect(&hop(false), &format!("http://{own}:8080/")).expect("valid");
+            assert!(there.headers.contains_key("authorization"), "{own}");
+        }
+        for elsewhere in [
+            "http://other.test:8080/",
+            "http://a.shop.test:8080/",
+            "http://192.0.2.2:8080/",
+            "https://shop.test:8080/",
+            "http://other.test/",
+            "https://shop.test/",
+            "http://shop.test:81/",
+        ] {
             let there = redirect(&hop(false), elsewhere).expect("valid");
             assert!(!there.headers.contains_key("authorization"), "{elsewhere}");
         }

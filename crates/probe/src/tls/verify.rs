@@ -10,9 +10,10 @@ use std::sync::{Arc, OnceLock};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
-use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+use super::expiry;
 use super::words::{OLD_VERSION, without_authority};
 
 /// The certificates that a check trusts, and what verifies chains that begin with them.
@@ -20,6 +21,8 @@ use super::words::{OLD_VERSION, without_authority};
 pub(super) struct Trust {
     /// Given by the check itself: a certificate may be its own authority, as `openssl req -x509` makes them.
     pub(super) given: Vec<CertificateDer<'static>>,
+    /// The trust anchors: those in `given`, or the system's if it is empty.
+    pub(super) roots: Arc<RootCertStore>,
     pub(super) chains: Arc<WebPkiServerVerifier>,
 }
 
@@ -59,6 +62,13 @@ impl ServerCertVerifier for Judge {
             && let Some(told) = without_authority(leaf, intermediates)
         {
             self.distrust.get_or_init(|| told);
+        }
+        if let Err(Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after, ..
+        })) = &judged
+            && let Some(detail) = expiry::expired_issuer(leaf, intermediates, *not_after)
+        {
+            self.distrust.get_or_init(|| detail);
         }
         judged
     }

@@ -44,7 +44,7 @@ pub(super) fn in_words(error: &CertificateError) -> String {
     }
 }
 
-fn day(at: UnixTime) -> String {
+pub(super) fn day(at: UnixTime) -> String {
     let text = Timestamp(at.as_secs().saturating_mul(1000)).to_string();
     text.split_once('T').map_or(text.clone(), |(day, _)| day.to_owned())
 }
@@ -109,12 +109,12 @@ pub(super) fn without_authority(leaf: &[u8], sent: &[CertificateDer<'_>]) -> Opt
     })
 }
 
-fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
+pub(super) fn parsed(certificate: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(certificate).ok().map(|(_, parsed)| parsed)
 }
 
 /// Returns the common name in an X.509 name, or else the whole name, in one short line.
-fn called(name: &X509Name<'_>) -> String {
+pub(super) fn called(name: &X509Name<'_>) -> String {
     let common = name.iter_common_name().find_map(|one| one.as_str().ok());
     let text = common.map_or_else(|| name.to_string(), str::to_owned);
     let line: String = text.chars().filter(|letter| !letter.is_control()).collect();

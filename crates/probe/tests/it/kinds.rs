@@ -1,5 +1,9 @@
 //! A table of (what the server does, what the check says) and what the probe then finds.
 
+mod chains;
+mod pages;
+mod records;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 

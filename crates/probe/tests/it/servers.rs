@@ -202,7 +202,7 @@ impl Authority {
         params.not_after = date_time_ymd(until.0, until.1, until.2);
         let key = KeyPair::generate().expect("ring makes keys");
         let leaf = params.signed_by(&key, &self.issuer).expect("valid");
-        let mut config = showing(&leaf, &key);
+        let mut config = showing(&[&leaf], &key);
         config.alpn_protocols = alpn.iter().map(|name| name.as_bytes().to_vec()).collect();
         config
     }
@@ -262,7 +262,7 @@ impl ResolvesServerCert for Strict {
 }
 
 /// What a certificate of an authority says.
-fn authority() -> CertificateParams {
+pub(crate) fn authority() -> CertificateParams {
     let mut params = CertificateParams::new(vec![]).expect("valid");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.not_before = date_time_ymd(2020, 1, 1);
@@ -274,17 +274,17 @@ fn authority() -> CertificateParams {
 pub(crate) fn self_signed() -> (String, ServerConfig) {
     let key = KeyPair::generate().expect("ring makes keys");
     let own = authority().self_signed(&key).expect("valid");
-    (own.pem(), showing(&own, &key))
+    (own.pem(), showing(&[&own], &key))
 }
 
-fn showing(leaf: &rcgen::Certificate, key: &KeyPair) -> ServerConfig {
+pub(crate) fn showing(chain: &[&rcgen::Certificate], key: &KeyPair) -> ServerConfig {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("ring supports them")
         .with_no_client_auth()
-        .with_single_cert(vec![leaf.der().clone()], key)
+        .with_single_cert(chain.iter().map(|one| one.der().clone()).collect(), key)
         .expect("key and certificate fit")
 }
 

@@ -1,0 +1,82 @@
+//! Splits a DNS response into its header, question and answer records.
+//!
+//! Record data stays in wire format, so a record that hickory cannot decode does not fail a check.
+
+use hickory_proto::op::{Header, MessageType, Query, ResponseCode};
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
+use holdfast_core::rdata::{Reader, Unread, record_data};
+use holdfast_core::spec::Kind;
+
+use super::data::Record;
+
+const OPT: Kind = Kind(41);
+
+/// A well-formed response.
+pub(super) struct Response {
+    pub(super) id: u16,
+    pub(super) code: ResponseCode,
+    pub(super) is_truncated: bool,
+    pub(super) query: Option<Query>,
+    message: Vec<u8>,
+    /// The offsets of the answer records in `message`.
+    answers: Vec<usize>,
+}
+
+impl Response {
+    /// Errors: the message is malformed, or is a query.
+    pub(super) fn read(message: &[u8]) -> Result<Self, Unread> {
+        let mut decoder = BinDecoder::new(message);
+        let Header { metadata, counts } = Header::read(&mut decoder).or(Err(Unread::Malformed))?;
+        if metadata.message_type != MessageType::Response {
+            return Err(Unread::Malformed);
+        }
+        let queries: Result<Vec<_>, _> =
+            (0..counts.queries).map(|_| Query::read(&mut decoder)).collect();
+        let mut response = Self {
+            id: metadata.id,
+            code: metadata.response_code,
+            is_truncated: metadata.truncation,
+            query: queries.or(Err(Unread::Malformed))?.into_iter().next(),
+            message: message.to_vec(),
+            answers: Vec::new(),
+        };
+        let others = usize::from(counts.authorities) + usize::from(counts.additionals);
+        match response.index(Reader::new(message, decoder.index()), counts.answers, others) {
+            // A truncated message may end anywhere (RFC 2181, 9).
+            Err(error) if !response.is_truncated => Err(error),
+            _ => Ok(response),
+        }
+    }
+
+    /// Notes the offsets of the answers, and the upper bits of the response code (RFC 6891, 6.1.3).
+    fn index(&mut self, mut reader: Reader<'_>, answers: u16, others: usize) -> Result<(), Unread> {
+        for _ in 0..answers {
+            self.answers.push(reader.at());
+            let (kind, _, data) = next_record(&mut reader)?;
+            if record_data(kind, data) == Err(Unread::Malformed) {
+                return Err(Unread::Malformed);
+            }
+        }
+        for _ in 0..others {
+            if let (OPT, ttl, _) = next_record(&mut reader)? {
+                self.code = ResponseCode::from(ttl.to_be_bytes()[0], self.code.low());
+            }
+        }
+        Ok(())
+    }
+
+    /// The records of the answer section.
+    pub(super) fn records(&self) -> impl Iterator<Item = Record<'_>> {
+        self.answers.iter().filter_map(|&offset| {
+            let (kind, _, data) = next_record(&mut Reader::new(&self.message, offset)).ok()?;
+            Some(Record { kind, data, message: &self.message, offset })
+        })
+    }
+}
+
+/// Reads the type, TTL and data of a record.
+fn next_record<'a>(reader: &mut Reader<'a>) -> Result<(Kind, u32, Reader<'a>), Unread> {
+    reader.name()?;
+    let (kind, _class, ttl, length) = (reader.u16()?, reader.u16()?, reader.u32()?, reader.u16()?);
+    Ok((Kind(kind), ttl, reader.part(length.into())?))
+}
