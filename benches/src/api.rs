@@ -14,6 +14,7 @@ use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
 use serde_json::Value;
 use tokio::time::Instant;
+use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 use tonic::{Request, Response, Status};
 
@@ -171,6 +172,17 @@ impl Api {
         name: &str,
         spec: Value,
     ) -> Result<()> {
+        self.apply_resource_as("bench", kind, name, spec).await
+    }
+
+    /// Like [`Self::apply_resource`], as the client of this name.
+    pub(crate) async fn apply_resource_as(
+        &self,
+        client: &'static str,
+        kind: ResourceKind,
+        name: &str,
+        spec: Value,
+    ) -> Result<()> {
         let resource = Resource { name: name.parse()?, spec: ResourceSpec::read(kind, spec)? };
         let request = pb::ApplyResourceRequest {
             request_id: request_id(),
@@ -178,7 +190,8 @@ impl Api {
             ..Default::default()
         };
         let apply = |channel| {
-            let request = request.clone();
+            let mut request = Request::new(request.clone());
+            request.metadata_mut().insert(ACTOR, MetadataValue::from_static(client));
             async { ResourceServiceClient::new(channel).apply_resource(request).await }
         };
         self.call("declaring a resource", apply).await.map(drop)

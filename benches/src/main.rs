@@ -14,6 +14,7 @@
 //! holdfast-bench size                       declaring 20,000 services and a zone of 100,000 records
 //! holdfast-bench registrations --peer etcd  durable writes, three nodes each
 //! holdfast-bench alerts                     decision ─▶ notification, and what thousands of alerts cost
+//! holdfast-bench monitoring                 failover beside monitoring at its limits, over that of an idle cluster
 //! holdfast-bench backup                     a backup of 2,000 services, and its restore
 //! ```
 //!
@@ -112,6 +113,8 @@ enum Bench {
     Size(bench::size::Args),
     /// From a decision to the notification of people, and the cost of many alerts at rest.
     Alerts(bench::alerts::Args),
+    /// Failover while every monitoring kind is at its limit and changing, against an idle cluster.
+    Monitoring(bench::monitoring::Args),
     /// What a backup costs the leader, and how long its restore takes.
     Backup(bench::backup::Args),
     /// Serves HTTP until killed: what is killed in the benchmarks.
@@ -156,6 +159,7 @@ async fn run(cli: &Cli) -> Result<Option<report::Report>> {
         Bench::Registrations(args) => bench::registrations::run(args, setup).await.map(Some),
         Bench::Size(args) => bench::size::run(args, setup).await.map(Some),
         Bench::Alerts(args) => bench::alerts::run(args, setup).await.map(Some),
+        Bench::Monitoring(args) => bench::monitoring::run(args, setup).await.map(Some),
         Bench::Backup(args) => bench::backup::run(args, setup).await.map(Some),
         Bench::Probes(args) => bench::probes::run(args, setup).await.map(Some),
         Bench::ProbeTargets(args) => bench::probes::targets::serve(args).await.map(|()| None),

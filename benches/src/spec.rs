@@ -126,7 +126,7 @@ pub(crate) fn pool(name: &str, priority: u32, endpoints: Vec<pb::Endpoint>) -> p
 /// An endpoint of this name.
 pub(crate) fn endpoint(name: &str, at: SocketAddr) -> pb::Endpoint {
     let address = Some(pb::endpoint::Address::Ip(at.ip().to_string()));
-    pb::Endpoint { name: name.into(), address, port: u32::from(at.port()), weight: 1 }
+    pb::Endpoint { name: name.into(), address, port: u32::from(at.port()), weight: 1, probe: None }
 }
 
 /// A service that fails over between these pools and comes back soon.

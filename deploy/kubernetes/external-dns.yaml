@@ -57,11 +57,14 @@ spec:
             - --rfc2136-tsig-keyname=external-dns
             - --rfc2136-tsig-secret-alg=hmac-sha256
             - --rfc2136-tsig-axfr
+            # Without it, records that have no TTL annotation get a TTL of 0.
+            - --rfc2136-min-ttl=60s
             - --registry=txt
             - --txt-owner-id=eu
             # The records of ownership stand beside a name, because the name of a service takes addresses alone.
             - --txt-prefix=owner-%{record_type}.
-            - --policy=sync
+            # `sync` deletes the ownership record with the last ready pod, and then never registers a pod again.
+            - --policy=upsert-only
           env:
             - name: EXTERNAL_DNS_RFC2136_TSIG_SECRET
               valueFrom: { secretKeyRef: { name: external-dns, key: secret } }

@@ -125,6 +125,12 @@ groups:
         annotations:
           summary: "receiver {{ $labels.receiver }} refused {{ $value }} notifications, which nobody got"
           runbook: docs/runbooks/notifications-refused.md
+      - alert: HoldfastGroupPanicked
+        expr: holdfast_raft_panics_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "the state machine of group {{ $labels.group }} panicked on {{ $labels.instance }}"
+          runbook: docs/runbooks/group-panicked.md
       - alert: HoldfastPanic
         expr: holdfast_dns_panics_total > 0
         labels: { severity: warning }

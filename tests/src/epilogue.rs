@@ -207,13 +207,29 @@ fn answers(
 
 /// S4: what an agent's DNS answers is what it has applied.
 fn check_answers(one: &Testimony, served: &mut Served) -> Result<()> {
+    let view = view(one)?;
     for (id, answer) in &one.answers {
         let refused = match answer.code {
             ResponseCode::NoError => false,
             ResponseCode::ServFail => true,
             other => bail!("S8: {id} is answered with {other}"),
         };
-        let addresses = answer.addresses.iter().map(|ip| Address::Ip((*ip).into())).collect();
+        // `Answer` holds addresses only, so a CNAME cannot be compared here.
+        let mut selected = view.services.get(id).into_iter().flat_map(|it| &it.selection.served);
+        if !refused
+            && answer.addresses.is_empty()
+            && selected.any(|it| it.address.host_name().is_some())
+        {
+            continue;
+        }
+        // A flattened address stands for its host name.
+        let endpoint_of = |ip| {
+            let status = view.services.get(id)?;
+            let mut served = status.selection.served.iter().map(|one| &one.address);
+            served.find(|address| status.hosts.ips(address).contains(&ip)).cloned()
+        };
+        let ips = answer.addresses.iter().map(|ip| (*ip).into());
+        let addresses = ips.map(|ip| endpoint_of(ip).unwrap_or(Address::Ip(ip))).collect();
         served.check(&Observed { server: one.node, service: id.clone(), addresses, refused })?;
     }
     Ok(())
@@ -260,6 +276,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
     let selection = status.selection.ok_or_else(|| anyhow!("a status without a selection"))?;
     let ttl = status.ttl.ok_or_else(|| anyhow!("a status without a TTL"))?;
     Ok(ServiceStatus {
+        allows_cname: true,
         ttl_floor: Duration::ZERO,
         spec: Arc::new(Service::from_proto(spec)?),
         revision: entry.revision,
@@ -268,6 +285,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         selected_at: Timestamp(status.selected_at_ms),
         steps: Vec::new(),
         decided_at: Timestamp(status.decided_at_ms),
+        writer: None,
         authorization: status
             .authorization
             .map(holdfast_core::authorization::Authorization::from_proto)
@@ -280,6 +298,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         ttl: Ttl::from_proto(ttl)?,
         convergence: None,
         guidance: Default::default(),
+        hosts: holdfast_core::hosts::Hosts::from_proto(status.hosts)?,
     })
 }
 

@@ -125,7 +125,7 @@ const GUARDED: &[(&str, &[&str])] = &[
     ("redb", &["holdfast-consensus"]),
     ("sled", &["holdfast-audit"]),
     ("age", &["holdfast-backup"]),
-    ("rusty-s3", &["holdfast-backup"]),
+    ("object_store", &["holdfast-backup"]),
     ("hickory-server", &["holdfast-dns"]),
     // The CLI and the benchmarks are clients of the API like any other: they speak its messages.
     (

@@ -201,6 +201,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("events in one report to an objective", &[("api/src/services/slos.rs", "MOST_EVENTS", "")]),
     ("records that `audit tail` begins with", &[("api/src/services/audit.rs", "MAX_LAST", "")]),
     ("changes of services from which a watch resumes", &[("api/src/feed.rs", "MAX_CHANGES", "")]),
+    ("endpoints in those changes", &[("api/src/feed.rs", "MAX_ENDPOINTS", "")]),
     (
         "connections",
         &[
@@ -338,6 +339,24 @@ const ROWS: &[(&str, &[Value])] = &[
     ("overrides in force", &[(APPLY, "set_override.rs/MAX_OVERRIDES", "")]),
     ("alerts", &[("core/src/alert/mod.rs", "MOST", "")]),
     ("notifications that wait", &[("core/src/alert/outbox.rs", "MOST", "")]),
+    ("bytes of a pattern", &[("core/src/alert/pattern.rs", "LONGEST", "")]),
+    (
+        "characters of a pattern, with its repetitions written out",
+        &[("core/src/alert/pattern.rs", "MOST_STEPS", "")],
+    ),
+    ("cost of a pattern", &[("core/src/alert/matcher.rs", "MOST_PATTERN_COST", "")]),
+    (
+        "cost of a list of matchers, such as those of a silence or of one route",
+        &[("core/src/alert/matcher.rs", "MOST_LIST_COST", "")],
+    ),
+    (
+        "cost of all lists of a declaration",
+        &[("core/src/resource/cost.rs", "MOST_DECLARATION_COST", "")],
+    ),
+    (
+        "cost of all declarations of one kind",
+        &[("core/src/resource/cost.rs", "MOST_KIND_COST", "")],
+    ),
     ("matchers of a declaration", &[("core/src/alert/matcher.rs", "MOST", "")]),
     ("routes of an `AlertRoute`", &[("core/src/alert/route.rs", "MOST", "")]),
     ("levels of these routes", &[("core/src/alert/route.rs", "DEEPEST", "")]),

@@ -116,7 +116,8 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let mut service = spec::service(SERVICE, spec::two_pools(a, b), spec::http(PROBING));
     let rules = service.failover.as_mut().context("it has rules")?;
     rules.failback = pb::Failback::Manual as i32;
-    rules.exclusive = Some(pb::Exclusive { lease_ms: millis(LEASE), guarded: true, fence: None });
+    rules.exclusive =
+        Some(pb::Exclusive { lease_ms: millis(LEASE), guarded: true, ..Default::default() });
     cluster.api.apply_service(service).await?;
     let mut old = Writer::start(&cluster, ("a-1", a), 0).await?;
     old.step_up().await?;

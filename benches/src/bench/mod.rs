@@ -7,6 +7,7 @@ pub(crate) mod exclusive;
 pub(crate) mod failover;
 pub(crate) mod leader;
 pub(crate) mod mass;
+pub(crate) mod monitoring;
 pub(crate) mod plans;
 pub(crate) mod probes;
 pub(crate) mod registrations;

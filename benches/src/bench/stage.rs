@@ -56,8 +56,13 @@ pub(crate) struct Trials {
 impl Stage {
     /// Starts agents and servers, declares zone and service and waits until `a` is answered everywhere.
     pub(crate) async fn set(setup: &Setup, probing: Probing) -> Result<Self> {
+        Self::with_shape(setup, probing, &Shape::three()).await
+    }
+
+    /// Like [`Self::set`], with agents of this shape.
+    pub(crate) async fn with_shape(setup: &Setup, probing: Probing, shape: &Shape) -> Result<Self> {
         let port = port::common(&[A, B])?;
-        let cluster = Cluster::start(setup, &Shape::three()).await?;
+        let cluster = Cluster::start(setup, shape).await?;
         let a = site::start("site-a", &[(A, port).into()], cluster.dir()).await?;
         let b = site::start("site-b", &[(B, port).into()], cluster.dir()).await?;
         cluster.api.apply_zone(spec::zone()).await?;

@@ -249,6 +249,7 @@ impl RunningAgent {
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         crate::freshness::begin(&agent.tasks, &agent.group, config, &seams.publisher);
         Leasing::begin(&agent, config, seams.publisher, seams.clock);
+        crate::host_names::begin(&agent.tasks, &agent.group, id, seams.prober);
         crate::placing::begin(&agent.tasks, &agent.group, config);
         crate::courier::begin(&agent, config);
         crate::feed::begin(&agent, config);

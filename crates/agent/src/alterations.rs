@@ -7,6 +7,8 @@
 //!
 //! An alteration waits on disk until the group has recorded it, also over restarts. One that stays
 //! is found again by each scrub, and told again once its day is over.
+//!
+//! The same task compacts the store after prunings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,6 +32,8 @@ const SHOWN_FOR: Duration = Duration::from_secs(86_400);
 const SCRUB_EVERY: Duration = SHOWN_FOR;
 /// Pause between two steps of a scrub, which leaves the disk to others.
 const STEP_PAUSE: Duration = Duration::from_millis(20);
+/// Pause between two passes of compaction.
+const COMPACT_EVERY: Duration = Duration::from_secs(60);
 /// Pause between two looks at the alterations, and before a scrub is begun again.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -54,8 +58,12 @@ pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
     facts.tasks().supervise("scrub", move || {
         let (watch, token) = (watch.clone(), token.clone());
         async move {
-            let both = futures_util::future::join(watch.keep_scrubbing(), watch.keep_telling());
-            token.run_until_cancelled(both).await;
+            let all = futures_util::future::join3(
+                watch.keep_scrubbing(),
+                watch.keep_compacting(),
+                watch.keep_telling(),
+            );
+            token.run_until_cancelled(all).await;
         }
     });
 }
@@ -91,6 +99,15 @@ impl Watch {
         }
     }
 
+    async fn keep_compacting(&self) {
+        let mut reached: Option<u64> = None;
+        loop {
+            sleep(if reached.is_some() { STEP_PAUSE } else { COMPACT_EVERY }).await;
+            let (audit, after) = (self.audit.clone(), reached.unwrap_or(0));
+            reached = spawn_blocking(move || audit.compact(after)).await.ok().flatten();
+        }
+    }
+
     /// Notes what a scrub has found, unless it is still shown. Returns the pause until the next scrub.
     async fn note(&self, found: Alteration) -> Duration {
         let now = self.clock.now();
@@ -106,6 +123,8 @@ impl Watch {
 
     async fn keep_telling(&self) {
         loop {
+            // The layout of the store follows the logic version. A short delay is harmless.
+            self.audit.set_logic_version(self.facts.group().logic_version());
             let is_altered = latest(&self.audit, self.clock.now()).is_some();
             metrics::gauge!(ALTERED).set(u8::from(is_altered));
             let alterations = self.audit.alterations();

@@ -97,6 +97,13 @@ impl Wire for Barred {
 }
 
 impl Prober for Barred {
+    fn resolve<'a>(
+        &'a self,
+        name: &'a holdfast_core::DnsName,
+    ) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
+        self.prober.resolve(name)
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let port = spec.endpoint.port;
         if !matches!(spec.endpoint.address, Address::Ip(ip) if self.barrier.bars((ip, port).into()))
@@ -104,7 +111,7 @@ impl Prober for Barred {
             return self.prober.probe(spec);
         }
         let failure = Failure::new(Phase::Connect, FailureKind::Timeout, "the network is cut");
-        let sample = Sample { finding: Finding::Fail(failure), latency: spec.timeout };
+        let sample = Sample { finding: Finding::Fail(failure), latency: spec.timeout, role: None };
         sleep(spec.timeout).map(|()| sample).boxed()
     }
 }

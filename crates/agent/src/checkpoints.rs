@@ -83,7 +83,7 @@ pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
     }
     let target = |(place, store)| Target {
         place,
-        store: crate::stores::open(store, &config.probe.policy),
+        store: crate::stores::open(store, config),
         facts: facts.clone(),
         clock: clock.clone(),
     };

@@ -7,7 +7,6 @@ use holdfast_core::seam::Clock;
 use holdfast_notify::{
     Courier, Delivery, OtlpAttributes, OtlpBatch, OtlpCollector, OtlpTaken, Secret,
 };
-use holdfast_probe::AddressPolicy;
 
 use crate::config::{AgentConfig, CollectorConfig, saved};
 
@@ -20,15 +19,8 @@ pub(crate) struct Collector {
 }
 
 impl Collector {
-    /// The policy decides whether the agent may connect to the collector.
-    pub(crate) fn new(
-        to: CollectorConfig,
-        config: &AgentConfig,
-        policy: &AddressPolicy,
-        clock: Arc<dyn Clock>,
-    ) -> Self {
-        let policy = policy.clone();
-        let courier = Courier::new(move |ip| policy.check(ip).map_err(|why| why.to_string()));
+    pub(crate) fn new(to: CollectorConfig, config: &AgentConfig, clock: Arc<dyn Clock>) -> Self {
+        let courier = config.courier();
         let resource = vec![
             ("service.name", "holdfast".to_owned()),
             ("service.namespace", config.cluster.id.clone()),

@@ -269,7 +269,7 @@ impl Following {
         }
         let Some((_, _, expected)) = question(&view, service) else { return Round::Gone };
         // Servers that agree on SERVFAIL between two writers have not converged.
-        if status.authorization.as_ref().is_some_and(|grant| grant.active().is_none()) {
+        if status.is_between_writers() {
             return Round::Open;
         }
         let findings = judge(&expected, &looked.sightings, status.selected_at + after);

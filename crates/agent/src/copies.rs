@@ -290,7 +290,7 @@ impl Copies {
 
     /// What the group makes of a command. Errors: why it was not decided.
     async fn propose(&self, command: Command) -> Result<Result<Reply, Rejection>, String> {
-        let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+        let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
         let proposed = self.group.propose_within(proposal, AGREEMENT).await;
         proposed.map(|outcome| outcome.result).map_err(|error| error.to_string())
     }

@@ -103,6 +103,7 @@ fn routes(shared: Shared) -> Router {
         .route("/healthz", get(|| async { "alive\n" }))
         .route("/readyz", get(ready))
         .route("/metrics", get(expose))
+        .route(crate::runbooks::ROUTE, get(crate::runbooks::serve))
         .with_state(shared)
 }
 

@@ -154,7 +154,8 @@ impl Leasing {
 
     /// Proposes a command, and waits for its view. Returns `false`, after a pause, if the group does not decide in time.
     async fn propose(&self, actor: Actor, command: Command) -> bool {
-        let (what, proposal) = (command.label(), Proposal { request_id: None, actor, command });
+        let (what, proposal) =
+            (command.label(), Proposal { request_id: None, actor, command, digest: None });
         let patience = PATIENCE + self.group.leeway();
         let error = match self.group.propose_within(proposal, patience).await {
             Ok(outcome) => {

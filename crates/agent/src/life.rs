@@ -446,13 +446,13 @@ impl Inside<'_> {
         agent.begin_notifying(&self.transfers, dns_addresses, policy);
         agent.begin_copying(&self.transfers, dns_addresses, Arc::new(SystemEntropy), policy);
         agent.begin_converging(Arc::new(KnownTime(agent.group.clone())));
-        effects::begin(&agent.tasks, &agent.group, &self.keys, policy, config);
-        failovers::begin(agent, self.clock.clone(), config, policy);
-        crate::retention::begin(agent, config, policy, self.clock.clone());
+        effects::begin(&agent.tasks, &agent.group, &self.keys, config);
+        failovers::begin(agent, self.clock.clone(), config);
+        crate::retention::begin(agent, config, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
         crate::hooks::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone());
-        pages::begin(agent, self.clock.clone(), &self.keys, config, policy);
-        objectives::begin(&agent.tasks, &agent.group, &self.keys, policy, self.clock.clone())
+        pages::begin(agent, self.clock.clone(), &self.keys, config);
+        objectives::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone())
     }
 
     /// Starts the agent; one that answers DNS and cannot start its group goes on with what the others decide. So does one

@@ -20,7 +20,6 @@ use holdfast_core::{ResourceName, Timestamp, View};
 use holdfast_host::write_files;
 use holdfast_notify::{Courier, Delivery, OpenReceiver, PublishedPage};
 use holdfast_page::{PageFile, declared_page, public_page, render};
-use holdfast_probe::AddressPolicy;
 use holdfast_seal::SealingKeys;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
@@ -36,22 +35,17 @@ const EVERY: Duration = Duration::from_secs(60);
 const LEAST: Duration = Duration::from_secs(2);
 
 /// Begins to keep the pages of the agent's group.
-///
-/// The policy decides which addresses the agent may connect to.
 pub(crate) fn begin(
     agent: &RunningAgent,
     clock: Arc<dyn Clock>,
     keys: &SealingKeys,
     config: &AgentConfig,
-    policy: &AddressPolicy,
 ) {
-    let policy = policy.clone();
-    let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
     let pages = Pages {
         group: agent.group.clone(),
         clock,
         keys: keys.clone(),
-        courier: Arc::new(Courier::new(may_dial)),
+        courier: Arc::new(config.courier()),
         cluster: config.group_label().into(),
         directory: config.node.pages_dir.as_deref().map(Arc::from),
     };
@@ -157,7 +151,8 @@ impl Pages {
             Ok(OpenReceiver::Webhook(webhook)) => {
                 let files = files.iter().map(|file| (file.path, file.text.as_str())).collect();
                 let page = PublishedPage { cluster: &self.cluster, name: name.as_str(), at, files };
-                self.courier.publish(&page, &webhook).await
+                let courier = self.courier.on_behalf_of("receiver", receiver.as_str());
+                courier.publish(&page, &webhook).await
             }
             Ok(_) => Delivery::Refused("a page needs a receiver of the type webhook".to_owned()),
             Err(failed) => failed,

@@ -230,7 +230,9 @@ impl Replicas {
         if length == 0 {
             return None;
         }
-        let own = self.audit.read(length..=length, usize::MAX).ok()?.pop()?;
+        // The head of a lagging peer may be in a closed segment, and opening that syncs files.
+        let read = || self.audit.read(length..=length, usize::MAX);
+        let own = holdfast_consensus::at_length(read).ok()?.pop()?;
         Some(own.hash != standing.audit.hash)
     }
 

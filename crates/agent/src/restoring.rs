@@ -87,6 +87,7 @@ impl Restoring {
         if let Some((generation, _)) = self.group.restored().filter(|(_, of)| *of == hash) {
             return Ok(Staged::Already(generation));
         }
+        let state = state.renumbered(self.group.id());
         let members = self.group.members_to_restore()?;
         at_length(|| self.check_keys(&state))?;
         let place = place.unwrap_or_else(|| self.group.place_restore(&state));
@@ -138,6 +139,7 @@ impl Restoring {
             AuditLog::open(&folder.join("audit"), &config).map_err(not_stored)
         });
         let (log, _) = log?;
+        log.set_logic_version(self.group.logic_version());
         if after != Head::EMPTY {
             log.set_head(after, 0).await.map_err(|halted| not_stored(halted.reason))?;
             log.rebase(after).await.map_err(|halted| not_stored(halted.reason))?;

@@ -150,6 +150,10 @@ async fn run_whole(
 ) -> Result<(), AgentError> {
     // What it stores is for its own account alone, whatever the shell that starts it allows.
     rustix::process::umask(Mode::RWXU.complement());
+    #[cfg(debug_assertions)]
+    if std::env::var_os("HOLDFAST_FAILPOINT").is_some_and(|name| name == "alerting") {
+        holdfast_core::failpoint::break_alerting();
+    }
     let clock = Arc::new(SystemClock);
     let started_at = clock.now();
     // DNS is first to start and last to stop: it answers from disk while everything else is still on its way.

@@ -184,10 +184,10 @@ impl PeerHandler for Switchboard {
                 MessageKind::AuditRead => {
                     let parts = self.check(sender, &message)?;
                     let (from, to) = decode_audit_range(&message.body).map_err(malformed)?;
-                    let records =
-                        parts.replicas.audit.read(from..=to, AUDIT_BYTES).map_err(|error| {
-                            PeerRefusal::new(RefusalReason::Internal, error.to_string())
-                        })?;
+                    let read = || parts.replicas.audit.read(from..=to, AUDIT_BYTES);
+                    let records = holdfast_consensus::at_length(read).map_err(|error| {
+                        PeerRefusal::new(RefusalReason::Internal, error.to_string())
+                    })?;
                     let records = records.iter().map(|record| record.as_bytes().to_vec()).collect();
                     Ok(encode_audit_records(records).into())
                 }

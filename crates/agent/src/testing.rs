@@ -49,6 +49,7 @@ pub(crate) fn pool(name: &str, priority: u16, (endpoint, address): (&str, &str))
             address: Address::Ip(address.parse().expect("valid")),
             port: 80,
             weight: 10,
+            probe: None,
         }],
     }
 }
@@ -111,7 +112,7 @@ pub(crate) fn view_after(at: Timestamp, commands: impl Iterator<Item = Command>)
     let mut state = State::new(GroupId(1));
     let zone = Command::ApplyZone { zone: zone(), if_revision: None };
     for command in [zone].into_iter().chain(commands) {
-        let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+        let entry = Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
         state.apply(state.index() + 1, &entry).outcome.result.expect("it is possible");
     }
     View::clone(&state.view())

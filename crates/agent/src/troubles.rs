@@ -17,6 +17,7 @@ use std::time::Duration;
 use holdfast_consensus::Group;
 use holdfast_core::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
 use holdfast_core::attestation::Attestation;
+use holdfast_core::regions::SPANS_GROUPS;
 use holdfast_core::sealing::SealingState;
 use holdfast_core::seam::Clock;
 use holdfast_core::{Actor, ActorKind, AgentId, AgentName, Command, Rejection, Timestamp};
@@ -66,6 +67,8 @@ struct Health {
     keys_fail: bool,
     /// This agent leads, and the voters that acknowledge have none to spare.
     quorum_at_risk: bool,
+    /// This agent's region has a group, with whose quorum it has no contact.
+    region_lost: bool,
 }
 
 /// Looks for everything but the clock, which only a report can tell.
@@ -121,6 +124,9 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
         keys_fail: false,
         quorum_at_risk: group.logic_version() >= AgentTrouble::QUORUM_FROM
             && lacks_spare_voter(&status, &view.agents, fires),
+        region_lost: group.logic_version() >= SPANS_GROUPS
+            && !group.id().is_regional()
+            && facts.region().lacks_quorum(),
     }
 }
 
@@ -148,6 +154,7 @@ impl Health {
             (AgentTrouble::Quorum, self.quorum_at_risk.then_some(Severity::Error)),
             (AgentTrouble::AuditAltered, self.audit_altered.then_some(Severity::Error)),
             (AgentTrouble::SealingKeys, self.keys_fail.then_some(Severity::Error)),
+            (AgentTrouble::RegionQuorum, self.region_lost.then_some(Severity::Critical)),
         ];
         let holding = all.into_iter().filter_map(|(trouble, severity)| {
             severity.map(|severity| AgentCondition { trouble, severity })
@@ -164,14 +171,16 @@ impl Troubles {
 
     async fn keep_reporting(&self) {
         let mut reported: Option<(Vec<AgentCondition>, Instant)> = None;
-        let (mut clock_off, mut was_at_risk) = (Duration::ZERO, false);
+        let (mut clock_off, mut last) = (Duration::ZERO, Health::default());
         loop {
             let health = (self.look)();
             // A new leader has not heard every voter yet, so one look begins no alert.
             let quorum_at_risk =
-                health.quorum_at_risk && (was_at_risk || quorum_alert_fires(&self.group));
-            was_at_risk = health.quorum_at_risk;
-            let found = Health { quorum_at_risk, ..health }.conditions(clock_off);
+                health.quorum_at_risk && (last.quorum_at_risk || quorum_alert_fires(&self.group));
+            // Neither does an election in the region.
+            let region_lost = health.region_lost && last.region_lost;
+            last = health;
+            let found = Health { quorum_at_risk, region_lost, ..health }.conditions(clock_off);
             let due = match &reported {
                 None => self.with_known(found).await,
                 Some((known, at)) if *known == found && at.elapsed() < REPEAT_EVERY => None,
@@ -338,6 +347,11 @@ mod tests {
             (Health { quorum_at_risk: true, ..healthy }, AgentTrouble::Quorum, error),
             (Health { disk_hangs: true, ..healthy }, AgentTrouble::DiskHangs, error),
             (Health { keys_fail: true, ..healthy }, AgentTrouble::SealingKeys, error),
+            (
+                Health { region_lost: true, ..healthy },
+                AgentTrouble::RegionQuorum,
+                Severity::Critical,
+            ),
         ] {
             let conditions = found.conditions(Duration::ZERO);
             assert_eq!(conditions, [AgentCondition { trouble, severity }]);

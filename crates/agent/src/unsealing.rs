@@ -15,6 +15,13 @@ pub(crate) struct Unsealing {
 }
 
 impl Prober for Unsealing {
+    fn resolve<'a>(
+        &'a self,
+        name: &'a holdfast_core::DnsName,
+    ) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
+        self.prober.resolve(name)
+    }
+
     fn probe(&self, mut spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         if !has_sealed(&spec.check.kind) {
             return self.prober.probe(spec);
@@ -30,7 +37,7 @@ impl Prober for Unsealing {
             Ok(()) => self.prober.probe(spec),
             Err(why) => {
                 let finding = Finding::Abstain(Abstention::new(AbstentionKind::Invalid, why));
-                std::future::ready(Sample { finding, latency: Duration::ZERO }).boxed()
+                std::future::ready(Sample { finding, latency: Duration::ZERO, role: None }).boxed()
             }
         }
     }

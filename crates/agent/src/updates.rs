@@ -57,7 +57,7 @@ async fn decide(
     let (zone, key) = (update.zone.clone(), update.key.clone());
     let actor = Actor::new(ActorKind::Workload, format!("tsig:{key}"));
     let command = Command::UpdateZone(update);
-    let proposal = Proposal { request_id: Some(request), actor, command };
+    let proposal = Proposal { request_id: Some(request), actor, command, digest: None };
     let outcome = match group.propose_within(proposal, PATIENCE).await {
         Ok(outcome) => outcome,
         Err(error) => {

@@ -9,16 +9,18 @@
 //! A region group is judged by the global group's rights, and inherits the latest of these before each change.
 
 mod agents;
+mod covering;
 mod ending;
 mod inherited;
 mod object;
+mod visible;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use holdfast_core::access::{Ask, ROLES, is_use_news};
+use holdfast_core::access::{Ask, ROLES, ReadScope, Rights, is_use_news};
 use holdfast_core::resource::Verb;
 use holdfast_core::spool::Deed;
 use holdfast_core::{Actor, Command};
@@ -39,8 +41,8 @@ use crate::offline::OfflineDesk;
 use crate::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 123] = {
-    use Need::{Change, Judged, May, On, Recover};
+const NEEDS: [(&str, Need); 125] = {
+    use Need::{Change, Filtered, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
         // Every person may ask, withdraw their request, and end the lockdown that they command.
@@ -49,14 +51,14 @@ const NEEDS: [(&str, Need); 123] = {
         ("AccessService/EndLockdown", Judged),
         ("AccessService/ListAccess", May(Read)),
         ("AccessService/BeginLockdown", Change(Order, "cluster/lockdown", &[])),
-        ("AlertService/ListAlerts", May(Read)),
-        ("AlertService/GetAlert", May(Read)),
+        ("AlertService/ListAlerts", Filtered),
+        ("AlertService/GetAlert", Filtered),
         ("AlertService/AcknowledgeAlert", Change(Order, "alert", &[2])),
         ("AlertService/ListNotifications", May(Read)),
         ("AlertService/RetryNotifications", Change(Order, "cluster/alerts", &[])),
         ("AlertService/TestReceiver", Change(Order, "cluster/alerts", &[])),
-        ("AuditService/ListRecords", May(Read)),
-        ("AuditService/TailRecords", May(Read)),
+        ("AuditService/ListRecords", Filtered),
+        ("AuditService/TailRecords", Filtered),
         ("AuditService/VerifyLog", May(Audit)),
         ("AuditService/GetCheckpoint", May(Audit)),
         ("AuditService/GetInclusionProof", May(Audit)),
@@ -64,7 +66,7 @@ const NEEDS: [(&str, Need); 123] = {
         ("AuditService/ExportLog", May(Audit)),
         ("AuditService/GetOpinionHistory", May(Audit)),
         ("AuthorizationService/RenewAuthorization", May(Report)),
-        ("AuthorizationService/WatchAuthorization", May(Read)),
+        ("AuthorizationService/WatchAuthorization", Filtered),
         // The endpoint needs `report`, and a person `order`.
         ("AuthorizationService/ReleaseAuthorization", Change(Read, "service", &[2])),
         ("BackupService/CreateBackup", On(Administer, "cluster/backups")),
@@ -83,22 +85,22 @@ const NEEDS: [(&str, Need); 123] = {
         ("CredentialService/RevokeCertificates", On(Administer, "cluster/certificates")),
         ("CredentialService/CreateJoinToken", On(Administer, "cluster/members")),
         ("CredentialService/CancelJoinToken", On(Administer, "cluster/members")),
-        ("DnsService/PreviewAnswer", May(Read)),
+        ("DnsService/PreviewAnswer", Filtered),
         ("DnsService/DumpAnswers", May(Read)),
         ("DnsService/CheckPropagation", May(Read)),
-        ("DnsService/WaitApplied", May(Read)),
+        ("DnsService/WaitApplied", Filtered),
         ("DrillService/ListDrills", May(Read)),
         ("DrillService/GetDrillRun", May(Read)),
         ("DrillService/StartDrill", Change(Order, "drill", &[2])),
         ("DrillService/AbortDrill", Change(Order, "drill", &[2])),
         ("DrillService/SignDrill", Change(Verb::Approve, "drill", &[2])),
-        ("ExplainService/ExplainService", May(Read)),
+        ("ExplainService/ExplainService", Filtered),
         ("HookService/TestHook", Change(Order, "cluster/hooks", &[])),
-        ("IncidentService/ListIncidents", May(Read)),
-        ("IncidentService/GetIncident", May(Read)),
+        ("IncidentService/ListIncidents", Filtered),
+        ("IncidentService/GetIncident", Filtered),
         ("IncidentService/OpenIncident", Change(Order, "incident", &[])),
         ("IncidentService/ChangeIncident", Change(Order, "incident", &[2])),
-        ("IncidentService/ListOutsideChanges", May(Read)),
+        ("IncidentService/ListOutsideChanges", Filtered),
         ("IncidentService/BeginOutsideChange", Change(Report, "service", &[2])),
         ("IncidentService/EndOutsideChange", Change(Report, "outside_change", &[2])),
         // The signature is the right: bindings may be out of date or out of reach.
@@ -106,30 +108,31 @@ const NEEDS: [(&str, Need); 123] = {
         ("OfflineService/GetOfflineState", May(Read)),
         ("OverrideService/SetOverride", Change(Order, "service", &[2])),
         ("OverrideService/ClearOverride", Change(Order, "override", &[2])),
-        ("OverrideService/ListOverrides", May(Read)),
+        ("OverrideService/ListOverrides", Filtered),
         ("OverrideService/PauseAutomation", Change(Order, "cluster/automation", &[])),
         ("OverrideService/ResumeAutomation", Change(Order, "cluster/automation", &[])),
         ("OverrideService/SetPause", Change(Order, "pause", &[])),
         ("OverrideService/EndPause", Change(Order, "pause", &[])),
-        ("OverrideService/PreviewOverride", May(Read)),
+        ("OverrideService/PreviewOverride", Filtered),
         ("OverrideService/ApproveMove", Change(Order, "service", &[2])),
+        ("OverrideService/Switchover", Change(Order, "service", &[2])),
         ("OverrideService/EndPlacement", Change(Order, "service", &[2])),
         ("PlanService/StartRun", Change(Order, "plan", &[2, 1])),
-        ("PlanService/PreviewRun", May(Read)),
-        ("PlanService/GetRun", May(Read)),
-        ("PlanService/ListRuns", May(Read)),
-        ("PlanService/CheckPlans", May(Read)),
+        ("PlanService/PreviewRun", Filtered),
+        ("PlanService/GetRun", Filtered),
+        ("PlanService/ListRuns", Filtered),
+        ("PlanService/CheckPlans", Filtered),
         // Approvers give approvals without the right to order.
         ("PlanService/ChangeRun", Change(Read, "run", &[2])),
         ("PlanService/ReportHeadroom", Change(Report, "service", &[2])),
         ("RegistryService/ApplyService", Change(Declare, "service", &[2, 1])),
-        ("RegistryService/GetService", May(Read)),
-        ("RegistryService/ListServices", May(Read)),
+        ("RegistryService/GetService", Filtered),
+        ("RegistryService/ListServices", Filtered),
         ("RegistryService/DeleteService", Change(Declare, "service", &[2])),
         ("RegistryService/ApplyZone", Change(Declare, "zone", &[2, 1])),
         ("RegistryService/ApplyLargeZone", Change(Declare, "zone", &[1, 2, 1])),
-        ("RegistryService/GetZone", May(Read)),
-        ("RegistryService/ListZones", May(Read)),
+        ("RegistryService/GetZone", Filtered),
+        ("RegistryService/ListZones", Filtered),
         ("RegistryService/DeleteZone", Change(Declare, "zone", &[2])),
         ("RegistryService/ChangeZoneSigning", Change(Keys, "zone", &[2])),
         ("RegistryService/GetZoneSigning", May(Read)),
@@ -140,20 +143,20 @@ const NEEDS: [(&str, Need); 123] = {
         ("RegistryService/RegisterEndpoint", Change(Report, "service", &[2])),
         ("RegistryService/DeregisterEndpoint", Change(Report, "service", &[2])),
         ("RegistryService/Heartbeat", May(Report)),
-        ("RegistryService/WatchServices", May(Read)),
-        ("ResourceService/GetResource", May(Read)),
-        ("ResourceService/ListResources", May(Read)),
+        ("RegistryService/WatchServices", Filtered),
+        ("ResourceService/GetResource", Filtered),
+        ("ResourceService/ListResources", Filtered),
         ("ResourceService/WatchResources", May(Read)),
-        ("ResourceService/ListRevisions", May(Read)),
-        ("ResourceService/ListPendingChanges", May(Read)),
+        ("ResourceService/ListRevisions", Filtered),
+        ("ResourceService/ListPendingChanges", Filtered),
         ("ResourceService/SettleChange", Change(Read, "change", &[2])),
-        ("ResourceService/ListOwned", May(Read)),
+        ("ResourceService/ListOwned", Filtered),
         ("RestoreService/StageRestore", On(Administer, "cluster/restore")),
         ("RestoreService/CommitRestore", On(Administer, "cluster/restore")),
         ("SecretService/GetSealing", May(Read)),
         ("SecretService/UseSealingKey", On(Keys, "cluster/secrets")),
         ("SecretService/ResealSecrets", On(Keys, "cluster/secrets")),
-        ("RegionService/ListRegionGroups", May(Read)),
+        ("RegionService/ListRegionGroups", Filtered),
         ("RegionService/ChangeRegionGroup", On(Administer, "cluster/regions")),
         ("RegionService/TransferZone", On(Administer, "cluster/regions")),
         ("RetentionService/GetRetention", May(Read)),
@@ -162,11 +165,12 @@ const NEEDS: [(&str, Need); 123] = {
         ("RetentionService/PlaceHold", Change(Audit, "cluster/holds", &[])),
         ("RetentionService/ReleaseHold", Change(Audit, "cluster/holds", &[])),
         ("RetentionService/ForgetStream", On(Administer, "cluster/retention")),
-        ("SloService/ListSlos", May(Read)),
-        ("SloService/GetSlo", May(Read)),
+        ("RetentionService/RewindStream", On(Administer, "cluster/retention")),
+        ("SloService/ListSlos", Filtered),
+        ("SloService/GetSlo", Filtered),
         ("SloService/ReportEvents", Change(Report, "slo", &[2])),
-        ("SloService/CheckGate", May(Read)),
-        ("StatusService/GetStatus", May(Read)),
+        ("SloService/CheckGate", Filtered),
+        ("StatusService/GetStatus", Filtered),
         ("StatusService/PreviewStatusPage", May(Read)),
         // Everybody may ask what they may do.
         ("ResourceService/CheckAccess", Judged),
@@ -188,8 +192,10 @@ const MOST_RECORDED: usize = 1000;
 /// What a method needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Need {
-    /// A binding has to allow this, somewhere.
+    /// A binding has to allow this, somewhere. A read is denied to callers whose reads are limited.
     May(Verb),
+    /// A read whose handler limits the answer to the caller's scope.
+    Filtered,
     /// As `May`, for a change of an object of this kind. Its name is at this path of field numbers in the message.
     Change(Verb, &'static str, &'static [u64]),
     /// A binding has to allow this change of the cluster: `apply` does not see each of these.
@@ -213,6 +219,7 @@ impl Need {
             Self::May(verb) | Self::Change(verb, ..) => Some(Ask { verb, on: String::new() }),
             Self::On(verb, on) => Some(Ask { verb, on: on.into() }),
             Self::Recover => Some(Ask::new(Verb::Administer, "cluster", "members")),
+            Self::Filtered => Self::May(Verb::Read).ask(),
             Self::Judged => None,
         }
     }
@@ -224,11 +231,18 @@ impl Need {
             Self::Change(_, what, path) => (what, object::name_in(request.into_body(), path).await),
             Self::On(_, what) => (what, None),
             Self::Recover => ("cluster/members", None),
-            Self::May(_) | Self::Judged => return None,
+            Self::May(_) | Self::Filtered | Self::Judged => return None,
         };
         let name = name.map_or(String::new(), |name| format!("/{name}"));
         Some(format!("{what}{name} ({method})"))
     }
+}
+
+/// The reader of an answer, with the right and the scope that it had at the start.
+struct Reader {
+    actor: Actor,
+    ask: Ask,
+    scope: Option<ReadScope>,
 }
 
 /// Refuses who may not.
@@ -255,15 +269,20 @@ impl AccessLayer {
 
 impl Access {
     /// Errors: the caller may do nothing of that kind.
-    fn check(self: &Arc<Self>, actor: &Actor, need: Need, ask: &Ask) -> Result<(), Refusal> {
+    fn check(
+        self: &Arc<Self>,
+        rights: &Rights,
+        actor: &Actor,
+        need: Need,
+        ask: &Ask,
+    ) -> Result<(), Refusal> {
         let view = Arc::clone(&self.agreement.view().borrow());
-        let rights = self.rights_of(actor);
         if need == Need::Recover {
             // The recovery itself records the use of the binding.
             rights.check_recovery(actor)?;
             return Ok(());
         }
-        let used = rights.check(actor, ask)?;
+        let used = rights.require(actor, ask)?;
         let is_news = |binding| is_use_news(&view.bindings_used, binding, view.answers.at);
         if used.is_some_and(is_news) {
             self.record_at_times(actor, ask);
@@ -284,12 +303,12 @@ impl Access {
     }
 
     /// An answer that ends where its reader may no longer read: streams go on for days.
-    fn watch(self: Arc<Self>, body: Body, actor: Actor, ask: Ask) -> Body {
-        let has_end = self.judge().view().borrow().rights.first_end(&actor).is_some();
+    fn watch(self: Arc<Self>, body: Body, reader: Reader) -> Body {
+        let has_end = self.judge().view().borrow().rights.first_end(&reader.actor).is_some();
         if has_end && !body.is_end_stream() {
-            return self.watch_in_silence(body, actor, ask);
+            return self.watch_in_silence(body, reader);
         }
-        Body::new(body.map_frame(move |frame| self.last_frame(&actor, &ask).unwrap_or(frame)))
+        Body::new(body.map_frame(move |frame| self.last_frame(&reader).unwrap_or(frame)))
     }
 
     /// Notes a caller and a verb. Returns `false` if they were noted within [`QUIET`].
@@ -323,7 +342,7 @@ impl Access {
         let denial = self.judge().view().borrow().rights.check(&actor, &ask).err();
         let command = Command::CheckRight(ask);
         let label = command.label().to_owned();
-        let proposal = Proposal { request_id: None, actor: actor.clone(), command };
+        let proposal = Proposal { request_id: None, actor: actor.clone(), command, digest: None };
         let asks_group = denial.is_none() || self.agreement.overview().quorum;
         let asks_group = asks_group && self.catch_up(PATIENCE).await.is_ok();
         if asks_group && self.agreement.propose(proposal, PATIENCE).await.is_ok() {
@@ -393,14 +412,19 @@ where
     fn checked(
         &mut self,
         need: Need,
-        request: Request<Body>,
+        mut request: Request<Body>,
     ) -> BoxFuture<Response<Body>, S::Error> {
         let Some(ask) = need.ask() else { return Box::pin(self.inner.call(request)) };
-        let Some(caller) = request.extensions().get::<Caller>() else {
+        let Some(caller) = request.extensions_mut().get_mut::<Caller>() else {
             return Box::pin(self.inner.call(request));
         };
         let (actor, access) = (caller.actor.clone(), Arc::clone(&self.access));
-        if let Err(refusal) = access.check(&actor, need, &ask) {
+        let rights = access.rights_of(&actor);
+        let scope = rights.read_scope(&actor);
+        caller.scope.clone_from(&scope);
+        let reads_all = need == Need::May(Verb::Read) || need == Need::Filtered && scope.is_none();
+        let ask = if reads_all { rights.to_read_all(&actor) } else { ask };
+        if let Err(refusal) = access.check(&rights, &actor, need, &ask) {
             return Box::pin(async move {
                 access.record_denial((actor, ask), (need, request)).await;
                 Ok(Status::from(refusal).into_http())
@@ -410,7 +434,8 @@ where
         let response = self.inner.call(request);
         Box::pin(async move {
             let response = response.await?;
-            Ok(if reads { response.map(|body| access.watch(body, actor, ask)) } else { response })
+            let reader = Reader { actor, ask, scope };
+            Ok(if reads { response.map(|body| access.watch(body, reader)) } else { response })
         })
     }
 }

@@ -148,7 +148,8 @@ impl Attester {
         let (inner, actor) = (Arc::clone(&self.0), actor.clone());
         tokio::spawn(async move {
             let (group, command) = (&inner.agreement, Command::Attest(attestation));
-            let proposal = Proposal { request_id: None, actor: actor.clone(), command };
+            let proposal =
+                Proposal { request_id: None, actor: actor.clone(), command, digest: None };
             if group.overview().quorum && group.propose(proposal, PATIENCE).await.is_ok() {
                 return;
             }

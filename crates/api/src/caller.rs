@@ -10,6 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::hash::Hash;
 use holdfast_core::revision::Note;
 use holdfast_core::{Actor, ActorKind};
 use holdfast_wire::Convert as _;
@@ -31,6 +32,8 @@ pub const ACTOR_METADATA: &str = "x-holdfast-actor";
 
 /// The metadata in which a client says why it changes a declaration: a `ChangeNote`.
 pub(crate) const NOTE_METADATA: &str = "holdfast-note-bin";
+/// Metadata that identifies a change instead of its message, for clients that rebuild the message for a retry.
+pub(crate) const INTENT_METADATA: &str = "holdfast-intent-bin";
 
 /// The metadata in which a member says whose request it passes on: an `Actor`.
 pub(crate) const CALLER_METADATA: &str = "holdfast-caller-bin";
@@ -51,6 +54,8 @@ const RETURN_SHARE: u32 = 10;
 pub(crate) struct Caller {
     pub(crate) actor: Actor,
     pub(crate) client: Client,
+    /// The limit on what the caller reads, which the access layer sets.
+    pub(crate) scope: Option<holdfast_core::access::ReadScope>,
 }
 
 /// Whose share it is that a request takes: whom the certificate names, or where a request in clear text comes from.
@@ -76,6 +81,8 @@ pub(crate) struct Call<T> {
     pub(crate) within: Duration,
     /// What they say of the change that they ask for.
     pub(crate) note: Note,
+    /// Hash of [`INTENT_METADATA`].
+    pub(crate) intent: Option<Hash>,
     pub(crate) body: T,
 }
 
@@ -92,7 +99,11 @@ impl<T> Call<T> {
             )
         })?;
         let note = note_of(&request)?;
-        Ok(Self { caller, within, note, body: request.into_inner() })
+        let intent = request
+            .metadata()
+            .get_bin(INTENT_METADATA)
+            .map(|value| Hash::of(value.as_encoded_bytes()));
+        Ok(Self { caller, within, note, intent, body: request.into_inner() })
     }
 }
 
@@ -190,7 +201,7 @@ impl Gate {
         self.check_member(&actor)?;
         let (name, groups) = (actor.name.clone(), actor.groups.clone());
         let client = Identity { kind: actor.kind, name, groups, cluster: None }.to_string();
-        Ok(Caller { actor, client: client.as_str().into() })
+        Ok(Caller { actor, client: client.as_str().into(), scope: None })
     }
 
     /// Errors: the certificate is of an agent that was a member.
@@ -242,7 +253,7 @@ fn certified(request: &Request<()>, cluster: &str, common_names: bool) -> Result
         ))),
         _ => {
             let client = Identity { cluster: None, ..identity.clone() }.to_string();
-            Ok(Caller { actor: identity.actor(), client: client.as_str().into() })
+            Ok(Caller { actor: identity.actor(), client: client.as_str().into(), scope: None })
         }
     }
 }
@@ -258,7 +269,7 @@ fn self_named(request: &Request<()>) -> Result<Caller, Refusal> {
     };
     let from = request.remote_addr().map(|from| from.ip().to_canonical().to_string());
     let client = from.as_deref().unwrap_or("this machine").into();
-    Ok(Caller { actor: Actor::new(ActorKind::Person, name.to_owned()), client })
+    Ok(Caller { actor: Actor::new(ActorKind::Person, name.to_owned()), client, scope: None })
 }
 
 /// How long the request may take: nearly as long as the client waits.

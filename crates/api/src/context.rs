@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_audit::AuditLog;
+use holdfast_core::hash::Hash;
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::{Check, Endpoint, SpecError};
 use holdfast_core::spool::Deed;
 use holdfast_core::view::Answers;
-use holdfast_core::{Actor, Command, Reply, View};
+use holdfast_core::{Actor, Command, Entry, Reply, View};
 use holdfast_seal::Sealer;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::convert::request_id;
+use holdfast_wire::pb::Payload;
 use holdfast_wire::pb::v1::Consistency;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Response, Status};
@@ -20,10 +22,13 @@ use crate::agreement::{AgreementError, AgreementErrorKind, Consensus};
 use crate::attester::Attester;
 use crate::caller::Call;
 use crate::feed::Feed;
+use crate::heir::Heir;
+use crate::limit::Buckets;
 use crate::node::{HeartbeatSink, NodeFacts, Propagation, VersionGate};
 use crate::offline::OfflineDesk;
 use crate::readers::Readers;
 use crate::refusal::Refusal;
+use crate::request_digest::digest;
 use crate::turns::Turns;
 
 /// On every answer, the log index that it includes.
@@ -78,8 +83,12 @@ pub(crate) struct Context {
     pub(crate) readers: Arc<Readers>,
     pub(crate) attester: Attester,
     pub(crate) large: Arc<Turns>,
+    /// Rate of changes in each namespace.
+    pub(crate) changes: Arc<Buckets>,
     /// What the API shows and trusts; `None` in clear text.
     pub(crate) tls: Option<holdfast_wire::tls::ServerTls>,
+    /// The link to the global group, if this is a region's.
+    pub(crate) heir: Option<Arc<Heir>>,
 }
 
 /// What a change came to.
@@ -111,12 +120,14 @@ impl Context {
             readers,
             attester,
             tls: None,
+            heir: None,
             large: Arc::new(Turns::new(LARGE_ZONES)),
+            changes: Arc::default(),
         }
     }
 
     /// Has a command agreed on. Errors: each with the request's id.
-    pub(crate) async fn change<T>(
+    pub(crate) async fn change<T: Payload>(
         &self,
         call: &Call<T>,
         id: &str,
@@ -128,17 +139,37 @@ impl Context {
     }
 
     /// As [`change`](Self::change), for callers that look at the refusal.
-    pub(crate) async fn try_change<T>(
+    pub(crate) async fn try_change<T: Payload>(
         &self,
         call: &Call<T>,
         id: &str,
+        command: Result<Command, Refusal>,
+    ) -> Result<Changed, Refusal> {
+        self.try_hashed(call, id, Hash::of(&call.body.to_bytes()), command).await
+    }
+
+    /// As [`try_change`](Self::try_change), for a request whose content has the hash `message`.
+    pub(crate) async fn try_hashed<T>(
+        &self,
+        call: &Call<T>,
+        id: &str,
+        message: Hash,
         command: Result<Command, Refusal>,
     ) -> Result<Changed, Refusal> {
         let mut command = command?;
         if command.declaration().is_some() {
             command = command.noted(call.note.clone());
         }
+        self.admit(&call.caller.actor, &command)?;
+        self.await_freezes(&command, call.within).await?;
+        let content = || {
+            call.intent.unwrap_or_else(|| {
+                holdfast_core::stored::hash(&(message, &call.note), Entry::BINDS_REQUESTS)
+            })
+        };
+        let binds = self.latest().answers.logic_version >= Entry::BINDS_REQUESTS;
         let proposal = Proposal {
+            digest: binds.then(|| digest(content(), &command, &self.deps.sealer)),
             request_id: Some(request_id(id)?),
             actor: call.caller.actor.clone(),
             command,

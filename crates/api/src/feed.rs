@@ -18,6 +18,8 @@ use crate::metrics::FEED_LENGTH;
 
 /// The most changes that are remembered.
 pub(crate) const MAX_CHANGES: usize = 16_384;
+/// The most endpoints in those changes, each of which holds the whole status of its service.
+pub(crate) const MAX_ENDPOINTS: usize = 65_536;
 
 /// What happened to a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +42,17 @@ pub(crate) struct Change {
     pub(crate) what: What,
 }
 
+impl Change {
+    fn endpoints(&self) -> usize {
+        match &self.what {
+            What::Added(status) | What::Declared(status) | What::Moved(status) => {
+                status.endpoints.len()
+            }
+            What::Deleted => 0,
+        }
+    }
+}
+
 /// What a watcher is told next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Since {
@@ -52,6 +65,8 @@ pub(crate) enum Since {
 #[derive(Debug)]
 struct Memory {
     changes: VecDeque<Change>,
+    /// Number of endpoints in all changes.
+    endpoints: usize,
     /// Every change after this index is remembered.
     floor: u64,
     view: Arc<View>,
@@ -68,7 +83,7 @@ impl Feed {
     /// A memory that begins with `view`.
     pub(crate) fn new(view: Arc<View>) -> Self {
         let index = view.answers.index;
-        let memory = Memory { changes: VecDeque::new(), floor: index, view };
+        let memory = Memory { changes: VecDeque::new(), endpoints: 0, floor: index, view };
         Self { memory: Mutex::new(memory), latest: watch::Sender::new(index) }
     }
 
@@ -92,9 +107,11 @@ impl Feed {
         }
         let changes = compare(&memory.view, &view);
         memory.view = view;
+        memory.endpoints += changes.iter().map(Change::endpoints).sum::<usize>();
         memory.changes.extend(changes);
-        while memory.changes.len() > MAX_CHANGES {
+        while memory.changes.len() > MAX_CHANGES || memory.endpoints > MAX_ENDPOINTS {
             if let Some(oldest) = memory.changes.pop_front() {
+                memory.endpoints -= oldest.endpoints();
                 memory.floor = oldest.index;
             }
         }

@@ -122,7 +122,7 @@ impl GateQuestion {
         within: Duration,
     ) -> Result<u64, Refusal> {
         let command = Command::ReportChange(report);
-        let proposal = Proposal { request_id: None, actor: self.by.clone(), command };
+        let proposal = Proposal { request_id: None, actor: self.by.clone(), command, digest: None };
         let outcome = group.propose(proposal, within).await?;
         outcome.result?;
         Ok(outcome.index)

@@ -101,9 +101,9 @@ impl Guests {
             let feed = Arc::new(Feed::new(Arc::clone(&views.borrow())));
             let closing = CancellationToken::new();
             let context = Context::new(deps, Arc::clone(&feed), closing.clone());
-            let context = Context { tls: config.tls, ..context };
             let agent = context.deps.facts.identity().name;
             let heir = Arc::new(Heir::new(global, Arc::clone(&agreement), agent));
+            let context = Context { tls: config.tls, heir: Some(Arc::clone(&heir)), ..context };
             let service = services(&context, Arc::clone(&heir));
             let (idle, at_work) = watch::channel(());
             guests.all().insert(id, Guest { name, agreement, heir, service, at_work });

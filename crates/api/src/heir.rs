@@ -71,7 +71,8 @@ impl Heir {
         let _alone = self.proposing.lock().await;
         let Some(heritage) = self.due() else { return Ok(()) };
         let command = Command::Inherit(Box::new(heritage));
-        let proposal = Proposal { request_id: None, actor: self.agent.clone(), command };
+        let proposal =
+            Proposal { request_id: None, actor: self.agent.clone(), command, digest: None };
         let outcome = self.region.propose(proposal, within).await.map_err(|error| error.message)?;
         outcome.result.map_err(|refusal| {
             tracing::warn!(%refusal, "the region group refuses its heritage");

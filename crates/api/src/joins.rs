@@ -82,6 +82,7 @@ impl JoinDesk for Desk {
             request_id: None,
             actor: Actor::new(ActorKind::Workload, format!("join:{name}")),
             command: Command::ChangeCredentials(CredentialChange::Claim { digest, claim }),
+            digest: None,
         };
         let outcome = self.context.deps.agreement.propose(proposal, PATIENCE).await;
         match outcome.map_err(|error| later(&error.message))?.result {

@@ -5,7 +5,7 @@
 //! many rates.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -30,8 +30,12 @@ pub(crate) struct Rate {
 #[derive(Debug)]
 pub(crate) struct Limiter {
     rate: Rate,
-    buckets: Mutex<BTreeMap<String, Bucket>>,
+    buckets: Buckets,
 }
+
+/// Token buckets by name.
+#[derive(Debug, Default)]
+pub(crate) struct Buckets(Mutex<BTreeMap<String, Bucket>>);
 
 /// When a bucket would be empty if it were filled without end: one number holds the whole state.
 #[derive(Debug, Clone, Copy)]
@@ -42,12 +46,25 @@ struct Bucket {
 impl Limiter {
     pub(crate) fn new(rate: Rate) -> Self {
         let rate = Rate { per_second: rate.per_second.max(1), burst: rate.burst.max(1) };
-        Self { rate, buckets: Mutex::new(BTreeMap::new()) }
+        Self { rate, buckets: Buckets::default() }
     }
 
     /// Takes a token of `client`. Errors: there is none; how long until there is one.
     pub(crate) fn take(&self, client: &str, now: Instant) -> Result<(), Duration> {
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let taken = self.buckets.take(client, self.rate, now);
+        metrics::gauge!(CLIENTS).set(buckets_len(self.buckets.lock().len()));
+        taken
+    }
+}
+
+impl Buckets {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Bucket>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// As [`Limiter::take`], from a bucket that fills at `rate`.
+    pub(crate) fn take(&self, client: &str, rate: Rate, now: Instant) -> Result<(), Duration> {
+        let mut buckets = self.lock();
         let mut client = client;
         if !buckets.contains_key(client) && buckets.len() >= MAX_CLIENTS {
             buckets.retain(|_, bucket| bucket.empty_at > now);
@@ -55,12 +72,10 @@ impl Limiter {
                 client = OTHERS;
             }
         }
-        let token = Duration::from_secs(1) / self.rate.per_second;
-        let full = token * self.rate.burst;
+        let token = Duration::from_secs(1) / rate.per_second;
+        let full = token * rate.burst;
         let bucket = buckets.entry(client.to_owned()).or_insert(Bucket { empty_at: now });
         let spent_until = bucket.empty_at.max(now) + token;
-        metrics::gauge!(CLIENTS).set(buckets_len(buckets.len()));
-        let bucket = buckets.get_mut(client).expect("it was inserted above");
         let ahead = spent_until.duration_since(now);
         if ahead > full {
             return Err(ahead - full);
@@ -112,7 +127,7 @@ mod tests {
         }
         assert!(limiter.take("late", now).is_ok());
         assert!(limiter.take("later", now).is_err(), "the shared bucket is empty");
-        let size = || limiter.buckets.lock().expect("not poisoned").len();
+        let size = || limiter.buckets.lock().len();
         assert!(size() <= MAX_CLIENTS + 1);
         let rested = now + Duration::from_secs(2);
         assert!(limiter.take("later", rested).is_ok());

@@ -23,6 +23,9 @@ pub const DOMAIN: &str = "holdfast";
 const ELECTION: Duration = Duration::from_millis(500);
 /// How long a client should wait while too much is asked.
 const BREATH: Duration = Duration::from_millis(200);
+/// The next step for a namespace that has reached its quota.
+const OVER_QUOTA: &str =
+    "reduce the usage that `holdfast list quotas` shows, or ask an admin to raise the quota";
 
 /// Why a request is refused; small, because it travels in every result.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -184,6 +187,10 @@ impl From<Rejection> for Refusal {
                 (Code::Aborted, "read it again and apply your change to the stored revision")
             }
             Rejection::NameInUse { next_step, .. } => (Code::AlreadyExists, next_step),
+            Rejection::RequestIdReused(_) => (
+                Code::AlreadyExists,
+                "this request changed nothing; unless it repeats the earlier one, send it with a new request id",
+            ),
             Rejection::OutsideZones { .. } => (
                 Code::FailedPrecondition,
                 "apply a zone that holds the name first, or correct the name",
@@ -191,6 +198,7 @@ impl From<Rejection> for Refusal {
             Rejection::InUse { next_step, .. } => (Code::FailedPrecondition, next_step),
             Rejection::Superseded(_) => (Code::Aborted, "read the state again and decide anew"),
             Rejection::LimitReached { what, .. } => (Code::ResourceExhausted, room_for(what)),
+            Rejection::QuotaExceeded(_) => (Code::ResourceExhausted, OVER_QUOTA),
             Rejection::Update(_) => {
                 (Code::FailedPrecondition, "look at the rules under `updates` of the zone")
             }

@@ -133,6 +133,11 @@ impl Witness {
         Self { file: Some(file), reached, alterations }
     }
 
+    /// The last record that the store is known to have synced, or 0.
+    pub(crate) fn synced(&self) -> u64 {
+        self.reached.map_or(0, |head| head.length)
+    }
+
     /// Notes that the whole store is about to be set aside.
     pub(crate) fn lose_all(&mut self, damage: &str) {
         let last = self.reached.take().map(|head| head.length);
@@ -192,7 +197,7 @@ pub enum Scrubbed {
     Reached(Head),
     /// All records are good.
     Whole,
-    /// The log is halted or awaits records, so nothing can be said.
+    /// The log is halted, awaits records or lacks the room to open a segment, so nothing can be said.
     Postponed,
     /// The first bad record.
     Found(Alteration),
@@ -245,6 +250,7 @@ impl AuditLog {
             Err(error @ TreeError::Altered { sequence, .. }) => {
                 (sequence, sequence, error.to_string())
             }
+            Err(TreeError::Store(error)) if error.is_full() => return Scrubbed::Postponed,
             Err(error) => (before.length + 1, length, error.to_string()),
         };
         Scrubbed::Found(Alteration::new(first, Some(last), reason))

@@ -40,6 +40,9 @@ const CONGESTED_BELOW: usize = QUEUE_WORKS / 4;
 /// The number of damaged stores that are kept.
 pub(crate) const KEPT_BROKEN: usize = 3;
 
+/// The logic version from which the store has segments.
+const SEGMENTS_SINCE: u32 = 18;
+
 /// The settings of an audit log.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -47,7 +50,7 @@ pub struct Config {
     pub group: GroupId,
     /// The number of records at the end that are checked when the log is opened.
     pub tail_check: u64,
-    /// The page cache, in bytes.
+    /// The page cache of each open database, in bytes.
     pub cache_bytes: u64,
     /// The number of damaged stores that are kept.
     pub kept_broken: usize,
@@ -145,7 +148,7 @@ impl AuditLog {
         store: Arc<dyn AuditStore>,
         config: &Config,
     ) -> Result<(Self, Opened), OpenError> {
-        let (position, full) = match recover(&*store, config.tail_check) {
+        let (position, full) = match recover(&*store, config.tail_check, 0) {
             Ok(position) => (position, None),
             Err(StoreOpenError::Full(reason)) => (Position::EMPTY, Some(reason)),
             Err(error) => return Err(OpenError::Damaged(error.to_string())),
@@ -158,6 +161,20 @@ impl AuditLog {
         let inner =
             Inner { store, shared, lane, accepted, thread: None, dir: None, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
+    }
+
+    /// Sets the logic version in force. The store keeps a layout that programs of this version read.
+    pub fn set_logic_version(&self, version: u32) {
+        if version >= SEGMENTS_SINCE {
+            self.store().allow_segments();
+        }
+    }
+
+    /// Deletes pruned content from the files of one segment. Blocks on the disk.
+    ///
+    /// A pass begins with 0, and continues with each result until that is `None`.
+    pub fn compact(&self, after: u64) -> Option<u64> {
+        if self.health() == Health::Writable { self.store().compact(after) } else { None }
     }
 
     /// Appends the records of all entries up to the log index `through`, and waits for room in the

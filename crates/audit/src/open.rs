@@ -90,7 +90,7 @@ pub(crate) fn open_directory(
             Err(OpenError::Unusable { dir: dir.to_path_buf(), reason })
         }
     };
-    let reason = match attempt(dir, config) {
+    let reason = match attempt(dir, config, witness.synced()) {
         Err(StoreOpenError::Damaged(reason)) => reason,
         attempted => return found(attempted, None),
     };
@@ -98,7 +98,7 @@ pub(crate) fn open_directory(
     let repair = set_aside(dir, &reason, config.kept_broken.max(1)).map_err(|source| {
         OpenError::CannotSetAside { dir: dir.to_path_buf(), damage: reason.clone(), source }
     })?;
-    found(attempt(dir, config), Some(repair))
+    found(attempt(dir, config, 0), Some(repair))
 }
 
 /// The file that marks a store whose chain differs from that of most replicas.
@@ -110,12 +110,16 @@ pub(crate) fn distrust(dir: &Path, reason: &str) -> io::Result<()> {
     fs::File::open(dir)?.sync_all()
 }
 
-fn attempt(dir: &Path, config: &Config) -> Result<(SledStore, Position), StoreOpenError> {
+fn attempt(
+    dir: &Path,
+    config: &Config,
+    synced: u64,
+) -> Result<(SledStore, Position), StoreOpenError> {
     if let Ok(reason) = fs::read_to_string(dir.join(DISTRUSTED)) {
         return Err(StoreOpenError::Damaged(reason));
     }
     let store = SledStore::open(dir, config.cache_bytes)?;
-    let position = recover(&store, config.tail_check)?;
+    let position = recover(&store, config.tail_check, synced)?;
     Ok((store, position))
 }
 

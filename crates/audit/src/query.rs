@@ -43,6 +43,8 @@ pub struct Filter {
     pub sequences: Option<RangeInclusive<u64>>,
     /// Not the stub of a pruned record.
     pub whole_only: bool,
+    /// Within what a team may read.
+    pub scope: Option<holdfast_core::access::ReadScope>,
 }
 
 impl Filter {
@@ -61,6 +63,7 @@ impl Filter {
         let content = &record.content;
         self.from.is_none_or(|from| content.at >= from)
             && self.until.is_none_or(|until| content.at < until)
+            && self.scope.as_ref().is_none_or(|scope| scope.has_record(content))
             && self.service.as_ref().is_none_or(|service| content.service.as_ref() == Some(service))
             && self.sequences.as_ref().is_none_or(|range| range.contains(&record.sequence))
     }

@@ -16,13 +16,27 @@ use crate::store::{AuditStore, ScanOrder, StoreOpenError};
 use crate::verify::Walker;
 
 /// Reads the position of the store, and checks the last `tail` records.
-pub(crate) fn recover(store: &dyn AuditStore, tail: u64) -> Result<Position, StoreOpenError> {
+///
+/// `synced` is the last record that the store is known to have synced.
+pub(crate) fn recover(
+    store: &dyn AuditStore,
+    tail: u64,
+    synced: u64,
+) -> Result<Position, StoreOpenError> {
     let damaged = StoreOpenError::of;
     let mark = store.mark().map_err(damaged)?;
     let marked = mark.as_deref().map_or(Ok(Position::EMPTY), Position::decode)?;
     check_tail(store, &marked, tail)?;
     let mut position = marked.clone();
     extend(store, &mut position).map_err(damaged)?;
+    // sled drops all writes after a damaged one, and the mark with them. The segments behind that
+    // gap are intact and may be the only copy, so they must not be removed as leftovers.
+    let next = position.head.length + 1;
+    if next <= synced && holds_any(store, next..=synced).map_err(damaged)? {
+        return Err(StoreOpenError::Damaged(format!(
+            "record {next} was synced, and is missing or damaged"
+        )));
+    }
     // A crash may have come between a record of pruning and its stubs.
     if position.hole.is_none() {
         let unmarked = marked.head.length + 1..=position.head.length;
@@ -59,7 +73,7 @@ fn check_tail(
     let before = if oldest == above_hole.length {
         above_hole
     } else {
-        let bytes = store.get(oldest).map_err(|e| StoreOpenError::Damaged(e.to_string()))?;
+        let bytes = store.get(oldest).map_err(StoreOpenError::of)?;
         let link = bytes.as_deref().and_then(Link::read);
         let missing = || format!("record {oldest} is missing or no record");
         link.ok_or_else(|| StoreOpenError::Damaged(missing()))?.head()
@@ -68,7 +82,7 @@ fn check_tail(
     let range = oldest + 1..=position.head.length;
     store
         .scan(range, ScanOrder::Ascending, &mut |sequence, bytes| walker.step(sequence, bytes))
-        .map_err(|e| StoreOpenError::Damaged(e.to_string()))?;
+        .map_err(StoreOpenError::of)?;
     match walker.finish(Some(&position.head)).finding {
         None => Ok(()),
         Some(tampering) => Err(StoreOpenError::Damaged(tampering.to_string())),

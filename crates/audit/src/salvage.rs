@@ -37,7 +37,9 @@ impl AuditLog {
                     Some(_) | None => ControlFlow::Break(()),
                 }
             });
-            read.ok().map(|()| records)
+            // The records before a damaged segment are still good.
+            drop(read);
+            Some(records)
         });
         records.flatten().find(|records| !records.is_empty()).unwrap_or_default()
     }

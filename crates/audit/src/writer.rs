@@ -133,10 +133,10 @@ impl Writer {
     /// A damaged store is set aside, as at a start.
     fn mend(&mut self) -> Result<Position, Halted> {
         self.store.reopen().map_err(|error| no_room(error.to_string()))?;
-        let position = match recover(&*self.store, self.tail_check) {
+        let position = match recover(&*self.store, self.tail_check, self.witness.synced()) {
             Err(StoreOpenError::Damaged(reason)) => {
                 self.store.set_aside(&reason).map_err(|error| no_room(error.to_string()))?;
-                recover(&*self.store, self.tail_check)
+                recover(&*self.store, self.tail_check, 0)
             }
             other => other,
         };

@@ -56,7 +56,7 @@ mod tests {
 
     fn window(start: &str, repeat: Option<&str>) -> ResourceSpec {
         ResourceSpec::Maintenance(Maintenance {
-            matchers: Vec::new(),
+            matchers: Vec::new().into(),
             effects: Vec::new(),
             reason: "new racks".to_owned(),
             start: start.to_owned(),

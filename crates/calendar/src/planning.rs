@@ -92,7 +92,7 @@ mod tests {
 
     fn declared(start: &str, repeat: Option<&str>) -> ResourceState {
         let spec = ResourceSpec::Freeze(Freeze {
-            matchers: Vec::new(),
+            matchers: Vec::new().into(),
             risk: Risk::Low,
             reason: "a test".to_owned(),
             ask: "ann".to_owned(),

@@ -21,9 +21,15 @@ impl Recurrence {
     /// `start` is the first one if the rule includes it. UNTIL is a moment, so it ends no series of
     /// dates.
     pub(crate) fn dates(&self, start: Date) -> impl Iterator<Item = Date> + use<> {
+        self.dates_near(start, start)
+    }
+
+    /// Like [`Self::dates`], but skips the periods before that of `near`, unless COUNT needs them.
+    pub(crate) fn dates_near(&self, start: Date, near: Date) -> impl Iterator<Item = Date> + use<> {
         let rule = self.completed(start);
+        let near = if rule.count.is_some() { start } else { near.max(start) };
         let most = rule.count.map_or(usize::MAX, |count| usize::from(count.unsigned_abs()));
-        let dates = rule.periods(start).flat_map(move |first| rule.dates_in(first));
+        let dates = rule.periods(start, near).flat_map(move |first| rule.dates_in(first));
         dates.filter(move |date| *date >= start).take(most)
     }
 
@@ -48,15 +54,21 @@ impl Recurrence {
         rule
     }
 
-    /// The first days of the periods, from that of `start` on.
-    fn periods(&self, start: Date) -> impl Iterator<Item = Date> + use<> {
-        let (first, step) = match self.frequency {
-            Frequency::Daily => (start, Span::new().days(self.interval)),
-            Frequency::Weekly => (self.week_of(start), Span::new().weeks(self.interval)),
-            Frequency::Monthly => (start.first_of_month(), Span::new().months(self.interval)),
-            Frequency::Yearly => (start.first_of_year(), Span::new().years(self.interval)),
+    /// The first days of the periods of a series that begins at `start`, from that of `near` on.
+    fn periods(&self, start: Date, near: Date) -> impl Iterator<Item = Date> + use<> {
+        let (week, days) = (self.week_of(start), |from: Date| i64::from((near - from).get_days()));
+        let years = i64::from(near.year() - start.year());
+        let months = years * 12 + i64::from(near.month() - start.month());
+        let (first, unit, passed) = match self.frequency {
+            Frequency::Daily => (start, Span::new().days(1), days(start)),
+            Frequency::Weekly => (week, Span::new().weeks(1), days(week) / 7),
+            Frequency::Monthly => (start.first_of_month(), Span::new().months(1), months),
+            Frequency::Yearly => (start.first_of_year(), Span::new().years(1), years),
         };
-        let periods = successors(Some(first), move |first| first.checked_add(step).ok());
+        let interval = i64::from(self.interval);
+        let (skipped, step) = (unit * (passed - passed % interval), unit * interval);
+        let periods =
+            successors(first.checked_add(skipped).ok(), move |first| first.checked_add(step).ok());
         periods.take_while(|first| first.year() <= LAST_YEAR)
     }
 

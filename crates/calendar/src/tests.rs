@@ -40,6 +40,19 @@ fn all(window: &Window) -> Vec<Interval> {
 }
 
 #[test]
+fn an_old_series_is_not_expanded_from_its_first_day() {
+    for (rule, first) in [
+        ("FREQ=DAILY", date(2027, 3, 10)),
+        ("FREQ=WEEKLY", date(2027, 3, 13)),
+        ("FREQ=MONTHLY;INTERVAL=3", date(2027, 1, 1)),
+        ("FREQ=YEARLY;INTERVAL=2", date(2026, 1, 1)),
+    ] {
+        let rule: Recurrence = rule.parse().expect("it is a rule");
+        assert_eq!(rule.dates_near(date(2000, 1, 1), date(2027, 3, 10)).next(), Some(first));
+    }
+}
+
+#[test]
 fn rules_include_the_dates_that_calendars_show() {
     for (start, rule, dates) in [
         (
@@ -353,6 +366,9 @@ proptest! {
         let intervals = window.intervals(Timestamp(0), moment(&format!("{until}T00:00:00Z")));
         prop_assert!(intervals.iter().all(|one| one.from < one.until));
         prop_assert!(intervals.windows(2).all(|pair| pair[0].until <= pair[1].from));
+        for one in intervals.iter().step_by(7) {
+            prop_assert_eq!(window.intervals(Timestamp(one.until.0 - 1), one.until), [*one]);
+        }
 
         let is_valid = window.validate().is_ok();
         prop_assert!(is_valid || hours > 22, "{:?}", window.validate());

@@ -25,6 +25,9 @@ const FIRST_YEAR: i16 = 2000;
 /// No window lasts longer.
 const LONGEST: Duration = Duration::from_secs(366 * 86_400);
 
+/// More than any zone differs from UTC.
+const ZONE_MARGIN: Duration = Duration::from_secs(2 * 86_400);
+
 /// The time from one moment until before another one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Interval {
@@ -82,23 +85,23 @@ impl Window {
     ///
     /// These are at most [`MOST_INTERVALS`]. For more, ask again from the end of the last one.
     pub fn intervals(&self, from: Timestamp, until: Timestamp) -> Vec<Interval> {
-        let after = self.intervals_apart().skip_while(move |one| one.until <= from);
+        let after = self.intervals_apart(from).skip_while(move |one| one.until <= from);
         after.take_while(move |one| one.from < until).take(MOST_INTERVALS).collect()
     }
 
     /// Returns the first interval that begins after a moment.
     pub fn next_after(&self, moment: Timestamp) -> Option<Interval> {
-        self.intervals_apart().find(|one| one.from > moment)
+        self.intervals_apart(moment).find(|one| one.from > moment)
     }
 
     /// Returns whether the window takes place neither at this moment nor later.
     pub fn is_over(&self, moment: Timestamp) -> bool {
-        self.intervals_apart().all(|one| one.until <= moment)
+        self.intervals_apart(moment).all(|one| one.until <= moment)
     }
 
     /// Returns the date on which a window begins that takes place at this moment, as `except` has it.
     pub fn date_at(&self, moment: Timestamp) -> Option<String> {
-        let kept = self.starts().filter(|(date, _)| !self.except.contains(date));
+        let kept = self.starts(moment).filter(|(date, _)| !self.except.contains(date));
         let mut under_way = kept.take_while(|(_, from)| *from <= moment);
         let begun = under_way.find(|(_, from)| moment < *from + self.duration);
         begun.map(|(date, _)| date.to_string())
@@ -128,7 +131,7 @@ impl Window {
                 "start",
                 format!("{rule} does not include {date}; start on {first}, or change repeat"),
             )),
-            Some(_) if self.starts().next().is_none() => Err(wrong(
+            Some(_) if self.starts(Timestamp(0)).next().is_none() => Err(wrong(
                 "repeat",
                 "the window never occurs, because UNTIL is before its start; write a later UNTIL",
             )),
@@ -138,13 +141,13 @@ impl Window {
 
     fn check_exceptions(&self) -> Result<(), SpecError> {
         let Some(last) = self.except.last() else { return Ok(()) };
-        let dates = self.starts().map(|(date, _)| date).take_while(|date| date <= last);
+        let dates = self.starts(Timestamp(0)).map(|(date, _)| date).take_while(|date| date <= last);
         let dates: BTreeSet<Date> = dates.collect();
         if let Some(other) = self.except.difference(&dates).next() {
             let problem = format!("no window begins on {other}; write dates on which one does");
             return Err(wrong("except", problem));
         }
-        if self.declared_intervals().next().is_none() {
+        if self.declared_intervals(Timestamp(0)).next().is_none() {
             let problem = "the window never occurs, because all dates are left out; keep one";
             return Err(wrong("except", problem));
         }
@@ -152,7 +155,7 @@ impl Window {
     }
 
     fn check_room(&self) -> Result<(), SpecError> {
-        let intervals = self.declared_intervals().take(MOST_INTERVALS);
+        let intervals = self.declared_intervals(Timestamp(0)).take(MOST_INTERVALS);
         let starts: Vec<Timestamp> = intervals.map(|one| one.from).collect();
         let room = starts.windows(2).map(|pair| pair[1].since(pair[0])).min();
         match room.filter(|room| *room < self.duration) {
@@ -165,12 +168,21 @@ impl Window {
     }
 
     /// The dates of the rule with the moments at which windows begin, also of dates left out.
-    fn starts(&self) -> impl Iterator<Item = (Date, Timestamp)> {
+    ///
+    /// It skips dates that cannot affect the time from `since` on, so age adds no cost.
+    fn starts(&self, since: Timestamp) -> impl Iterator<Item = (Date, Timestamp)> {
         let start = self.start.date();
+        // An interval that is under way can overlap the one before it.
+        let early = since.before(self.duration).before(self.duration).before(ZONE_MARGIN);
+        let early =
+            i64::try_from(early.0).ok().and_then(|at| jiff::Timestamp::from_millisecond(at).ok());
+        let near = early.map_or(start, |early| TimeZone::UTC.to_datetime(early).date());
         let once = self.repeat.is_none().then_some(start).into_iter();
-        let dates = once.chain(self.repeat.iter().flat_map(move |rule| rule.dates(start)));
+        let dates =
+            once.chain(self.repeat.iter().flat_map(move |rule| rule.dates_near(start, near)));
         let last = self.repeat.as_ref().and_then(|rule| rule.until);
         dates
+            .skip_while(move |date| *date < near)
             .filter_map(move |date| Some((date, self.begins(date)?)))
             .take_while(move |(_, from)| last.is_none_or(|last| *from <= last))
     }
@@ -180,16 +192,16 @@ impl Window {
         u64::try_from(moment.as_millisecond()).ok().map(Timestamp)
     }
 
-    fn declared_intervals(&self) -> impl Iterator<Item = Interval> {
-        let kept = self.starts().filter(move |(date, _)| !self.except.contains(date));
+    fn declared_intervals(&self, since: Timestamp) -> impl Iterator<Item = Interval> {
+        let kept = self.starts(since).filter(move |(date, _)| !self.except.contains(date));
         kept.map(move |(_, from)| Interval { from, until: from + self.duration })
     }
 
     /// The declared intervals, each from the end of the one before it if they overlap.
     ///
     /// Valid windows overlap only after their zone has changed its rules.
-    fn intervals_apart(&self) -> impl Iterator<Item = Interval> {
-        let apart = self.declared_intervals().scan(Timestamp(0), |end, one| {
+    fn intervals_apart(&self, since: Timestamp) -> impl Iterator<Item = Interval> {
+        let apart = self.declared_intervals(since).scan(Timestamp(0), |end, one| {
             let from = one.from.max(*end);
             *end = one.until;
             Some(Interval { from, until: one.until })

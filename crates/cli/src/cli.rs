@@ -134,6 +134,8 @@ pub(crate) enum Command {
     /// End a pause of automatic moves.
     #[command(alias = "unpause")]
     Resume(pause::ResumeArgs),
+    /// Make another endpoint the writer of an exclusive service, and wait for it.
+    Switchover(crate::command::switchover::Args),
     /// Show and change the members of the cluster, and recover or upgrade it.
     #[command(subcommand)]
     Cluster(cluster::Args),
@@ -386,6 +388,7 @@ mod tests {
         "pause --service eu/shop --for 10m --reason storm",
         "resume --region eu",
         "resume",
+        "switchover db --to us --force --reason lost",
         "cluster add --id 4 --name a4 --region eu --peer 10.0.0.4:7443 --api 10.0.0.4:7444",
         "cluster remove a4 --yes",
         "cluster transfer-leader",

@@ -11,6 +11,7 @@
 //! does, for changes: as long as it is not known whether one was made, and where the cluster has answered this command before.
 
 mod aim;
+mod stubs;
 mod waiting;
 
 use std::cell::Cell;
@@ -22,32 +23,10 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
+use holdfast_core::hash::Hash;
 use holdfast_core::time::millis;
 use holdfast_core::{RequestId, Timestamp};
 use holdfast_wire::pb::v1::ChangeNote;
-use holdfast_wire::pb::v1::access_service_client::AccessServiceClient;
-use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
-use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
-use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
-use holdfast_wire::pb::v1::backup_service_client::BackupServiceClient;
-use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
-use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
-use holdfast_wire::pb::v1::dns_service_client::DnsServiceClient;
-use holdfast_wire::pb::v1::drill_service_client::DrillServiceClient;
-use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
-use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
-use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
-use holdfast_wire::pb::v1::offline_service_client::OfflineServiceClient;
-use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
-use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
-use holdfast_wire::pb::v1::region_service_client::RegionServiceClient;
-use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
-use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
-use holdfast_wire::pb::v1::restore_service_client::RestoreServiceClient;
-use holdfast_wire::pb::v1::retention_service_client::RetentionServiceClient;
-use holdfast_wire::pb::v1::secret_service_client::SecretServiceClient;
-use holdfast_wire::pb::v1::slo_service_client::SloServiceClient;
-use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
 use holdfast_wire::tls::TlsMaterial;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -58,6 +37,7 @@ use tonic::{Code, ConnectError, Request, Response, Status};
 use tonic_types::StatusExt as _;
 
 use self::aim::Aim;
+pub use self::stubs::*;
 use crate::context::{Connection, Security};
 use crate::exit::Exit;
 use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
@@ -71,8 +51,6 @@ const LEAST_ATTEMPT: Duration = Duration::from_millis(500);
 const HEAD_START: Duration = Duration::from_millis(300);
 /// How many members are asked at the same time, at the most.
 const AT_ONCE: usize = 2;
-/// The largest answer that is read.
-const MAX_ANSWER_BYTES: usize = 64 << 20;
 /// How often an idle connection is probed, so that a stream from a member that is gone without a word ends.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the other side may take to answer that.
@@ -85,12 +63,14 @@ const EXPECTS_TLS: &str = "it speaks TLS";
 const LOOK: Duration = Duration::from_millis(300);
 /// The reason of a member that does not know whether a change was made.
 const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
-/// The reason of a refusal that has the code of a busy member's, and is final.
-const LIMIT_REACHED: &str = "LIMIT_REACHED";
+/// The reasons of refusals that have the code of a busy member's, and are final.
+const FULL: [&str; 2] = ["LIMIT_REACHED", "QUOTA_EXCEEDED"];
 /// The header that carries the number of a request that only reads.
 const REQUEST_HEADER: &str = "x-request-id";
 /// The header that says why something is changed.
 const NOTE_HEADER: &str = "holdfast-note-bin";
+/// The header that identifies a change instead of its content.
+const INTENT_HEADER: &str = "holdfast-intent-bin";
 /// The header in which a client without a certificate names itself.
 const ACTOR_HEADER: &str = "x-holdfast-actor";
 /// The longest name in that header.
@@ -118,6 +98,7 @@ pub(crate) struct Client {
     as_of: AsOf,
     /// What is said of each change.
     note: Option<ChangeNote>,
+    intent: Option<Hash>,
     aim: Aim,
 }
 
@@ -149,43 +130,6 @@ pub(crate) struct Answer<T> {
     pub value: T,
     /// The member's wall clock when it answered, to the second, where it says.
     pub date: Option<Timestamp>,
-}
-
-macro_rules! stubs {
-    ($($name:ident: $stub:ident;)+) => {
-        $(
-            #[doc = concat!("A `", stringify!($stub), "` over a channel.")]
-            pub fn $name(channel: Channel) -> $stub<Channel> {
-                $stub::new(channel).max_decoding_message_size(MAX_ANSWER_BYTES)
-            }
-        )+
-    };
-}
-
-stubs! {
-    registry: RegistryServiceClient;
-    resources: ResourceServiceClient;
-    restores: RestoreServiceClient;
-    overrides: OverrideServiceClient;
-    offline: OfflineServiceClient;
-    plans: PlanServiceClient;
-    explain: ExplainServiceClient;
-    status: StatusServiceClient;
-    audit: AuditServiceClient;
-    retention: RetentionServiceClient;
-    regions: RegionServiceClient;
-    authorizations: AuthorizationServiceClient;
-    backups: BackupServiceClient;
-    cluster: ClusterServiceClient;
-    credentials: CredentialServiceClient;
-    dns: DnsServiceClient;
-    alerts: AlertServiceClient;
-    hooks: HookServiceClient;
-    grants: AccessServiceClient;
-    secrets: SecretServiceClient;
-    drills: DrillServiceClient;
-    incidents: IncidentServiceClient;
-    slos: SloServiceClient;
 }
 
 impl Client {
@@ -222,6 +166,7 @@ impl Client {
             is_limited: false,
             as_of: AsOf::default(),
             note: None,
+            intent: None,
             aim: Aim::default(),
         })
     }
@@ -230,6 +175,12 @@ impl Client {
     #[must_use]
     pub(crate) fn noting(self, note: ChangeNote) -> Self {
         Self { note: Some(note), ..self }
+    }
+
+    /// Binds the request id to this hash instead of the request's content.
+    #[must_use]
+    pub(crate) fn with_intent(self, intent: Option<Hash>) -> Self {
+        Self { intent, ..self }
     }
 
     /// Gives its requests this number.
@@ -253,7 +204,7 @@ impl Client {
     pub(crate) fn among(&self, stays: impl Fn(&str) -> bool) -> Result<Self, Failure> {
         let client = Self::new(self.connection.retain(stays), self.request_id, self.timeout)?;
         let (as_of, aim) = (self.as_of.clone(), self.aim.clone());
-        Ok(Self { is_limited: self.is_limited, as_of, aim, ..client })
+        Ok(Self { is_limited: self.is_limited, as_of, aim, intent: self.intent, ..client })
     }
 
     /// A client over the same connections, with time of its own: for calls that are under way at once.
@@ -271,6 +222,7 @@ impl Client {
             is_limited: self.is_limited,
             as_of: self.as_of.clone(),
             note: self.note.clone(),
+            intent: self.intent,
             aim: self.aim.clone(),
         }
     }
@@ -356,7 +308,12 @@ impl Client {
 
     /// The number of the n-th part of a request that is made of several; part 0 has the request's own.
     pub(crate) fn request_id_of_part(&self, part: usize) -> String {
-        RequestId(self.request_id.0.wrapping_add(part as u128)).to_string()
+        if part == 0 {
+            return self.request_id();
+        }
+        // Hashed, because ids that people choose are often consecutive.
+        let hash = Hash::of(format!("{}/{part}", self.request_id).as_bytes());
+        RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place]))).to_string()
     }
 
     /// A request with its number, and with the time that it may take: the member then answers before that is over.
@@ -368,6 +325,9 @@ impl Client {
         if let Some(note) = &self.note {
             let note = MetadataValue::from_bytes(&note.encode_to_vec());
             request.metadata_mut().insert_bin(NOTE_HEADER, note);
+        }
+        if let Some(intent) = &self.intent {
+            request.metadata_mut().insert_bin(INTENT_HEADER, MetadataValue::from_bytes(&intent.0));
         }
         request.set_timeout(Duration::from_millis(self.attempt_ms.load(Ordering::Relaxed)));
         if let (Security::Plaintext, Some(name)) = (&self.connection.security, user()) {
@@ -653,7 +613,7 @@ pub(crate) fn passes_over(status: &Status) -> bool {
 
 /// Whether a member refuses everything for a moment, since too much is asked at once.
 fn is_busy(status: &Status) -> bool {
-    status.code() == Code::ResourceExhausted && problem_of(status) != LIMIT_REACHED
+    status.code() == Code::ResourceExhausted && FULL.iter().all(|full| problem_of(status) != *full)
 }
 
 /// Whether a member that was passed over may have done what was asked: it does not say that it has not, and was reached.

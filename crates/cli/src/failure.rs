@@ -11,6 +11,7 @@ use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use crate::exit::Exit;
+use crate::output::shown;
 
 /// How rustls says that the certificate of the other side has ended.
 pub(crate) const ENDED_CERTIFICATE: &str = "certificate expired";
@@ -119,6 +120,9 @@ impl Failure {
         if parts.next.is_none() {
             parts.next = next_for(status.code()).map(ToOwned::to_owned);
         }
+        // Both may quote users, such as the reason of a freeze.
+        parts.message = shown(&parts.message).into_owned();
+        parts.next = parts.next.as_deref().map(|next| shown(next).into_owned());
         failure
     }
 
@@ -324,6 +328,12 @@ pub(crate) mod tests {
             "automation is paused; holdfast resume",
             details,
         )
+    }
+
+    #[test]
+    fn a_refusal_that_quotes_a_user_stays_in_its_line() {
+        let failure = Failure::refused("delete", &Status::failed_precondition("sale\nb/pay UP"));
+        assert_eq!(failure.to_string(), r"error: cannot delete: sale\nb/pay UP");
     }
 
     #[test]

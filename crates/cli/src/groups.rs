@@ -3,17 +3,22 @@
 //! ```text
 //! command line ─┬─ --in GROUP ─────────────────▶ that group
 //!               ├─ names a service, zone, name ▶ its owner, which the agent finds
+//!               ├─ names a run, an incident ───▶ the only group that has this id
 //!               ├─ a list, a pause of all ─────▶ every group at once ─▶ one page
 //!               └─ anything else ──────────────▶ the global group
 //! ```
 //!
-//! Commands know nothing of this. A list runs once for each group, and its pages are joined.
+//! [`scope`] declares this for every command. A list runs once for each group, and its pages are joined.
 //! `apply`, `diff`, `export` and `coverage` have many objects, and aim at each themselves.
 
 mod hints;
+mod intent;
+mod locate;
 mod reach;
+mod scope;
 
 use std::cell::RefCell;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use clap::{ArgMatches, FromArgMatches as _};
@@ -23,13 +28,14 @@ use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::hints::Told;
-use self::reach::{Reach, reach_of};
+use self::reach::{Reach, is_of, reach_of};
+use self::scope::Scope;
 use crate::cli::{Cli, Command};
 use crate::client::{Client, cluster};
 use crate::command::status::NO_MATCH;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{AsOf, GroupPart, Output, Page, note};
+use crate::output::{AsOf, GroupPart, Output, Page, is_captured, note};
 use crate::session::{Outcome, Session};
 use crate::survey::cluster_of;
 
@@ -39,6 +45,21 @@ const SLOW: Duration = Duration::from_millis(300);
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
 /// How long a region group may take to show that it is there.
 const PRESENT_WITHIN: Duration = Duration::from_millis(2500);
+/// Commands that print stored texts, in which advice stays as it was written.
+const VERBATIM: [&str; 10] = [
+    "audit",
+    "diff",
+    "events",
+    "get",
+    "history",
+    "incident export",
+    "incident postmortem",
+    "report",
+    "service get",
+    "zone",
+];
+/// Part of the refusal to pause a region in which a group has no pool.
+const NO_POOL: &str = "no pool is in region";
 
 /// Runs a parsed command line in the groups that it concerns. `execute` runs it in one.
 pub(crate) async fn run(
@@ -50,19 +71,33 @@ pub(crate) async fn run(
         let cli = Cli::from_arg_matches(line).map_err(|error| Failure::usage(error.to_string()))?;
         Box::pin(execute(cli.command, session)).await
     };
-    let changes = match reach_of(line) {
-        Reach::Global => return hinted(once(&session).await, line, &session),
-        Reach::Owner(object) => {
-            session.about = Some(object);
-            session.out.names_group = true;
-            return hinted(once(&session).await, line, &session);
-        }
-        Reach::All { changes } => changes,
+    session.intent = intent::intent_of(line);
+    let is_for_people = session.out.format.is_text() && !is_captured();
+    let (command, reach) = (reach::leaf(line).0, reach_of(line, is_for_people));
+    if Scope::of(&command) == Scope::Cluster {
+        // Its failure may be any group's, unless one was named.
+        let outcome = once(&session).await;
+        return match session.out.told.group.get() {
+            Some(_) => hinted(outcome, &command, &session),
+            None => outcome,
+        };
+    }
+    session.out.aims_advice = !VERBATIM.iter().any(|family| is_of(&command, family));
+    Box::pin(address(&reach, &mut session)).await?;
+    let Reach::All { changes } = reach else {
+        let outcome = match (once(&session).await, &reach) {
+            (Err(failure), Reach::Owner(object)) if failure.is_about_absence() => {
+                let doubt = Box::pin(locate::unconfirmed(object, &failure, &session)).await;
+                Err(doubt.unwrap_or(failure))
+            }
+            (outcome, _) => outcome,
+        };
+        return hinted(outcome, &command, &session);
     };
     let client = session.client()?;
     session.shared = Some(client.apart());
     if client.group().is_some() {
-        return hinted(once(&session).await, line, &session);
+        return hinted(once(&session).await, &command, &session);
     }
     let finished = RefCell::new(Vec::new());
     let all = in_all(&client, async |group: Client| {
@@ -94,14 +129,32 @@ pub(crate) async fn run(
     conclude(parts.collect(), &session, (changes, is_strict))
 }
 
-/// Adds what people must know of other groups to the end of a command that ran in one.
-fn hinted(outcome: Outcome, line: &ArgMatches, session: &Session) -> Outcome {
-    let (command, told) = (reach::leaf(line).0, &session.out.told);
-    let exit = outcome.map_err(|failure| told.advise(&command, failure))?;
-    if let Some(text) = told.left_out(&command) {
-        note(&text);
+/// Directs a session to the group that has the object of its command.
+async fn address(reach: &Reach, session: &mut Session) -> Result<(), Failure> {
+    match reach {
+        Reach::Owner(object) => session.about = Some(object.clone()),
+        Reach::Holder { id, is_strict } => {
+            // The command reports a missing context itself, after it has checked its arguments.
+            if let Ok(client) = session.client()
+                && client.group().is_none()
+                && let Some(group) = id.locate(&client, *is_strict).await?
+            {
+                session.shared = Some(client.in_group(&group));
+            }
+        }
+        Reach::Partial => {
+            session.out.told.owes_warning.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        Reach::Global | Reach::All { .. } => return Ok(()),
     }
-    Ok(exit)
+    session.out.names_group = true;
+    Ok(())
+}
+
+/// Adds the group to the advice of a command that failed in one.
+fn hinted(outcome: Outcome, command: &str, session: &Session) -> Outcome {
+    outcome.map_err(|failure| session.out.told.advise(command, failure))
 }
 
 /// Shows people the groups that have finished while another is slow. Returns why it cannot print.
@@ -111,7 +164,7 @@ async fn show_early(
     finished: &RefCell<Vec<(String, Output)>>,
 ) -> Failure {
     client.groups_heard().await;
-    if !session.out.format.is_text() {
+    if !session.out.format.is_text() || is_captured() {
         return std::future::pending().await;
     }
     loop {
@@ -135,7 +188,8 @@ pub(crate) async fn in_all<T>(
 ) -> Vec<(String, Result<T, Failure>)> {
     let done = CancellationToken::new();
     let first = async {
-        let came = work(client.apart().one_of_all()).await;
+        let own = client.apart();
+        let came = work(if own.group().is_none() { own.one_of_all() } else { own }).await;
         done.cancel();
         (client.group().unwrap_or(GLOBAL_NAME).to_owned(), came)
     };
@@ -143,7 +197,7 @@ pub(crate) async fn in_all<T>(
         done.run_until_cancelled(learn_groups(client)).await;
         join_all(client.other_groups().into_iter().map(async |name: String| {
             let came = match present(client, &name).await {
-                Ok(group) => work(group).await,
+                Ok(group) => work(group.one_of_all()).await,
                 Err(failure) => Err(failure),
             };
             (name, came)
@@ -202,7 +256,11 @@ fn conclude(
     (changes, is_strict): (bool, bool),
 ) -> Outcome {
     // What one group lacks, such as a pause to end or a service that matches, another may have.
-    let lacks = |failure: &Failure| failure.is_about_absence() || failure.message() == NO_MATCH;
+    let lacks = |failure: &Failure| {
+        failure.is_about_absence()
+            || failure.message() == NO_MATCH
+            || failure.message().contains(NO_POOL)
+    };
     if came.iter().all(|(_, outcome)| outcome.is_err()) {
         let failures = came.into_iter().filter_map(|(_, outcome)| outcome.err());
         return failures.min_by_key(lacks).map_or(Ok(Exit::Success), Err);

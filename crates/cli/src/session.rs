@@ -3,6 +3,7 @@
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
 use holdfast_core::RequestId;
+use holdfast_core::hash::Hash;
 
 use crate::client::Client;
 use crate::clock;
@@ -28,6 +29,8 @@ pub struct Session {
     pub(crate) shared: Option<Client>,
     /// The object whose owner is asked, such as `service/shop`.
     pub about: Option<String>,
+    /// Identifies the change instead of its request, if that depends on the clock.
+    pub(crate) intent: Option<Hash>,
 }
 
 impl Session {
@@ -35,13 +38,20 @@ impl Session {
     pub(crate) fn new(options: Options) -> Self {
         let out = Output::standard(options.output);
         let terminal = io::stdin().is_terminal() && io::stderr().is_terminal();
-        Self { options, out, terminal, shared: None, about: None }
+        Self { options, out, terminal, shared: None, about: None, intent: None }
     }
 
     /// The same command with a client of one group; what it prints is held back.
     pub(crate) fn holding(&self, group: Client) -> Self {
         let (options, out) = (self.options.clone(), self.out.holding(group.as_of().clone()));
-        Self { options, out, terminal: self.terminal, shared: Some(group), about: None }
+        Self {
+            options,
+            out,
+            terminal: self.terminal,
+            shared: Some(group),
+            about: None,
+            intent: self.intent,
+        }
     }
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
@@ -57,7 +67,7 @@ impl Session {
         };
         let client = if self.options.timeout.is_some() { client.limited() } else { client };
         let client = client.about(self.about.clone()).telling(self.out.told.clone());
-        Ok(client.with_as_of(self.out.as_of.clone()))
+        Ok(client.with_intent(self.intent).with_as_of(self.out.as_of.clone()))
     }
 
     /// Makes sure that somebody wants this: by `--yes`, or by asking on a terminal. `action` is such as

@@ -174,13 +174,26 @@ pub(crate) async fn cluster_of(
     client: &Client,
     with_state_hash: bool,
 ) -> Result<Answer<pb::GetClusterResponse>, Failure> {
-    client
-        .call("look at the cluster", async |channel| {
-            cluster(channel)
-                .get_cluster(client.request(pb::GetClusterRequest { with_state_hash }))
-                .await
-        })
-        .await
+    let asked = client.call("look at the cluster", async |channel| {
+        let message = pb::GetClusterRequest { with_state_hash };
+        cluster(channel).get_cluster(client.request(message)).await
+    });
+    let mut answer = asked.await?;
+    replace_wildcard(&mut answer.value, &client.connection().members);
+    Ok(answer)
+}
+
+/// Replaces a wildcard `listen.api` by an address that can be dialled: the member's, or else the only one asked.
+fn replace_wildcard(seen: &mut pb::GetClusterResponse, asked: &[String]) {
+    let Some(node) = &mut seen.node else { return };
+    let listens = node.api_address.parse::<std::net::SocketAddr>();
+    let member = seen.members.iter().find(|member| member.id == node.id);
+    let only = asked.first().filter(|_| asked.len() == 1);
+    if listens.is_ok_and(|address| address.ip().is_unspecified())
+        && let Some(address) = member.map(|member| &member.api_address).or(only)
+    {
+        node.api_address.clone_from(address);
+    }
 }
 
 /// How the leader sees the cluster, where it can be asked; else how the member that answers first does.
@@ -409,6 +422,22 @@ mod tests {
                 voter(3, false, Some(60_000)),
             ],
             ..pb::GetClusterResponse::default()
+        }
+    }
+
+    #[test]
+    fn an_agent_that_listens_on_all_addresses_is_dialled_at_a_real_one() {
+        for (id, listens, expected) in [
+            (1, "0.0.0.0:7444", "192.0.2.1:7444"),
+            (1, "[::]:7444", "192.0.2.1:7444"),
+            (1, "192.0.2.5:7444", "192.0.2.5:7444"),
+            (9, "0.0.0.0:7444", "asked.test:7444"),
+        ] {
+            let node = Some(pb::Node { id, api_address: listens.into(), ..pb::Node::default() });
+            let mut seen = pb::GetClusterResponse { node, ..view(id) };
+            seen.members[0].api_address = "192.0.2.1:7444".into();
+            replace_wildcard(&mut seen, &["asked.test:7444".to_owned()]);
+            assert_eq!(seen.node.expect("it stays").api_address, expected);
         }
     }
 

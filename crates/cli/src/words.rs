@@ -121,6 +121,8 @@ macro_rules! words {
 }
 
 words! {
+    /// `primary`, `standby` or `lagging`.
+    endpoint_role: EndpointRole, "ENDPOINT_ROLE_";
     /// A verdict.
     verdict: Verdict, "VERDICT_";
     /// A footing.
@@ -200,10 +202,23 @@ pub(crate) fn selection(selection: Option<&pb::Selection>) -> String {
     }
     let names: Vec<&str> = selection.served.iter().map(|one| one.endpoint.as_str()).collect();
     match (&selection.active, names.is_empty()) {
-        (Some(pool), _) => format!("{pool}[{}]", names.join(",")),
+        (Some(pool), _) => match selection.family.as_ref().and_then(family_pool) {
+            Some(family) => format!("{pool}[{}] ({family})", names.join(",")),
+            None => format!("{pool}[{}]", names.join(",")),
+        },
         (None, false) => format!("[{}]", names.join(",")),
         (None, true) => "nothing".to_owned(),
     }
+}
+
+/// An address family: `IPv4`, `IPv6`.
+pub(crate) fn family(family: i32) -> &'static str {
+    if family == pb::AddressFamily::Ipv6 as i32 { "IPv6" } else { "IPv4" }
+}
+
+/// Where an address family has failed over to: `IPv4 from pool us`.
+pub(crate) fn family_pool(answer: &pb::FamilyAnswer) -> Option<String> {
+    Some(format!("{} from pool {}", family(answer.family), answer.pool.as_ref()?))
 }
 
 /// The policy for when nothing is up: `fail_open`, `fallback us`.
@@ -248,10 +263,28 @@ pub(crate) fn count(number: usize, one: &str) -> String {
 /// The writer of an exclusive service, or the one for which its move waits.
 pub(crate) fn writer(grant: &pb::Authorization) -> String {
     let endpoint = grant.holder.as_ref().map_or("", |holder| &holder.endpoint);
-    match grant.withdrawal {
+    match &grant.withdrawal {
+        Some(open) if open.restored => "no writer until an operator names one".to_owned(),
         None => format!("writer {endpoint} (epoch {})", grant.epoch),
         Some(_) => format!("no writer until {endpoint} has stopped (epoch {})", grant.epoch),
     }
+}
+
+/// Notes on the roles in a service that need attention.
+pub(crate) fn roles(line: &pb::ServiceLine) -> Vec<String> {
+    let mut notes = Vec::new();
+    if line.no_primary {
+        notes.push("no primary".to_owned());
+    } else if line.served_standbys > 0 {
+        notes.push("answers a standby".to_owned());
+    }
+    if line.several_primaries {
+        notes.push("several primaries".to_owned());
+    }
+    if !line.lagging.is_empty() {
+        notes.push(format!("lagging: {}", first(&line.lagging, 2)));
+    }
+    notes
 }
 
 #[cfg(test)]

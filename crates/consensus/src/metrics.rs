@@ -1,5 +1,6 @@
 //! The names of this crate's metrics, described where they are recorded.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use metrics::Histogram;
@@ -27,6 +28,35 @@ impl LogMetrics {
         self.sync.record(took.as_secs_f64());
         self.group.record(f64::from(u32::try_from(writes).unwrap_or(u32::MAX)));
     }
+}
+
+/// Histogram: the time to decode and apply one entry, by command.
+const APPLY_DURATION: &str = "holdfast_raft_apply_duration_seconds";
+/// Counter: panics of the state machine, by stage.
+const PANICS: &str = "holdfast_raft_panics_total";
+
+/// [`APPLY_DURATION`] of one group. Each command's histogram is registered once, at its first use.
+pub(crate) struct ApplyDurations {
+    group: String,
+    commands: BTreeMap<&'static str, Histogram>,
+}
+
+impl ApplyDurations {
+    pub(crate) fn new(group: String) -> Self {
+        Self { group, commands: BTreeMap::new() }
+    }
+
+    pub(crate) fn record(&mut self, command: &'static str, took: Duration) {
+        let histogram = self.commands.entry(command).or_insert_with(|| {
+            let group = self.group.clone();
+            metrics::histogram!(APPLY_DURATION, "group" => group, "command" => command)
+        });
+        histogram.record(took);
+    }
+}
+
+pub(crate) fn panicked(group: &str, stage: &'static str) {
+    metrics::counter!(PANICS, "group" => group.to_owned(), "stage" => stage).increment(1);
 }
 
 /// Gauge: the current term.
@@ -88,6 +118,8 @@ pub fn describe_metrics() {
         "One group commit of the Raft log, fsync included"
     );
     describe_histogram!(LOG_GROUP, Unit::Count, "Writes that share one fsync of the Raft log");
+    describe_histogram!(APPLY_DURATION, Unit::Seconds, "Time to decode and apply one log entry");
+    describe_counter!(PANICS, "Panics of the state machine, by stage");
     describe_gauge!(TERM, "The current term");
     describe_gauge!(COMMIT_INDEX, "The last committed log index");
     describe_gauge!(APPLIED_INDEX, "The last applied log index");

@@ -113,6 +113,7 @@ impl Recovery {
             request_id: None,
             actor: Actor::system(),
             command: Command::RaiseLogicVersion { version: self.entry.command.needed_version() },
+            digest: None,
         };
         let rules = Blob(holdfast_wire::entry::encode(&rules).into());
         // The rules first: by them, those who are left out are remembered.
@@ -160,7 +161,8 @@ pub(crate) mod tests {
         let (survivor, reason) = (AgentId(1), "flood".into());
         let command =
             Command::RecoverGroup { generation, survivor, left_out: vec![AgentId(2)], reason };
-        let entry = Entry { at: Timestamp(5), request_id: None, actor: person(), command };
+        let entry =
+            Entry { at: Timestamp(5), request_id: None, actor: person(), command, digest: None };
         let learners = [(3, NodeRecord { name: "a3".into(), ..node.clone() })].into();
         Recovery::new(survivor, node, learners, entry)
     }

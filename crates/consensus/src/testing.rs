@@ -1,5 +1,6 @@
 //! What the tests of this crate share.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -12,9 +13,20 @@ use openraft::entry::RaftEntry as _;
 use openraft::vote::{RaftLeaderId as _, RaftVote as _};
 
 use crate::audit_sink::AuditSink;
+use crate::state_machine::Stage;
 use crate::types::{Blob, LogId, RaftEntry, Types, Vote};
 
 type LeaderId = openraft::alias::LeaderIdOf<Types>;
+
+thread_local! {
+    /// Makes a stage panic after its work, from a log index on, for all members of one test.
+    pub(crate) static FAILPOINT: Cell<Option<(Stage, u64)>> = const { Cell::new(None) };
+}
+
+pub(crate) fn failpoint(stage: Stage, index: u64) {
+    let fails = FAILPOINT.get().is_some_and(|(failing, from)| stage == failing && index >= from);
+    assert!(!fails, "injected");
+}
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId { leader_id: LeaderId::new(term, 0).to_committed(), index }
@@ -31,6 +43,7 @@ pub(crate) fn mutation(number: u64) -> Entry {
         request_id: None,
         actor: person(),
         command: Command::ApplyZone { zone: zone(number), if_revision: None },
+        digest: None,
     }
 }
 

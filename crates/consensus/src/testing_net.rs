@@ -637,5 +637,5 @@ pub(crate) fn declaration(number: u64) -> Command {
 /// A person's request to change the membership.
 pub(crate) fn asked(number: u128, change: MembershipChange) -> Proposal {
     let command = Command::RequestMembership(change);
-    Proposal { request_id: Some(RequestId(number)), actor: person(), command }
+    Proposal { request_id: Some(RequestId(number)), actor: person(), command, digest: None }
 }

@@ -187,6 +187,7 @@ async fn a_group_over_grpc_and_redb_survives_its_leader_and_takes_a_learner() {
         request_id: Some(RequestId(1001)),
         actor: Actor::new(ActorKind::Person, "ann".to_owned()),
         command: Command::RequestMembership(add),
+        digest: None,
     };
     let added = cluster.group(others[0]).propose_within(asked, PATIENCE).await.expect("agreed on");
     assert!(added.result.is_ok(), "{added:?}");

@@ -12,7 +12,7 @@ use crate::screen::{Field, Form, Link, Panel, Part, Screen};
 use crate::source::Printed;
 
 /// Fields that say what a change is about. Links give them, and forms pass them on.
-const SUBJECTS: [&str; 5] = ["do", "service", "what", "id", "alert"];
+const SUBJECTS: [&str; 6] = ["do", "service", "what", "id", "alert", "in"];
 /// Most rows of a preview.
 const MOST_ROWS: usize = 50;
 
@@ -43,14 +43,20 @@ struct Change {
 
 impl Change {
     fn of(query: &Query, cluster: &str) -> Option<Self> {
-        match query.get("do") {
-            "drain" | "pin" => Some(Self::order(query)),
-            "clear" => Some(Self::clear(query)),
-            "pause" | "resume" => Some(Self::pause(query, cluster)),
-            "silence" | "unsilence" => Some(Self::silence(query)),
-            "ack" | "unack" => Some(Self::acknowledge(query)),
-            other => Self::of_run(other.strip_suffix("-run")?, query),
-        }
+        let change = match query.get("do") {
+            "drain" | "pin" => Self::order(query),
+            "clear" => Self::clear(query),
+            "pause" | "resume" => Self::pause(query, cluster),
+            "silence" | "unsilence" => Self::silence(query),
+            "ack" | "unack" => Self::acknowledge(query),
+            other => Self::of_run(other.strip_suffix("-run")?, query)?,
+        };
+        let group = query.get("in");
+        Some(Self {
+            command: change.command.in_group(group),
+            preview: change.preview.in_group(group),
+            ..change
+        })
     }
 
     fn order(query: &Query) -> Self {
@@ -336,7 +342,7 @@ fn undo(query: &Query, printed: &Printed) -> Option<String> {
         }
         "pause" => link("change", &[("do", "resume"), same("service"), same("region")]),
         "silence" => link("change", &[("do", "unsilence"), same("name")]),
-        "ack" => link("change", &[("do", "unack"), same("alert")]),
+        "ack" => link("change", &[("do", "unack"), same("alert"), same("in")]),
         _ => return None,
     })
 }
@@ -345,7 +351,7 @@ fn undo(query: &Query, printed: &Printed) -> Option<String> {
 fn back(label: &str, query: &Query) -> Link {
     let href = match (query.get("do"), query.get("service")) {
         ("silence" | "unsilence" | "ack" | "unack", _) => "alerts".to_owned(),
-        (change, _) if change.ends_with("-run") => run_link(query.get("id")),
+        (change, _) if change.ends_with("-run") => run_link(query.get("id"), query.get("in")),
         (_, "") => "./".to_owned(),
         (_, service) => service_link(service),
     };

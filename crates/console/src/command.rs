@@ -39,6 +39,13 @@ impl CommandLine {
         self
     }
 
+    /// Names the group that is to answer, unless the name is empty.
+    pub(crate) fn in_group(self, group: &str) -> Self {
+        let mut line = Self::default().option("in", group);
+        line.0.extend(self.0);
+        line
+    }
+
     pub(crate) fn words(&self) -> &[String] {
         &self.0
     }

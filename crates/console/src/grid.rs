@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use holdfast_core::regions::GLOBAL_NAME;
+
 use crate::query::Query;
 use crate::screen::Link;
 use crate::source::{PrintedTable, Shade};
@@ -59,6 +61,19 @@ impl Cell {
 }
 
 impl Row {
+    /// Returns the group of a row in a list of all groups; empty in other tables.
+    pub(crate) fn group(&self) -> &str {
+        self.get("IN")
+    }
+
+    /// Names the row by a text, which rows of other groups may have too.
+    fn name(&mut self, text: &str) {
+        self.key = match self.group() {
+            "" | GLOBAL_NAME => text.to_owned(),
+            group => format!("{group}/{text}"),
+        };
+    }
+
     /// Returns the text in the column of this title.
     pub(crate) fn get(&self, title: &str) -> &str {
         self.cells.iter().find(|cell| cell.title == title).map_or("", |cell| &cell.text)
@@ -85,7 +100,9 @@ impl Grid {
         };
         let cells: Vec<Cell> = self.titles.iter().zip(cells).map(cell).collect();
         let key = cells.first().map(|cell| cell.text.clone()).unwrap_or_default();
-        self.rows.push(Row { key, cells, actions: Vec::new() });
+        let mut row = Row { cells, ..Row::default() };
+        row.name(&key);
+        self.rows.push(row);
     }
 
     /// Makes the cells of a column links.
@@ -96,10 +113,22 @@ impl Grid {
         }
     }
 
+    /// Makes the cells of a column links that depend on the whole row.
+    pub(crate) fn link_rows(&mut self, title: &str, href: impl Fn(&Row) -> String) {
+        for row in &mut self.rows {
+            let href = href(row);
+            if let Some(cell) = row.cells.iter_mut().find(|cell| cell.title == title) {
+                cell.href = href;
+            }
+        }
+    }
+
     /// Gives each row buttons, and names it by its text in a column.
     pub(crate) fn act(&mut self, title: &str, actions: impl Fn(&Row) -> Vec<Link>) {
         for row in &mut self.rows {
-            (row.key, row.actions) = (row.get(title).to_owned(), actions(row));
+            let key = row.get(title).to_owned();
+            row.name(&key);
+            row.actions = actions(row);
         }
     }
 

@@ -31,6 +31,8 @@ pub struct ClusterPulse {
     pub index: u64,
     /// Number that changes with the logs of the region groups.
     pub regions: u64,
+    /// Name of each region group, and whether it answers with a quorum.
+    pub region_groups: Vec<(String, bool)>,
     /// Time on this machine.
     pub now_ms: u64,
     /// Reason why answers may be old; `None` if a quorum confirms them.

@@ -10,6 +10,7 @@ use axum::response::Response;
 use futures_util::StreamExt as _;
 use serde_json::json;
 
+use crate::pages::{PAGES, PageScope};
 use crate::server::{Shared, respond};
 use crate::*;
 
@@ -25,6 +26,7 @@ struct Recorder {
     index: AtomicU64,
     is_silent: AtomicBool,
     has_no_quorum: AtomicBool,
+    has_region: AtomicBool,
     grafana: Option<Grafana>,
 }
 
@@ -37,6 +39,9 @@ impl ConsoleSource for Recorder {
             cluster: "prod".to_owned(),
             index: self.index.load(Ordering::Relaxed),
             doubt: self.has_no_quorum.load(Ordering::Relaxed).then(|| "no quorum".to_owned()),
+            region_groups: Vec::from_iter(
+                self.has_region.load(Ordering::Relaxed).then(|| ("eu".to_owned(), true)),
+            ),
             ..ClusterPulse::default()
         })
     }
@@ -248,6 +253,7 @@ async fn each_change_is_the_command_of_the_same_name() {
             "silence add n --match a=b --match c=d --for 1h --comment r",
         ),
         ("do=unsilence&name=n&confirm=n", "silence end n"),
+        ("do=approve-run&id=1&in=eu&confirm=1", "--in eu plan approve 1 --reason r"),
         ("do=ack&alert=ServiceDown/shop&confirm=shop", "alert ack ServiceDown/shop --comment r"),
         (
             "do=unack&alert=ServiceDown/shop&confirm=shop",
@@ -375,4 +381,22 @@ async fn a_listener_hears_of_a_new_entry_and_of_silence() {
         heard = tokio::time::timeout(std::time::Duration::from_secs(30), story) => heard.expect("events"),
         () = browser.shared.live.follow(&browser.shared.source) => unreachable!("it never ends"),
     }
+}
+
+#[tokio::test]
+async fn every_page_treats_groups_as_it_declares() {
+    let browser = Browser::new().await;
+    browser.cluster.has_region.store(true, Ordering::Relaxed);
+    for &(page, scope, _) in PAGES {
+        let html = browser.get(&format!("{page}?id=1&key=a&name=a&in=us")).await;
+        let lines = browser.lines();
+        let is_of_one = matches!(scope, PageScope::ById | PageScope::Chosen);
+        assert!(
+            lines.iter().all(|line| line.starts_with("--in us ") == is_of_one),
+            "{page}: {lines:?}"
+        );
+        assert_eq!(html.contains("Group eu"), scope == PageScope::Chosen, "{page}");
+    }
+    assert!(browser.get("run?id=1").await.contains("run?id=1&#38;in=eu"));
+    assert!(browser.get("").await.contains("Latest moves in group eu"));
 }

@@ -104,6 +104,7 @@ impl Run {
             request_id: Some(RequestId(request.into())),
             actor: Actor::new(ActorKind::Person, "ann"),
             command: Command::RequestMembership(change.clone()),
+            digest: None,
         };
         let outcome = self.state.apply(self.index, &entry).outcome;
         let first = self.answers.entry(request).or_insert_with(|| outcome.clone());
@@ -134,7 +135,8 @@ impl Run {
             MembershipChange::TransferLeadership(leader) => {
                 let command = Command::BeginTerm { term: self.index, leader };
                 let at = Timestamp(self.index);
-                let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+                let entry =
+                    Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
                 self.state.apply(self.index, &entry);
                 return;
             }

@@ -3,12 +3,14 @@
 //! A case is a list of intents, which become entries against a first state (a report needs to know what is
 //! declared). The log that comes out is then fed to other states. `PROPTEST_CASES` sets how many cases.
 
+mod commands;
 mod intent;
 mod lower;
 mod objectives;
 mod runs;
 mod safety;
 mod secondary;
+mod template;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -53,6 +55,10 @@ fn config() -> ProptestConfig {
         ))),
         ..ProptestConfig::default()
     }
+}
+
+fn is_reuse(outcome: &holdfast_core::Outcome) -> bool {
+    matches!(outcome.result, Err(holdfast_core::Rejection::RequestIdReused(_)))
 }
 
 /// A state that is watched: every entry is checked, its view taken.
@@ -157,7 +163,12 @@ fn makes_sense(status: &ServiceStatus) -> bool {
     let fresh = |verdict| status.endpoints.iter().filter(move |e| e.verdict == verdict && !e.stale);
     let served = |name: &EndpointName| status.selection.served.iter().any(|s| s.endpoint == *name);
     match status.selection.basis {
-        Basis::Healthy | Basis::Unjudged => !fresh(Verdict::Down).any(|e| served(&e.endpoint)),
+        Basis::Healthy | Basis::Unjudged => {
+            // The all-down policy of one family answers dead endpoints.
+            let family = status.selection.family.as_ref().filter(|it| it.basis == Basis::AllDown);
+            let is_last = |name| family.is_some_and(|it| it.endpoints.contains(name));
+            !fresh(Verdict::Down).any(|e| served(&e.endpoint) && !is_last(&e.endpoint))
+        }
         // Where every endpoint counts alone one that is up is enough; a pool needs as many as it says.
         Basis::AllDown if status.spec.policy != Policy::Failover => {
             fresh(Verdict::Up).next().is_none()
@@ -207,7 +218,13 @@ fn with_patch(entry: &Entry, state: &State) -> Entry {
 }
 
 fn tick(at: Timestamp) -> Entry {
-    Entry { at, request_id: None, actor: Actor::system(), command: Command::AdvanceTime }
+    Entry {
+        at,
+        request_id: None,
+        actor: Actor::system(),
+        command: Command::AdvanceTime,
+        digest: None,
+    }
 }
 
 /// Logs of which a third have objectives, and a third safety rules and approvals.
@@ -310,11 +327,12 @@ proptest! {
     /// A declaration that tells the difference to the stored zone leads to what the whole one leads to.
     #[test]
     fn a_patch_does_what_the_whole_zone_does(intents in intents(ENTRIES)) {
-        let (entries, mut whole) = log_of(&intents, &mut Checker::new())?;
-        let mut patched = State::new(GroupId(1));
-        for (index, entry) in (1..).zip(&entries) {
-            let entry = with_patch(entry, &patched);
-            patched.apply(index, &entry);
+        let (mut whole, mut patched) = (State::new(GroupId(1)), State::new(GroupId(1)));
+        let mut clock = Timestamp(1_767_225_600_000);
+        for (index, intent) in (1..).zip(&intents) {
+            let entry = lower(intent, &whole, &mut clock);
+            whole.apply(index, &entry);
+            patched.apply(index, &with_patch(&entry, &patched));
         }
         prop_assert_eq!(whole.snapshot(), patched.snapshot());
         prop_assert_eq!(whole.view(), patched.view());
@@ -350,8 +368,8 @@ proptest! {
         for (index, intent) in (2..).zip(&intents) {
             let entry = lower(intent, &state, &mut clock);
             let applied = state.apply(index, &entry);
-            // A repeated request changes nothing but the time.
-            if applied.outcome.index == index {
+            // A known request id changes nothing but the time.
+            if applied.outcome.index == index && !is_reuse(&applied.outcome) {
                 let data = state.snapshot();
                 let firing = data.alerts.iter().filter(|(_, alert)| alert.is_firing());
                 let firing: Vec<_> = firing.map(|(key, _)| key).collect();
@@ -390,7 +408,9 @@ proptest! {
             if entry.request_id.is_some() {
                 let head = state.audit_head();
                 let again = state.apply(2 * index + 1, &entry);
-                prop_assert_eq!(first.outcome, again.outcome);
+                // A refused reuse of an id is not remembered, so it has its own index.
+                prop_assert!(is_reuse(&first.outcome) || first.outcome.index == again.outcome.index);
+                prop_assert_eq!(first.outcome.result, again.outcome.result);
                 prop_assert_eq!(head, state.audit_head());
             }
         }
@@ -500,8 +520,13 @@ fn the_logs_reach_what_they_are_for() {
     }
     let all = [Cause::Declared, Cause::Ordered, Cause::Failed, Cause::Recovered, Cause::Judged];
     assert!(all.iter().all(|cause| causes.contains_key(cause)), "{causes:?}");
-    // The logs have no maintenance windows, no declared holds and few mass failures; scenarios reach these brakes.
-    let rare = [BlockReason::Maintenance, BlockReason::RemovalBudget, BlockReason::Panic];
+    // The logs have no windows, declared holds or switchover hooks, and few mass failures; other tests reach these brakes.
+    let rare = [
+        BlockReason::Maintenance,
+        BlockReason::RemovalBudget,
+        BlockReason::Panic,
+        BlockReason::Switchover,
+    ];
     let is_reached = |reason: &&BlockReason| !rare.contains(reason) && !reason.is_declared_hold();
     let mut brakes = BlockReason::ALL.iter().filter(is_reached);
     assert!(brakes.all(|reason| reasons.contains_key(reason)), "{reasons:?}");

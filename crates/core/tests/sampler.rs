@@ -37,11 +37,15 @@ fn target() -> Target {
 }
 
 fn pass(latency: u64) -> Sample {
-    Sample { finding: Finding::Pass, latency: ms(latency) }
+    Sample { finding: Finding::Pass, latency: ms(latency), role: None }
 }
 
 fn fail(kind: FailureKind) -> Sample {
-    Sample { finding: Finding::Fail(Failure::new(Phase::Connect, kind, "")), latency: ms(1) }
+    Sample {
+        finding: Finding::Fail(Failure::new(Phase::Connect, kind, "")),
+        latency: ms(1),
+        role: None,
+    }
 }
 
 fn abstain() -> Sample {
@@ -49,7 +53,7 @@ fn abstain() -> Sample {
 }
 
 fn abstain_for(kind: AbstentionKind) -> Sample {
-    Sample { finding: Finding::Abstain(Abstention::new(kind, "")), latency: ms(0) }
+    Sample { finding: Finding::Abstain(Abstention::new(kind, "")), latency: ms(0), role: None }
 }
 
 /// `p`, `f` and `a` as samples one second apart. The trace has, per sample, the state (`u`, `d`, `?`), in upper case
@@ -384,8 +388,11 @@ fn any_sample() -> impl Strategy<Value = Sample> {
         1 => Just(Finding::Abstain(Abstention::new(AbstentionKind::Late, ""))),
     ];
     let latency = prop_oneof![0..5_000_u64, Just(u64::MAX)];
-    (finding, latency)
-        .prop_map(|(finding, latency)| Sample { finding, latency: Duration::from_millis(latency) })
+    (finding, latency).prop_map(|(finding, latency)| Sample {
+        finding,
+        latency: Duration::from_millis(latency),
+        role: None,
+    })
 }
 
 fn any_check() -> impl Strategy<Value = Check> {

@@ -8,6 +8,7 @@
 mod alerts;
 mod calls;
 mod custody;
+mod hosts;
 mod incidents;
 mod keys;
 mod parse;

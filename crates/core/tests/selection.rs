@@ -3,14 +3,17 @@
 //! A case has a verdict for each endpoint, an order and a brake. It is decided from each state that earlier decisions
 //! leave. `docs/architecture.md` has the rules of the brakes, and `docs/adr/0006-who-is-heard-decides.md` those of moves.
 
+mod families;
+
 use std::collections::BTreeMap;
 use std::iter::repeat_n;
 use std::time::Duration;
 
 use holdfast_core::decision::{Basis, Footing, Selection};
+use holdfast_core::hosts::Hosts;
 use holdfast_core::quorum::Verdict;
 use holdfast_core::selection::{
-    Admission, Automatic, Brakes, Decision, Departures, Guide, Inputs, decide,
+    Admission, Automatic, Brakes, Decision, Departures, Families, Guide, Inputs, decide,
 };
 use holdfast_core::spec::{
     Address, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, Service, ServiceContext,
@@ -92,6 +95,7 @@ struct World<const N: usize> {
     us: PoolName,
     enforcing: Service,
     observing: Service,
+    hosts: Hosts,
     /// Three departures of `e1` within the hold-down.
     flapping: BTreeMap<EndpointName, Departures>,
 }
@@ -138,7 +142,7 @@ type Rule = (&'static str, bool, bool);
 fn pool(name: &str, priority: u16, names: &[EndpointName]) -> Pool {
     let endpoint = |name: &EndpointName| {
         let address = Address::Ip([192, 0, 2, 1].into());
-        Endpoint { name: name.clone(), address, port: 80, weight: 1 }
+        Endpoint { name: name.clone(), address, port: 80, weight: 1, probe: None }
     };
     let ours = names.iter().filter(|one| one.as_str().starts_with('e') == (name == "eu"));
     let endpoints = ours.map(endpoint).collect();
@@ -184,6 +188,7 @@ impl<const N: usize> World<N> {
             observing: service(&names, Mode::Observe),
             flapping: BTreeMap::from([(names[0].clone(), Departures::at(times.into()))]),
             names,
+            hosts: Hosts::default(),
         }
     }
 
@@ -282,6 +287,7 @@ impl<'a, const N: usize> Case<'a, N> {
             version_8: true,
             version_9: true,
             version_15: true,
+            families: Some(Families { hosts: &self.world.hosts, allows_cname: true }),
             brakes: Brakes {
                 at: NOW,
                 paused_until: brake(Brake::Paused).then_some(NOW + HOUR),
@@ -548,12 +554,14 @@ fn every_small_case_with_two_preferred_endpoints_is_decided_as_written() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn every_small_case_with_one_preferred_endpoint_is_decided_as_written() {
     hold_rules(["e1", "u1", "u2"], STANDINGS.len());
 }
 
 /// The other tests have the stale verdicts.
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn every_small_case_with_two_endpoints_in_each_pool_is_decided_as_written() {
     hold_rules(["e1", "e2", "u1", "u2"], 3);
 }

@@ -34,9 +34,13 @@ pub(crate) async fn run(args: AgentArgs, session: &Session) -> Outcome {
 
 /// Runs an agent until it is told to stop or another one has taken its place. SIGTERM and SIGINT stop it in good order; a second one ends the process at once.
 async fn serve(file: &Path, variables: &Variables, replace: bool) -> Outcome {
-    let config = check_config::read(file, variables)?;
+    let mut config = check_config::read(file, variables)?;
     let unusable = |error| Failure::error(format!("{}: {error}", file.display()));
     telemetry::start_logs(&config.telemetry).map_err(unusable)?;
+    // Only here, so that the demo, the simulator and tests never depend on their environment.
+    for warning in config.outbound.proxies.inherit(&|name| std::env::var(name).ok()) {
+        tracing::warn!("{warning}");
+    }
     telemetry::start_metrics().map_err(unusable)?;
     holdfast_alloc::keep_sweeping();
     // An agent says so itself if the limit holds its probes back.

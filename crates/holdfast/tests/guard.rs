@@ -202,3 +202,59 @@ fn the_writer_ends_if_its_guard_or_its_keeper_is_killed_or_stopped() {
     assert_eq!(guard.exit_code(), Some(0));
     await_end(&pids);
 }
+
+impl Stage {
+    fn write(&self, file: &str, text: &str) {
+        std::fs::write(self.sandbox.dir.path().join(file), text).expect("it can be written");
+    }
+
+    fn edit(&self, old: &str, new: &str) {
+        self.write("job.yaml", &self.read("job.yaml").expect("it exists").replace(old, new));
+        assert!(self.sandbox.run("apply -f job.yaml").status.success());
+    }
+
+    fn await_status(&self, text: &str) {
+        until(text, || {
+            let status = String::from_utf8(self.sandbox.run("status").stdout).ok()?;
+            status
+                .lines()
+                .any(|line| line.starts_with(&self.service) && line.contains(text))
+                .then_some(())
+        });
+    }
+}
+
+#[test]
+fn the_command_switchover_waits_for_the_next_writer() {
+    let stage = Stage::new("switch", "2s");
+    let _guards = ["e1", "e2"].map(|endpoint| stage.guard(endpoint, "--heartbeat beat --grace 0s"));
+    stage.await_status("2/2");
+    for writer in ["e2", "e1"] {
+        let done = stage.sandbox.run(&format!("switchover {} --reason test --yes", stage.service));
+        assert!(done.status.success() && done.stdout.starts_with(writer.as_bytes()), "{done:?}");
+    }
+    assert_eq!(stage.read("overlap"), None);
+}
+
+#[test]
+fn a_writer_that_keeps_failing_is_down() {
+    let stage = Stage::new("crash", "10s");
+    stage.edit("ttl: 1h", "ttl: 3s");
+    stage.write("program.sh", "while [ ! -e broken ]; do sleep 0.1; done; exit 1");
+    let _guard = stage.guard("e1", "--standby --heartbeat beat");
+    stage.await_status("1/2");
+    stage.write("broken", "");
+    stage.await_status("DOWN");
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn a_guard_outlives_its_heartbeat_check() {
+    let stage = Stage::new("check", "10s");
+    stage.edit("ttl: 1h", "ttl: 3s");
+    let mut guard = stage.guard("e1", "--standby --heartbeat beat");
+    stage.await_status("1/2");
+    stage.edit("name: beat", "name: other");
+    (0..70).for_each(|_| std::thread::park_timeout(Duration::from_secs(1)));
+    assert_eq!(guard.0.try_wait().expect("it is ours"), None);
+}

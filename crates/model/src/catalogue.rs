@@ -11,7 +11,7 @@ use holdfast_core::spec::{
     Address, AllDown, Check, CheckKind, Endpoint, Exclusive, Failback, FailoverRules, NameServer,
     Policy, Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{DnsName, RegionName};
+use holdfast_core::{DnsName, EndpointName, RegionName};
 
 use crate::swarm::Offer;
 use crate::{ModelSabotage, Swarm};
@@ -36,6 +36,13 @@ pub(crate) struct Site {
     pub(crate) service: usize,
     pub(crate) region: usize,
     pub(crate) pool: Pool,
+}
+
+impl Site {
+    /// Returns `true` if this is its name, with or without the suffix of a rename.
+    pub(crate) fn is_named(&self, name: &EndpointName) -> bool {
+        name.as_str().starts_with(self.target.endpoint.as_str())
+    }
 }
 
 /// All declarations of a run. Services and sites ascend by name.
@@ -69,10 +76,11 @@ pub(crate) fn zone(place: usize) -> Zone {
 
 impl Catalogue {
     pub(crate) fn of(swarm: &Swarm) -> Self {
-        let all: [(&str, usize, &[usize]); 7] = [
+        let all: [(&str, usize, &[usize]); 8] = [
             ("cart-ap", 1, &[0, 0]),
             ("cart-eu", 2, &[1, 1]),
             ("cart-us", 3, &[2, 2]),
+            ("db", ROAMING, &[0, 1, 2]),
             ("roam", ROAMING, &[1, 2]),
             ("shop", 0, &[0, 1]),
             ("vault", 0, &[0, 1, 2]),
@@ -84,7 +92,8 @@ impl Catalogue {
                 Offer::Global => name == "shop",
                 Offer::Regional => name == "cart-ap",
                 Offer::Plain => name == "shop" || name.starts_with("cart"),
-                Offer::Everything => true,
+                Offer::Everything => name != "db",
+                Offer::Database { .. } => name == "db",
             };
             if is_offered {
                 catalogue.add(swarm, (name, zone), regions);
@@ -98,8 +107,13 @@ impl Catalogue {
         for (priority, region) in (0..).zip(regions) {
             let host = u8::try_from(self.sites.len() + 1).expect("few sites");
             let address = Address::Ip(IpAddr::V4(Ipv4Addr::new(198, 51, 100, host)));
-            let endpoint =
-                Endpoint { name: named(&format!("e{priority}")), address, port: 80, weight: 1 };
+            let endpoint = Endpoint {
+                name: named(&format!("e{priority}")),
+                address,
+                port: 80,
+                weight: 1,
+                probe: None,
+            };
             let target = Target {
                 service: named(name),
                 endpoint: endpoint.name.clone(),
@@ -128,7 +142,7 @@ impl Catalogue {
             pools: self.sites[first..].iter().map(|site| site.pool.clone()).collect(),
             checks: vec![check(swarm)],
             quorum,
-            failover: rules(swarm, name.starts_with("vault")),
+            failover: rules(swarm, name.starts_with("vault") || name == "db"),
             context: ServiceContext::default(),
         };
         self.services.push(Offered { spec, zone, sites: (first..self.sites.len()).collect() });

@@ -14,6 +14,7 @@
 //! sabotage makes fail; a run that counts without having felt its faults.
 
 mod catalogue;
+pub mod database;
 pub mod days;
 mod fault;
 mod leases;
@@ -22,6 +23,7 @@ mod nemesis;
 mod net;
 mod observing;
 mod oracle;
+mod paging;
 pub mod patterns;
 mod raft;
 mod run;

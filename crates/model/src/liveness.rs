@@ -8,7 +8,7 @@ use crate::world::{Step, World};
 use crate::{MS, Micros, SECOND};
 
 /// With more loss than this, no time is promised.
-const USUAL_LOSS: u32 = 30;
+pub(crate) const USUAL_LOSS: u32 = 30;
 
 /// A service that answers a dead site while it has a good one, under unchanged circumstances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -161,6 +161,9 @@ impl World {
         }
         if self.decider_of(ROAMING).is_none() {
             return Some("no group decides for the roaming zone".into());
+        }
+        if self.database.is_some() {
+            return None;
         }
         let has_answer =
             |service| (0..self.servers.len()).any(|one| self.answer_of(one, service).is_some());

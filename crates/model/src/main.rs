@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
+use holdfast_model::database::DatabaseCounts;
 use holdfast_model::days::ProbeManner::{OneByOne, Overlapping, Textbook};
 use holdfast_model::shrink::{property_of, shrink, written};
 use holdfast_model::{ModelSabotage, ModelTotals, Swarm, days, patterns, run, speeds};
@@ -29,6 +30,9 @@ enum Command {
         /// For how many virtual seconds faults begin.
         #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=86_400))]
         seconds: u64,
+        /// Runs a database with hooks, plans and a random operator in place of the other services.
+        #[arg(long)]
+        database: bool,
     },
     /// Runs one seed, and prints its configuration, faults and decisions.
     Replay {
@@ -67,6 +71,9 @@ struct Seed {
     /// For how many virtual seconds faults begin.
     #[arg(long, default_value_t = 120, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
+    /// Runs a database with hooks, plans and a random operator in place of the other services.
+    #[arg(long)]
+    database: bool,
     /// Puts a defect in on purpose, to see that it is found.
     #[arg(long, hide = true)]
     sabotage: Option<ModelSabotage>,
@@ -74,24 +81,26 @@ struct Seed {
 
 impl Seed {
     fn swarm(&self) -> Swarm {
-        Swarm { sabotage: self.sabotage, ..Swarm::draw(self.seed, self.seconds) }
+        let draw = if self.database { Swarm::database } else { Swarm::draw };
+        Swarm { sabotage: self.sabotage, ..draw(self.seed, self.seconds) }
     }
 
     fn command(&self, what: &str) -> String {
         let sabotage = self.sabotage.and_then(|one| clap::ValueEnum::to_possible_value(&one));
         let sabotage =
             sabotage.map(|one| format!(" --sabotage {}", one.get_name())).unwrap_or_default();
+        let database = if self.database { " --database" } else { "" };
         let Self { seed, seconds, .. } = self;
         format!(
-            "cargo run --release -p holdfast-model -- {what} --seed {seed} --seconds {seconds}{sabotage}"
+            "cargo run --release -p holdfast-model -- {what} --seed {seed} --seconds {seconds}{database}{sabotage}"
         )
     }
 }
 
 fn main() -> ExitCode {
     let ended = match Cli::parse().command {
-        Command::Run { seeds, first, seconds } => {
-            run_seeds(first..first.saturating_add(seeds), seconds)
+        Command::Run { seeds, first, seconds, database } => {
+            run_seeds(first..first.saturating_add(seeds), seconds, database)
         }
         Command::Replay { seed, keep } => return replay(&seed.swarm(), keep.as_deref()),
         Command::Shrink(seed) => shrink_seed(&seed),
@@ -104,10 +113,11 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn run_seeds(seeds: std::ops::Range<u64>, seconds: u64) -> Result<(), String> {
+fn run_seeds(seeds: std::ops::Range<u64>, seconds: u64, database: bool) -> Result<(), String> {
+    let mut counts = DatabaseCounts::default();
     let (mut totals, [mut passed, mut failed, mut missed]) = (ModelTotals::default(), [0; 3]);
     for seed in seeds {
-        let seed = Seed { seed, seconds, sabotage: None };
+        let seed = Seed { seed, seconds, database, sabotage: None };
         let report = run(&seed.swarm(), false);
         if report.failure.is_some() {
             failed += 1;
@@ -115,12 +125,20 @@ fn run_seeds(seeds: std::ops::Range<u64>, seconds: u64) -> Result<(), String> {
         } else if report.missed.is_empty() {
             passed += 1;
             totals += report.totals;
+            report.database.0.iter().for_each(|(name, count)| counts.add(name, *count));
         } else {
             missed += 1;
         }
     }
     println!("{passed} passed, {failed} failed, {missed} did not count\n{totals}");
+    let unused = counts.never_accepted();
+    if database {
+        println!("{counts}");
+    }
     match failed {
+        0 if database && passed >= 500 && !unused.is_empty() => {
+            Err(format!("no group accepted {unused:?}"))
+        }
         0 if missed <= passed / 4 + 2 && passed > 0 => Ok(()),
         0 => Err("too many runs did not meet their faults".into()),
         _ => Err(format!("under {failed} seeds")),

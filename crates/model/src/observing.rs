@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report};
+use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
 use holdfast_core::round::ProbeRound;
 use holdfast_core::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
@@ -105,7 +105,7 @@ impl World {
             let target = &self.catalogue.sites[site].target;
             let status = view.services.get(&target.service);
             let mut endpoints = status.into_iter().flat_map(|status| &status.endpoints);
-            let endpoint = endpoints.find(|one| one.endpoint == target.endpoint);
+            let endpoint = endpoints.find(|one| self.catalogue.sites[site].is_named(&one.endpoint));
             let fingerprint = endpoint.map(|one| one.checks[0].fingerprint);
             let observer = &mut self.seats[seat].observer;
             match (&mut observer.slots[site], fingerprint) {
@@ -183,7 +183,7 @@ impl World {
         let agent = self.seats[seat].agent;
         self.oracle.totals.probes += 1;
         let (finding, takes) = self.try_site(agent, site, micros(which.1));
-        let sample = Sample { finding, latency: Duration::from_micros(takes) };
+        let sample = Sample { finding, latency: Duration::from_micros(takes), role: None };
         let vouched_at = self.slot(seat, site).and_then(|slot| slot.vouched_at);
         let is_vouched = vouched_at.is_some_and(|at| at <= now) && self.net.has_sentinel(agent);
         let start = Start { wall: stamp(now + self.net.ahead(agent)), is_vouched };
@@ -234,7 +234,8 @@ impl World {
         }
         let trip = self.net.round_trip(self.net.regions[agent], self.catalogue.sites[site].region);
         let takes = trip + self.dice.random_range(0..=trip / 10);
-        let (meets, is_lost) = (self.net.meets(agent, site), self.is_lost());
+        let (meets, is_lost) =
+            (self.net.meets(agent, site).max(self.meets_server(site)), self.is_lost());
         if meets != Meets::Answer || is_lost {
             self.net.feel_probe(agent, site, is_lost);
         }
@@ -355,7 +356,10 @@ impl World {
 
     fn observation(&self, seat: usize, site: usize) -> Option<Observation> {
         let slot = self.seats[seat].observer.slots[site].as_ref()?;
-        let target = self.catalogue.sites[site].target.clone();
+        let site = &self.catalogue.sites[site];
+        let status = self.seats[seat].view.services.get(&site.target.service)?;
+        let declared = status.endpoints.iter().find(|one| site.is_named(&one.endpoint))?;
+        let target = Target { endpoint: declared.endpoint.clone(), ..site.target.clone() };
         let mut observation = slot.sampler.observation(target, slot.fingerprint);
         if slot.is_in_doubt() {
             (observation.state, observation.failure) = (ObserverState::Unknown, None);

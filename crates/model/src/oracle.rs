@@ -9,7 +9,7 @@ use std::sync::Arc;
 use holdfast_core::answer::Code;
 use holdfast_core::audit::Record;
 use holdfast_core::authorization::AuthorizationStep;
-use holdfast_core::decision::Cause;
+use holdfast_core::decision::{Basis, Cause};
 use holdfast_core::event::Event;
 use holdfast_core::invariant::{Checker, Observed, Witness};
 use holdfast_core::observation::ObserverState;
@@ -108,7 +108,10 @@ impl World {
     pub(crate) fn check_replica(&mut self, place: usize, records: &[Record], known: u64) -> Step {
         let seat = &self.seats[place];
         let (group, spoiled) = (seat.group, self.spoiled(&seat.view));
-        let (view, hash) = (spoiled.as_ref().unwrap_or(&seat.view), Some(seat.state.hash()));
+        let view = spoiled.as_ref().unwrap_or(&seat.view);
+        // Hashing every state would take half of a run with a database.
+        let is_hashed = self.database.is_none() || seat.applied.is_multiple_of(32);
+        let hash = is_hashed.then(|| seat.state.hash());
         let witness = Witness { node: id_of(seat.agent), view, records, hash };
         let checked = self.oracle.checkers[group].check(&witness);
         checked
@@ -143,14 +146,18 @@ impl World {
             ) => {
                 totals.verdicts_down += 1;
                 let mut sites = self.catalogue.services[service].sites.iter().copied();
-                let site =
-                    sites.find(|site| self.catalogue.sites[*site].target.endpoint == *endpoint);
+                let site = sites.find(|site| self.catalogue.sites[*site].is_named(endpoint));
                 self.check_down(group, site.ok_or("S3: a verdict on no endpoint")?, evidence)?;
             }
             (Event::SelectionChanged { epoch, cause, from, to, .. }, Some(service)) => {
                 if *cause == Cause::Failed && from.active != to.active {
                     totals.failovers += 1;
                     self.oracle.failovers.push(self.now);
+                    let arrives = from.active.is_some() && to.basis == Basis::Healthy;
+                    if let Some(pager) = self.pagers.get_mut(group).filter(|_| arrives) {
+                        let id = self.catalogue.services[service].spec.id.to_string();
+                        pager.failovers.insert((id, record.content.at), self.now);
+                    }
                 }
                 self.oracle.epochs[service].push((self.now, group, epoch.0));
                 let offered = &self.catalogue.services[service];

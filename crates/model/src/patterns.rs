@@ -83,8 +83,13 @@ pub fn all_patterns(voters: [usize; 3]) -> Result<PatternCount, String> {
 
 impl Case {
     fn apply(&mut self, command: Command) -> Result<(), String> {
-        let entry =
-            Entry { at: stamp(5 * SECOND), request_id: None, actor: Actor::system(), command };
+        let entry = Entry {
+            at: stamp(5 * SECOND),
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         applied.outcome.result.map_err(|refusal| refusal.to_string())?;
         let witness = Witness {
@@ -107,6 +112,7 @@ impl Case {
             latency: std::time::Duration::ZERO,
             since: stamp(4 * SECOND),
             abstention: None,
+            role: None,
         };
         self.down |= 1 << agent;
         self.apply(Command::RecordObservations(Report {

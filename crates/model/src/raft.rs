@@ -119,7 +119,13 @@ impl World {
     }
 
     fn entry(&self, command: Command) -> Entry {
-        Entry { at: stamp(self.now), request_id: None, actor: Actor::system(), command }
+        Entry {
+            at: stamp(self.now),
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        }
     }
 
     pub(crate) fn are_linked(&self, one: usize, other: usize) -> bool {
@@ -174,8 +180,15 @@ impl World {
 
     /// Has the leader of this term append a command.
     pub(crate) fn propose_in(&mut self, group: usize, term: u64, command: Command) {
-        if self.groups[group].term == term && self.groups[group].led_since.is_some() {
-            let entry = self.entry(command);
+        if self.groups[group].term == term {
+            self.propose_as(group, Actor::system(), command);
+        }
+    }
+
+    /// Has the present leader append the command of an actor.
+    pub(crate) fn propose_as(&mut self, group: usize, actor: Actor, command: Command) {
+        if self.groups[group].led_since.is_some() {
+            let entry = Entry { actor, ..self.entry(command) };
             self.groups[group].in_flight.push_back(entry);
             self.replicate(group);
         }
@@ -259,6 +272,10 @@ impl World {
             let misread =
                 self.swarm.sabotage.filter(|_| place == 1).and_then(|how| misread(entry, how));
             let applied = seat.state.apply(number as u64 + 1, misread.as_ref().unwrap_or(entry));
+            let is_new = number as u64 >= group.view.answers.index;
+            if let Some(database) = self.database.as_mut().filter(|_| is_new) {
+                database.note_outcome(&entry.actor, &applied.outcome);
+            }
             records.extend(applied.records);
         }
         (seat.applied, seat.view) = (upto, seat.state.view());

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::AddAssign;
+use std::time::Duration;
 
+use crate::database::DatabaseCounts;
 use crate::world::{Step, World};
 use crate::{MS, Micros, SECOND, Swarm};
 
@@ -103,6 +105,8 @@ pub struct ModelReport {
     pub totals: ModelTotals,
     /// The final state of each group, so that two runs can be compared.
     pub states: Vec<String>,
+    /// What its database did, if it has one.
+    pub database: DatabaseCounts,
 }
 
 impl fmt::Display for ModelReport {
@@ -120,8 +124,8 @@ pub fn run(swarm: &Swarm, shows: bool) -> ModelReport {
     let mut world = match World::new(swarm, TICK) {
         Ok(world) => world,
         Err(why) => {
-            let (missed, totals, states) = Default::default();
-            return ModelReport { failure: Some(why), missed, totals, states };
+            let (missed, totals, states, database) = Default::default();
+            return ModelReport { failure: Some(why), missed, totals, states, database };
         }
     };
     world.shows = shows;
@@ -132,21 +136,37 @@ pub fn run(swarm: &Swarm, shows: bool) -> ModelReport {
     };
     let states =
         world.groups.iter().map(|group| world.seats[group.leader].state.hash().to_string());
+    // A database is in one group at a time, so it cannot meet the faults of all agents.
+    let has_met_enough = world.database.is_some() && !kinds(true).is_empty();
     ModelReport {
         failure,
-        missed: &kinds(false) - &kinds(true),
+        missed: if has_met_enough { BTreeSet::new() } else { &kinds(false) - &kinds(true) },
         totals: ModelTotals { time: world.now, ..world.oracle.totals },
         states: states.collect(),
+        database: world.database.map(|database| database.counts).unwrap_or_default(),
     }
 }
 
 fn play(world: &mut World) -> Step {
+    if world.database.is_none() {
+        world.declare_pagers()?;
+    }
     let end = world.swarm.strikes.iter().map(|strike| strike.at + strike.lasts).max().unwrap_or(0);
     world.run_until(end)?;
+    while let Some(database) = &mut world.database
+        && !database.has_settled(Duration::from_micros(end))?
+    {
+        world.run_until(world.now + TICK)?;
+    }
+    let end = world.now;
     while let Some(problem) = world.unsettled() {
         if world.now >= end + HEALING {
             return Err(format!("L5: 30 s after the last fault, {problem}"));
         }
+        world.run_until(world.now + TICK)?;
+    }
+    // L8 ends this loop if an event is lost.
+    while world.pagers.iter().any(|pager| !pager.failovers.is_empty()) {
         world.run_until(world.now + TICK)?;
     }
     Ok(())

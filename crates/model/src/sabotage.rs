@@ -32,4 +32,16 @@ pub enum ModelSabotage {
     ForgottenAnswers,
     /// L5: no fault ends.
     LastingFaults,
+    /// S6: a database's fence succeeds and stops nothing.
+    FalseFence,
+    /// S15: synchronous standbys confirm commits and do not store them.
+    LostReplication,
+    /// L6: the database becomes read-only, and its checks do not see that.
+    ReadOnlyWriter,
+    /// L7: every promotion fails.
+    FailingPromotion,
+    /// L8: the leader records pages as delivered, and does not send them.
+    LostPages,
+    /// L8: the leader does the same with failover events.
+    LostFailovers,
 }

@@ -95,7 +95,12 @@ impl World {
         let offered = &self.catalogue.services[service];
         let (name, server) = (&offered.spec.dns.name, &self.servers[agent]);
         let Some(lane) = &server.lanes[group] else { return Ok(()) };
-        let Some(epoch) = lane.names.get(name).map(|data| data.epoch.0) else { return Ok(()) };
+        let Some(epoch) = lane.names.get(name).map(|data| data.epoch.0) else {
+            // Only the database is ever deleted.
+            let given = &mut self.servers[agent].given[service];
+            given.take_if(|given| self.database.is_some() && given.group == group);
+            return Ok(());
+        };
         let owner_epoch = lane.owners.get(&apex(offered.zone)).map_or(0, |owner| owner.epoch);
         if server.given[service].as_ref().is_some_and(|known| known.owner_epoch > owner_epoch) {
             return Ok(());

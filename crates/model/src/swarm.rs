@@ -37,6 +37,8 @@ pub enum Offer {
     Plain,
     /// These, an exclusive one in two groups, and a zone that moves between groups.
     Everything,
+    /// Only a [database](crate::database), whose faults and commands last for so many seconds.
+    Database { seconds: u64 },
 }
 
 /// The configuration of one run.
@@ -147,6 +149,26 @@ impl Swarm {
             ..Self::calm(seed, Offer::Everything)
         };
         swarm.strikes = swarm.draw_strikes(dice, seconds);
+        swarm
+    }
+
+    /// The configuration of a seed with a database, which brings its own operator and crashes.
+    pub fn database(seed: u64, seconds: u64) -> Self {
+        let dice = &mut ChaCha8Rng::seed_from_u64(seed.rotate_left(16));
+        let mut swarm = Self {
+            agents: pick(dice, &[[1, 1, 1], [1, 1, 1], [1, 1, 1], [3, 1, 1]]),
+            voters: [1; 3],
+            interval_ms: 1000,
+            timeout_ms: 500,
+            lease_ms: 2000,
+            offer: Offer::Database { seconds: SETTLING / SECOND + seconds },
+            ..Self::draw(seed, 0)
+        };
+        swarm.strikes = swarm.draw_strikes(dice, seconds);
+        swarm.strikes.retain(|strike| {
+            !matches!(strike.fault, ModelFault::Pin { .. } | ModelFault::MoveZone { .. })
+                && dice.random()
+        });
         swarm
     }
 

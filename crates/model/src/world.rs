@@ -15,11 +15,13 @@ use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::Catalogue;
+use crate::database::Database;
 use crate::leases::{Guard, Holder, Lease};
 use crate::liveness::Outage;
 use crate::net::Net;
 use crate::observing::{Observer, Start};
 use crate::oracle::Oracle;
+use crate::paging::Pager;
 use crate::raft::Group;
 use crate::serving::{Resolver, Server};
 use crate::{MS, Micros, ModelSabotage, Swarm};
@@ -90,9 +92,12 @@ pub(crate) struct World {
     /// The seats in the global group have the places of their agents.
     pub(crate) seats: Vec<Seat>,
     pub(crate) guards: Vec<Guard>,
+    pub(crate) database: Option<Database>,
     pub(crate) servers: Vec<Server>,
     pub(crate) resolvers: Vec<Resolver>,
     pub(crate) oracle: Oracle,
+    /// The receiver of each group; empty if the run sends no notifications.
+    pub(crate) pagers: Vec<Pager>,
     pub(crate) outages: Vec<Option<Outage>>,
     /// Time between two rounds of the work that agents do by timers.
     pub(crate) tick: Micros,
@@ -127,6 +132,8 @@ impl World {
             groups: Vec::new(),
             seats: Vec::new(),
             guards: Vec::new(),
+            database: None,
+            pagers: Vec::new(),
             servers: Vec::new(),
             resolvers: Resolver::all(catalogue.services.len()),
             oracle: Oracle::new(swarm, &catalogue),
@@ -145,8 +152,11 @@ impl World {
             world.servers.push(Server::new(world.catalogue.services.len()));
         }
         (0..4).for_each(|group| world.form(group));
+        world.create_database();
         world.declare_everything()?;
-        world.post_guards();
+        if world.database.is_none() {
+            world.post_guards();
+        }
         for (place, strike) in swarm.strikes.iter().enumerate() {
             world.after(strike.at, Due::Strike(place));
             world.after(strike.at + strike.lasts, Due::Mend(place));
@@ -256,6 +266,8 @@ impl World {
         self.feed()?;
         self.resolve()?;
         self.check_currency()?;
-        self.check_outages()
+        self.tend_pagers()?;
+        // A database may have to stay on a dead server, so L6 and L7 replace L1 and L3.
+        if self.database.is_some() { self.tend_database() } else { self.check_outages() }
     }
 }

@@ -44,6 +44,10 @@ impl World {
             }
         }
         (1..self.groups.len()).try_for_each(|group| self.found(group))?;
+        if self.database.is_some() {
+            // Its operator declares it.
+            return self.feed();
+        }
         for place in 0..self.catalogue.services.len() {
             let offered = &self.catalogue.services[place];
             let command =

@@ -191,3 +191,34 @@ fn a_black_hole_is_left_within_five_seconds_with_the_default_timeout() {
         assert!(figures.p99 <= 5000, "{name}: {figures:?}");
     }
 }
+
+#[test]
+fn each_setup_of_a_database_survives_its_operator() {
+    let reports = [1, 2, 3, 4, 5, 6].map(|seed| run(&Swarm::database(seed, 20), false));
+    for (seed, report) in (1..).zip(&reports) {
+        assert_eq!(report.failure, None, "seed {seed}");
+    }
+    for count in ["writer changes", "hook faults", "hook demote", "hook rejoin"] {
+        assert!(reports.iter().any(|report| report.database.0.contains_key(count)), "{count}");
+    }
+    assert_eq!(run(&Swarm::database(1, 20), false), reports[0]);
+}
+
+#[test]
+fn each_checker_of_a_database_can_fail() {
+    // Seed 4 has two servers, a switchover hook and a fence.
+    let failover = small(Offer::Database { seconds: 0 }, &[(8, 10, BlackHole { site: 0 })]);
+    let swarm = Swarm { seed: 4, ..failover };
+    finds("S6", ModelSabotage::FalseFence, &swarm);
+    finds("S15", ModelSabotage::LostReplication, &swarm);
+    finds("L6", ModelSabotage::ReadOnlyWriter, &swarm.keeping(&[]));
+    finds("L7", ModelSabotage::FailingPromotion, &swarm);
+}
+
+#[test]
+fn every_outage_and_failover_reaches_a_receiver() {
+    let failover = small(Offer::Global, &[(3, 6, Refuse { site: 0 })]);
+    finds("L8", ModelSabotage::LostFailovers, &failover);
+    let outage = small(Offer::Global, &[0, 1].map(|site| (3, 22, Refuse { site })));
+    finds("L8", ModelSabotage::LostPages, &outage);
+}

@@ -1,37 +1,102 @@
 //! Delivers notifications: the order of requests to one receiver, and the second, shorter attempt.
 
+use std::collections::BTreeSet;
+use std::io;
 use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_core::Timestamp;
+use url::Url;
 
 use crate::alertmanager::{self, Alertmanager, MOST_AT_ONCE, RepeatedAlert};
 use crate::delivery::{Delivery, MessageRef};
 use crate::dial::Dialer;
 use crate::http::{Http, Post};
+use crate::names::LOOKUP;
 use crate::notification::Notification;
 use crate::otlp::{self, OtlpAttributes, OtlpBatch, OtlpCollector, OtlpTaken};
+use crate::outbound::{Files, Origin, Outbound};
 use crate::prometheus::{PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
 use crate::published_page::PublishedPage;
 use crate::receiver::{Instance, OpenReceiver};
 use crate::secret::Secret;
 use crate::slack::{Act, Call, SlackBot};
+use crate::smtp::Accounts;
 use crate::webhook::Webhook;
 
 /// The status of an answer to a body that is too long.
 const TOO_LONG: u16 = 413;
+/// The most names that are looked up ahead at once.
+const LOOKUPS_AT_ONCE: usize = 16;
+/// The time that a service gets to open an alert before it is closed. JSM opens it asynchronously.
+const BEFORE_CLOSING: Duration = Duration::from_secs(2);
 
 /// Delivers notifications to receivers.
 #[derive(Debug)]
 pub struct Courier {
     pub(crate) http: Http,
+    pub(crate) accounts: Arc<Accounts>,
 }
 
 impl Courier {
     /// Makes a courier that connects to an address only if `may_dial` permits it. Errors of
     /// `may_dial`: the reason why agents may not connect to the address.
     pub fn new(may_dial: impl Fn(IpAddr) -> Result<(), String> + Send + Sync + 'static) -> Self {
-        Self { http: Http::new(Dialer::new(Box::new(may_dial))) }
+        Self { http: Http::new(Dialer::new(Arc::new(may_dial))), accounts: Arc::default() }
+    }
+
+    /// Sets proxies, certificate authorities and credentials.
+    pub fn with_outbound(mut self, outbound: Outbound) -> Self {
+        self.http.tls.files = Files::new(outbound);
+        self
+    }
+
+    /// Returns a courier for the requests of one declaration, which has only the credentials whose
+    /// `used_by` covers `KIND/NAME`. Caches and connection limits stay shared.
+    pub fn on_behalf_of(&self, kind: &str, name: &str) -> Self {
+        let mut http = self.http.clone();
+        http.tls.files.declaration = Some(format!("{kind}/{name}"));
+        Self { http, accounts: self.accounts.clone() }
+    }
+
+    /// Replaces the system's resolver. The function may block.
+    pub fn with_resolver(
+        mut self,
+        resolver: impl Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync + 'static,
+    ) -> Self {
+        self.http.dialer.names.resolver = Arc::new(resolver);
+        self
+    }
+
+    /// Looks up the servers of these receivers and URLs, and their proxies, so that they can be
+    /// reached when the resolver fails later.
+    pub async fn resolve_ahead(&self, receivers: &[OpenReceiver], urls: &[Secret]) {
+        let hosts = self.hosts_of(receivers, urls);
+        for hosts in hosts.chunks(LOOKUPS_AT_ONCE) {
+            join_all(hosts.iter().map(|host| self.http.dialer.names.resolve(host, LOOKUP))).await;
+        }
+    }
+
+    fn hosts_of(&self, receivers: &[OpenReceiver], urls: &[Secret]) -> Vec<String> {
+        let urls = urls.iter().filter_map(|url| Some(Origin::of(&Url::parse(url.reveal()).ok()?)));
+        let mut hosts = BTreeSet::new();
+        for server in receivers.iter().flat_map(OpenReceiver::servers).chain(urls) {
+            hosts.extend(self.http.tls.files.outbound.proxies.of(&server).map(|it| it.origin.host));
+            hosts.insert(server.host);
+        }
+        hosts.into_iter().collect()
+    }
+
+    /// Returns the last known addresses of names as a text, which shows no name.
+    pub fn known_addresses(&self) -> String {
+        self.http.dialer.names.save()
+    }
+
+    /// Takes a text of [`Courier::known_addresses`], as after a restart.
+    pub fn restore_addresses(&self, saved: &str) {
+        self.http.dialer.names.restore(saved);
     }
 
     /// Delivers a notification once, and returns what came of it.
@@ -44,10 +109,11 @@ impl Courier {
         earlier: Option<&MessageRef>,
     ) -> Delivery {
         let delivery = match (receiver, earlier) {
-            (OpenReceiver::Smtp(smtp), _) => smtp.deliver(&self.http.dialer, notification).await,
+            (OpenReceiver::Smtp(smtp), _) => smtp.deliver(self, notification).await,
             (OpenReceiver::SlackBot(bot), Some(earlier)) => {
                 self.revise(bot, earlier, notification).await
             }
+            (OpenReceiver::Webhook(to), _) => self.send_to_webhook(to, notification).await,
             (receiver, _) => {
                 let instances = receiver.instances();
                 let sent = instances.iter().map(|one| self.send(&**one, notification));
@@ -131,9 +197,8 @@ impl Courier {
 
     /// Sends the files of a status page once, and returns what came of it.
     pub async fn publish(&self, page: &PublishedPage<'_>, to: &Webhook) -> Delivery {
-        let secrets: Vec<&Secret> = to.secrets.iter().chain([&to.url]).collect();
         let delivery = self.send_page(page, to).await;
-        delivery.unwrap_or_else(|failed| failed).without(&secrets)
+        delivery.unwrap_or_else(|failed| failed).without(&to.all_secrets())
     }
 
     async fn send_page(
@@ -142,7 +207,7 @@ impl Courier {
         to: &Webhook,
     ) -> Result<Delivery, Delivery> {
         let post = page.post(to).map_err(Delivery::Broken)?;
-        let answer = self.http.send(&post).await?;
+        let answer = self.http.send_with(&post, &to.options.headers).await?;
         Ok(Instance::judge(&to, &answer))
     }
 
@@ -177,6 +242,15 @@ impl Courier {
         }
     }
 
+    /// Sends a notification, and closes the alert that a failover event has opened.
+    async fn send_to_webhook(&self, to: &Webhook, notification: &Notification) -> Delivery {
+        let sent = self.send(&to, notification).await;
+        let closing = to.options.closing(notification).filter(|_| sent == Delivery::Done(None));
+        let Some(closing) = closing else { return sent };
+        tokio::time::sleep(BEFORE_CLOSING).await;
+        self.send(&to, &closing).await.after_a_part()
+    }
+
     async fn send(&self, to: &dyn Instance, notification: &Notification) -> Delivery {
         self.exchange(to, notification).await.unwrap_or_else(|failed| failed)
     }
@@ -187,11 +261,11 @@ impl Courier {
         notification: &Notification,
     ) -> Result<Delivery, Delivery> {
         let post = to.post(notification).map_err(Delivery::Broken)?;
-        let mut answer = self.http.send(&post).await?;
+        let mut answer = self.http.send_with(&post, to.headers()).await?;
         if answer.status == TOO_LONG {
             let short = to.post(&notification.shortened()).map_err(Delivery::Broken)?;
             if short.body.len() < post.body.len() {
-                answer = self.http.send(&short).await?;
+                answer = self.http.send_with(&short, to.headers()).await?;
             }
         }
         Ok(to.judge(&answer))

@@ -143,7 +143,16 @@ impl Delivery {
 
     /// Hides these secrets in the reason, and makes it one short line.
     pub(crate) fn without(self, secrets: &[&Secret]) -> Self {
-        let clean = |reason: String| cleaned(reason, secrets);
+        self.with_reason(&|reason| cleaned(reason, secrets))
+    }
+
+    /// Hides these secrets in the reason, and leaves it uncut, so that others can still be found.
+    pub(crate) fn redacted(self, secrets: &[Secret]) -> Self {
+        self.with_reason(&|reason| secrets.iter().fold(reason, |text, it| it.hidden_in(&text)))
+    }
+
+    /// Rewrites the reason, if there is one.
+    pub(crate) fn with_reason(self, clean: &dyn Fn(String) -> String) -> Self {
         match self {
             Self::Done(sent) => Self::Done(sent),
             Self::Partly(reason) => Self::Partly(clean(reason)),

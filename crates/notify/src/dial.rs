@@ -6,17 +6,17 @@
 use std::fmt;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::delivery::Delivery;
+use crate::names::{LOOKUP, Names};
 
 /// The most addresses of a name that are tried.
 const MOST_ADDRESSES: usize = 4;
-/// The longest time for looking up a name.
-const LOOKUP: Duration = Duration::from_secs(5);
 /// The longest time for connecting to one address, so that the next one gets its turn.
 const CONNECT: Duration = Duration::from_secs(3);
 
@@ -24,8 +24,10 @@ const CONNECT: Duration = Duration::from_secs(3);
 type AddressRule = dyn Fn(IpAddr) -> Result<(), String> + Send + Sync;
 
 /// Connects to receivers.
+#[derive(Clone)]
 pub(crate) struct Dialer {
-    rule: Box<AddressRule>,
+    rule: Arc<AddressRule>,
+    pub(crate) names: Names,
 }
 
 impl fmt::Debug for Dialer {
@@ -35,8 +37,14 @@ impl fmt::Debug for Dialer {
 }
 
 impl Dialer {
-    pub(crate) fn new(rule: Box<AddressRule>) -> Self {
-        Self { rule }
+    pub(crate) fn new(rule: Arc<AddressRule>) -> Self {
+        Self { rule, names: Names::default() }
+    }
+
+    /// Checks an address against the policy.
+    pub(crate) fn check(&self, address: IpAddr) -> Result<(), Delivery> {
+        let denied = |why| format!("agents may not connect to its address: {why}");
+        (self.rule)(address).map_err(denied).map_err(Delivery::Broken)
     }
 
     /// Returns the addresses of a host that agents may connect to, at least one.
@@ -45,29 +53,15 @@ impl Dialer {
         host: &str,
         port: u16,
     ) -> Result<Vec<SocketAddr>, Delivery> {
-        let found: Vec<SocketAddr> = match timeout(LOOKUP, lookup_host((host, port))).await {
-            Ok(Ok(found)) => found.collect(),
-            Ok(Err(error)) => {
-                return Err(Delivery::later(format!("its name was not found: {error}")));
-            }
-            Err(_) => return Err(Delivery::later("no name server answered for its name")),
-        };
         let mut denied = None;
         let mut permitted = Vec::new();
-        for address in found {
-            match (self.rule)(address.ip()) {
-                Ok(()) => permitted.push(address),
+        for address in self.names.resolve(host, LOOKUP).await.map_err(Delivery::later)? {
+            match self.check(address) {
+                Ok(()) => permitted.push(SocketAddr::new(address, port)),
                 Err(why) => denied = Some(why),
             }
         }
-        permitted.truncate(MOST_ADDRESSES);
-        match denied {
-            _ if !permitted.is_empty() => Ok(permitted),
-            Some(why) => {
-                Err(Delivery::Broken(format!("agents may not connect to its address: {why}")))
-            }
-            None => Err(Delivery::later("its name has no address")),
-        }
+        denied.filter(|_| permitted.is_empty()).map_or(Ok(permitted), Err)
     }
 
     /// Connects to the first address of a host that accepts the connection.
@@ -79,7 +73,7 @@ impl Dialer {
 /// Connects to the first of these addresses that accepts the connection.
 pub(crate) async fn connect_first(addresses: &[SocketAddr]) -> Result<TcpStream, Delivery> {
     let mut reason = String::new();
-    for address in addresses {
+    for address in addresses.iter().take(MOST_ADDRESSES) {
         match timeout(CONNECT, connect_to(*address)).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => reason = format!("it accepts no connection: {error}"),

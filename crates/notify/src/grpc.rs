@@ -11,7 +11,8 @@ use tokio::task::JoinSet;
 use url::form_urlencoded;
 
 use crate::delivery::Delivery;
-use crate::http::{Answer, Http, MOST_OF_BODY, Post, broken_off};
+use crate::http::{Answer, Http, MOST_OF_BODY, Post, add_missing, broken_off, secrets_in};
+use crate::outbound::Origin;
 
 /// Bytes before a message: whether it is compressed, and its length.
 const PREFIX: usize = 5;
@@ -43,6 +44,17 @@ const STATUSES: [(&str, bool); 17] = [
 /// The server is told `post.limit`, and the caller keeps it. A message that is too long comes back
 /// empty, because the call has succeeded. Errors: the outcome if the status is not OK.
 pub(crate) async fn unary(http: &Http, post: &Post, message: &[u8]) -> Result<Vec<u8>, Delivery> {
+    let headers = http.tls.files.credentials(&Origin::of(&post.url)).await?.headers;
+    let called = call(http, post, &headers, message).await;
+    called.map_err(|failed| failed.redacted(&secrets_in(&headers)))
+}
+
+async fn call(
+    http: &Http,
+    post: &Post,
+    headers: &HeaderMap,
+    message: &[u8],
+) -> Result<Vec<u8>, Delivery> {
     let length = u32::try_from(message.len()).unwrap_or(u32::MAX).to_be_bytes();
     let framed = Full::new(Bytes::from([&[0_u8][..], &length[..], message].concat()));
     let mut request = Request::post(post.url.as_str())
@@ -55,7 +67,8 @@ pub(crate) async fn unary(http: &Http, post: &Post, message: &[u8]) -> Result<Ve
     }
     // The error could quote the value.
     let odd = |_| Delivery::Broken("the token has characters that no header can have".into());
-    let request = request.body(framed).map_err(odd)?;
+    let mut request = request.body(framed).map_err(odd)?;
+    add_missing(request.headers_mut(), headers);
     let stream = TokioIo::new(http.stream(post, Some(b"h2".as_slice())).await?);
     let shaken = http2::handshake(TokioExecutor::new(), stream).await;
     let (mut sender, driver) = shaken.map_err(|error| Delivery::later(broken_off(&error)))?;

@@ -44,11 +44,9 @@ impl Courier {
             "datacontenttype": "application/json",
             "data": data,
         });
-        let webhook = Webhook {
-            url: Secret::new(&hook.url),
-            secrets: hook.secrets.iter().map(Secret::new).collect(),
-            ca_pem: given(&hook.ca_pem).map(str::to_owned),
-        };
+        let secrets = hook.secrets.iter().map(Secret::new).collect();
+        let ca_pem = given(&hook.ca_pem).map(str::to_owned);
+        let webhook = Webhook::new(Secret::new(&hook.url), secrets, ca_pem);
         let posted = async {
             let signed = webhook.signed(call.idempotency_key(), at, &event);
             let mut post = Post { limit: call.timeout * 2, ..signed.map_err(Delivery::Broken)? };

@@ -1,6 +1,7 @@
 //! One HTTP request to a receiver: no redirects, one time limit, and a bounded answer.
 
 use std::error::Error as _;
+use std::fmt::Debug;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,8 +9,8 @@ use holdfast_core::Timestamp;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1;
-use hyper::header::{CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
-use hyper::{HeaderMap, Method, Request, Response};
+use hyper::header::{CONTENT_TYPE, HOST, PROXY_AUTHORIZATION, RETRY_AFTER, USER_AGENT};
+use hyper::{HeaderMap, Method, Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use jiff::fmt::rfc2822::DateTimeParser;
 use serde_json::Value;
@@ -20,6 +21,9 @@ use url::{Position, Url};
 
 use crate::delivery::Delivery;
 use crate::dial::Dialer;
+use crate::outbound::{Origin, header_map};
+use crate::proxy::{self, Proxy};
+use crate::secret::Secret;
 use crate::tls::{Authorities, Tls};
 
 /// The most bytes of an answer's body that are read.
@@ -28,6 +32,9 @@ pub(crate) const MOST_OF_BODY: usize = 64 * 1024;
 const LIMIT: Duration = Duration::from_secs(10);
 /// The longest pause that a receiver can ask for.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
+/// The shortest header value that is hidden in a successful answer. A shorter one, such as the
+/// number of a tenant, may be part of the data.
+const SHORTEST_TOKEN: usize = 16;
 
 /// A request that is ready to be sent.
 pub(crate) struct Post {
@@ -54,15 +61,18 @@ pub(crate) struct Answer {
 }
 
 /// Sends requests to receivers.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Http {
     pub(crate) dialer: Dialer,
     pub(crate) tls: Tls,
 }
 
 /// A connection that can carry HTTP.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Stream for T {}
+pub(crate) trait Stream:
+    AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin + 'static
+{
+}
+impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin + 'static> Stream for T {}
 
 impl Post {
     /// Makes a request with a JSON body for a URL. `path` comes behind a base URL, and is empty
@@ -112,11 +122,52 @@ impl Post {
         // The error could quote the value.
         request.body(body).map_err(|_| "a secret has characters that no header can have".into())
     }
+}
 
-    /// Returns the name or address of the server, as DNS and certificates have it.
-    fn host(&self) -> &str {
-        self.url.host_str().unwrap_or_default().trim_matches(['[', ']'])
+/// A connection that is ready for a request of HTTP/1.
+pub(crate) struct Sender {
+    inner: http1::SendRequest<Full<Bytes>>,
+    /// Configured headers for the server, and the credentials for a forwarding proxy.
+    headers: HeaderMap,
+    /// Scheme and authority of the server, if a proxy forwards the request.
+    forward_to: Option<String>,
+}
+
+impl Sender {
+    /// Sends a request whose URI is a path.
+    pub(crate) async fn send_request(
+        &mut self,
+        mut request: Request<Full<Bytes>>,
+    ) -> Result<Response<Incoming>, hyper::Error> {
+        add_missing(request.headers_mut(), &self.headers);
+        let absolute = self.forward_to.as_ref().map(|to| format!("{to}{}", request.uri()));
+        if let Some(uri) = absolute.and_then(|uri| uri.parse::<Uri>().ok()) {
+            *request.uri_mut() = uri;
+        }
+        self.inner.send_request(request).await
     }
+
+    /// Hides the values of configured headers in the body of an answer.
+    pub(crate) fn redact(&self, status: u16, body: &mut Vec<u8>) {
+        for secret in secrets_in(&self.headers) {
+            if status >= 300 || secret.reveal().len() >= SHORTEST_TOKEN {
+                let hidden = secret.hidden_in(&String::from_utf8_lossy(body));
+                *body = hidden.into_bytes();
+            }
+        }
+    }
+}
+
+/// Adds the configured headers that a request does not have.
+pub(crate) fn add_missing(own: &mut HeaderMap, configured: &HeaderMap) {
+    for (name, value) in configured {
+        own.entry(name).or_insert_with(|| value.clone());
+    }
+}
+
+/// Returns the values of configured headers.
+pub(crate) fn secrets_in(headers: &HeaderMap) -> Vec<Secret> {
+    headers.values().map(|value| Secret::new(String::from_utf8_lossy(value.as_bytes()))).collect()
 }
 
 impl Http {
@@ -126,17 +177,37 @@ impl Http {
 
     /// Sends a request and reads the answer. Errors: the outcome if there is no answer.
     pub(crate) async fn send(&self, post: &Post) -> Result<Answer, Delivery> {
+        self.send_with(post, &[]).await
+    }
+
+    /// As [`Http::send`], with the custom headers of a receiver.
+    pub(crate) async fn send_with(
+        &self,
+        post: &Post,
+        headers: &[(String, Secret)],
+    ) -> Result<Answer, Delivery> {
         let deadline = Instant::now() + post.limit;
         let limit = post.limit.as_secs();
-        let request = post.request().map_err(Delivery::Broken)?;
+        let mut request = post.request().map_err(Delivery::Broken)?;
+        request.headers_mut().extend(header_map(headers).map_err(Delivery::Broken)?);
         // The connection ends with its task, which ends when the set is dropped.
         let mut connection = JoinSet::new();
         let connected = timeout_at(deadline, self.connect(post, &mut connection)).await;
         let unconnected = |_| Delivery::later(format!("it took no request within {limit} s"));
         let mut sender = connected.map_err(unconnected)??;
-        match timeout_at(deadline, sender.send_request(request)).await {
-            Ok(Ok(response)) => Ok(read(response, deadline, post.at).await),
-            Ok(Err(error)) => Err(Delivery::unanswered(broken_off(&error))),
+        let answered = timeout_at(deadline, sender.send_request(request)).await;
+        let note = self.tls.files.withheld(&Origin::of(&post.url)).unwrap_or_default();
+        match answered {
+            Ok(Ok(response)) if response.status().as_u16() == 407 => Err(proxy::refusal(407)),
+            Ok(Ok(response)) => {
+                let mut answer = read(response, deadline, post.at).await;
+                sender.redact(answer.status, &mut answer.body);
+                if matches!(answer.status, 401 | 403) {
+                    answer.body.extend_from_slice(note.as_bytes());
+                }
+                Ok(answer)
+            }
+            Ok(Err(error)) => Err(Delivery::unanswered(format!("{}{note}", broken_off(&error)))),
             Err(_) => Err(Delivery::unanswered(format!("it gave no answer within {limit} s"))),
         }
     }
@@ -147,13 +218,22 @@ impl Http {
         post: &Post,
         protocol: Option<&[u8]>,
     ) -> Result<Box<dyn Stream>, Delivery> {
-        let port = post.url.port_or_known_default().unwrap_or_default();
-        let tcp = self.dialer.connect(post.host(), port).await?;
-        if post.url.scheme() != "https" {
-            return Ok(Box::new(tcp));
-        }
-        let server = (post.host(), protocol);
-        Ok(Box::new(self.tls.handshake(tcp, server, &post.authorities, post.at).await?))
+        let proxy = self.proxy_to(&Origin::of(&post.url)).await?;
+        self.stream_through(proxy, post, protocol).await
+    }
+
+    async fn stream_through(
+        &self,
+        proxy: Option<Proxy>,
+        post: &Post,
+        protocol: Option<&[u8]>,
+    ) -> Result<Box<dyn Stream>, Delivery> {
+        let server = Origin::of(&post.url);
+        let stream: Box<dyn Stream> = match proxy {
+            Some(proxy) => proxy.tunnel(self.reach(&proxy, post.at).await?, &server).await?,
+            None => Box::new(self.dialer.connect(&server.host, server.port).await?),
+        };
+        self.tls.secure(stream, (&server, protocol), &post.authorities, post.at).await
     }
 
     /// Connects to a receiver, up to the point at which it takes a request.
@@ -161,12 +241,24 @@ impl Http {
         &self,
         post: &Post,
         connection: &mut JoinSet<()>,
-    ) -> Result<http1::SendRequest<Full<Bytes>>, Delivery> {
-        let stream = self.stream(post, None).await?;
+    ) -> Result<Sender, Delivery> {
+        let server = Origin::of(&post.url);
+        let mut headers = self.tls.files.credentials(&server).await?.headers;
+        let (stream, forward_to) = match self.proxy_to(&server).await? {
+            // Proxies usually allow tunnels only to the port of TLS.
+            Some(proxy) if !server.is_tls => {
+                if let Some(login) = &proxy.authorization {
+                    headers.insert(PROXY_AUTHORIZATION, login.clone());
+                }
+                let origin = post.url.origin().ascii_serialization();
+                (self.reach(&proxy, post.at).await?, Some(origin))
+            }
+            proxy => (self.stream_through(proxy, post, None).await?, None),
+        };
         let shaken = http1::handshake(TokioIo::new(stream)).await;
-        let (sender, driver) = shaken.map_err(|error| Delivery::later(broken_off(&error)))?;
+        let (inner, driver) = shaken.map_err(|error| Delivery::later(broken_off(&error)))?;
         connection.spawn(async { drop(driver.await) });
-        Ok(sender)
+        Ok(Sender { inner, headers, forward_to })
     }
 }
 
@@ -302,7 +394,7 @@ mod tests {
         ] {
             let post = post(url, path).expect(url);
             assert_eq!(post.url.as_str(), want);
-            assert!(!post.host().contains(['[', ']']), "{}", post.host());
+            assert!(!Origin::of(&post.url).host.contains(['[', ']']), "{url}");
         }
         for bad in ["", "hook.example/a", "ftp://hook.example", "https://u:p@hook.example"] {
             let why = post(bad, "").err().expect("it is refused");

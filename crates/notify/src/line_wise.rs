@@ -1,10 +1,6 @@
 //! A connection whose reads end at the end of a line.
 //!
 //! lettre reads a line without end, so the connection fails after [`MOST_BYTES`].
-//!
-//! lettre also keeps whatever it read beyond a reply, and takes it for the next reply, even after
-//! STARTTLS. Over this connection it never reads beyond a reply. What else came in clear reaches
-//! the TLS handshake, which then fails.
 
 use std::fmt::Debug;
 use std::io;
@@ -15,7 +11,7 @@ use std::task::{Context, Poll, ready};
 use lettre::transport::smtp::client::AsyncTokioStream;
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 
-/// The most bytes that a server sends over one connection, with its certificates.
+/// The most bytes that a server sends over one connection.
 const MOST_BYTES: usize = 128 * 1024;
 
 /// A connection that gives its reader one line at a time.
@@ -26,11 +22,18 @@ pub(crate) struct LineWise<S> {
     peer: Option<SocketAddr>,
     /// The number of bytes that the server may still send.
     room: usize,
+    /// Bytes that the reader gets before those of the server.
+    first: &'static [u8],
 }
 
 impl<S: AsyncRead> LineWise<S> {
     pub(crate) fn new(stream: S, peer: Option<SocketAddr>) -> Self {
-        Self { stream: BufReader::new(stream), peer, room: MOST_BYTES }
+        Self { stream: BufReader::new(stream), peer, room: MOST_BYTES, first: b"" }
+    }
+
+    /// Puts a line before those of the server.
+    pub(crate) fn behind(self, first: &'static [u8]) -> Self {
+        Self { first, ..self }
     }
 }
 
@@ -49,7 +52,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for LineWise<S> {
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let Self { stream, room, .. } = self.get_mut();
+        let Self { stream, room, first, .. } = self.get_mut();
+        if !first.is_empty() {
+            return Pin::new(first).poll_read(context, into);
+        }
         let mut stream = Pin::new(stream);
         let read = ready!(stream.as_mut().poll_fill_buf(context))?;
         let line = read.iter().position(|byte| *byte == b'\n').map_or(read.len(), |end| end + 1);

@@ -1,54 +1,79 @@
-//! TLS from the first byte, as mail servers want it on port 465.
+//! TLS with mail servers, from the first byte or after STARTTLS (RFC 3207).
 //!
-//! lettre could do this itself, but would then read a line without end. So it gets a connection that
-//! is already secure, one line at a time.
+//! lettre gets a connection that is already secure. So mail has the authorities and client
+//! certificates of all other outbound connections.
 
 use std::sync::Arc;
 
-use rustls::crypto::ring::default_provider;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::ServerName;
+use holdfast_core::Timestamp;
+use lettre::transport::smtp::extension::ClientId;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use crate::delivery::Delivery;
-use crate::tls::authorities_in;
+use crate::http::Stream;
+use crate::line_wise::LineWise;
+use crate::smtp::{Smtp, judge};
+use crate::tls::{Tls, authorities_in};
 
-/// What is needed for TLS with one mail server.
-pub(crate) struct MailTls {
-    config: Arc<ClientConfig>,
-    name: ServerName<'static>,
+/// The most bytes of a reply before TLS.
+const LONGEST_REPLY: usize = 16 * 1024;
+
+impl Smtp {
+    /// Secures a new connection. The result begins with the server's greeting.
+    pub(crate) async fn secure(
+        &self,
+        tls: &Tls,
+        mut tcp: TcpStream,
+        hello: &ClientId,
+        at: Timestamp,
+    ) -> Result<LineWise<Box<dyn Stream>>, Delivery> {
+        let mut trusted = authorities_in(self.ca_pem.as_deref()).map_err(Delivery::Broken)?;
+        if let Some(declared) = &mut trusted {
+            // Released manifests rely on `ca_pem` of mail adding to the usual authorities.
+            let usual = tls.files.loaded().await?;
+            Arc::make_mut(declared).extend(usual.roots.roots.iter().cloned());
+        }
+        if !self.implicit_tls {
+            start_tls(&mut tcp, hello).await?;
+        }
+        let peer = tcp.peer_addr().ok();
+        let stream = tls.handshake(tcp, (&self.host, None), &trusted, at).await?;
+        let stream = LineWise::new(stream, peer);
+        // A server does not greet again after STARTTLS.
+        Ok(if self.implicit_tls { stream } else { stream.behind(b"220 ready\r\n") })
+    }
 }
 
-impl MailTls {
-    /// Trusts the declared authorities beside those of this machine, and reads the latter from disk.
-    ///
-    /// Errors: the field that is wrong, and why.
-    pub(crate) fn new(host: &str, ca_pem: Option<&str>) -> Result<Self, String> {
-        let name = ServerName::try_from(host.to_owned());
-        let name = name.map_err(|error| format!("host: {error}"))?;
-        let mut roots = RootCertStore::empty();
-        // Some machines have certificates that rustls cannot read. The others are still good.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if let Some(declared) = authorities_in(ca_pem)? {
-            roots.extend(declared.roots.iter().cloned());
-        }
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("ring supports the default versions")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok(Self { config: Arc::new(config), name })
+async fn start_tls(tcp: &mut TcpStream, hello: &ClientId) -> Result<(), Delivery> {
+    exchange(tcp, "").await?;
+    let offers = exchange(tcp, &format!("EHLO {hello}\r\n")).await?.to_ascii_uppercase();
+    if !offers.lines().any(|line| line.get(4..).map(str::trim) == Some("STARTTLS")) {
+        return Err(Delivery::later("STARTTLS is not supported on this server; check the port"));
     }
+    exchange(tcp, "STARTTLS\r\n").await.map(drop)
+}
 
-    /// Shakes hands with the server, and checks its certificate.
-    pub(crate) async fn handshake(
-        &self,
-        stream: TcpStream,
-    ) -> Result<TlsStream<TcpStream>, Delivery> {
-        let connector = TlsConnector::from(self.config.clone());
-        let shaken = connector.connect(self.name.clone(), stream).await;
-        shaken.map_err(|error| Delivery::later(format!("the TLS handshake failed: {error}")))
+/// Sends a command, and returns its positive reply.
+///
+/// Nothing is read ahead. So bytes that follow the reply to STARTTLS fail the handshake.
+async fn exchange(tcp: &mut TcpStream, command: &str) -> Result<String, Delivery> {
+    let broken = |why: std::io::Error| Delivery::later(format!("the connection broke off: {why}"));
+    tcp.write_all(command.as_bytes()).await.map_err(broken)?;
+    let (mut reply, mut line) = (Vec::<u8>::new(), 0_usize);
+    while reply.len() < LONGEST_REPLY {
+        reply.push(tcp.read_u8().await.map_err(broken)?);
+        if !reply.ends_with(b"\n") {
+            continue;
+        }
+        if reply.get(line + 3) != Some(&b'-') {
+            let reply = String::from_utf8_lossy(&reply).into_owned();
+            if reply.starts_with('2') {
+                return Ok(reply);
+            }
+            return Err(judge(reply.get(..3), format!("it answered {reply}")));
+        }
+        line = reply.len();
     }
+    Err(Delivery::later("the server sends without end"))
 }

@@ -33,8 +33,12 @@ impl OpenReceiver {
             Self::SlackWebhook(_) | Self::SlackBot(_) => Pace::steady(SECOND),
             // 4 messages a second, 60 in 30 s, and 100 an hour.
             Self::Teams(_) => Pace { gap: SECOND / 4, burst: 20, refill: 45 * SECOND },
+            // Microsoft 365 takes 30 mails a minute.
+            Self::Smtp(_) => Pace { gap: SECOND / 10, burst: 10, refill: 3 * SECOND },
+            // Templates mostly lead to chat services.
+            Self::Webhook(to) if to.options.body.is_some() => Pace::steady(SECOND),
             // These publish no figure, and belong to the people who declare them.
-            Self::Smtp(_) | Self::Webhook(_) | Self::Alertmanager(_) => Pace::steady(SECOND / 10),
+            Self::Webhook(_) | Self::Alertmanager(_) => Pace::steady(SECOND / 10),
         }
     }
 }

@@ -109,7 +109,7 @@ fn event(notification: &Notification) -> Value {
     // PagerDuty reads nothing else of the other actions.
     if notification.status == NotificationStatus::Firing {
         event["payload"] = without_nulls(json!({
-            "summary": summary(notification),
+            "summary": title(notification),
             "source": notification.cluster,
             "severity": notification.severity.word(),
             "timestamp": notification.began.map(|began| began.to_string()),
@@ -135,6 +135,17 @@ fn change(notification: &Notification) -> Value {
         })),
         "links": links(notification),
     })
+}
+
+/// Returns the title of an incident, which ends with the start of the digest of its key.
+///
+/// PagerDuty's webhooks can lack `incident_key`. Agents then find the alerts by the title.
+fn title(notification: &Notification) -> String {
+    if notification.alert.is_none() {
+        return summary(notification);
+    }
+    let reference = format!(" [hf:{:.12}]", hash_of(&notification.key));
+    cut(&one_line(&notification.summary), LONGEST_SUMMARY - reference.len()) + &reference
 }
 
 fn summary(notification: &Notification) -> String {
@@ -208,5 +219,13 @@ mod tests {
         assert!(details.contains_key("Decision") && !details.contains_key("detail 0"));
         let change = Changes(&to).body(&endless());
         assert!(change.to_string().len() <= LONGEST_BODY);
+    }
+
+    #[test]
+    fn the_title_of_an_incident_ends_with_its_reference_however_long_it_is() {
+        let page = Notification { key: "abc".into(), alert: Some("A/b".into()), ..endless() };
+        let title = title(&page);
+        assert!(title.ends_with(" [hf:ba7816bf8f01]"), "{title}");
+        assert!(title.encode_utf16().count() <= LONGEST_SUMMARY);
     }
 }

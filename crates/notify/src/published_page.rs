@@ -59,7 +59,7 @@ mod tests {
         };
         let secrets = vec![Secret::new("0123456789abcdef0123456789abcdef")];
         let url = Secret::new("https://pages.example/in");
-        let post = page.post(&Webhook { url, secrets, ca_pem: None }).expect("it is valid");
+        let post = page.post(&Webhook::new(url, secrets, None)).expect("it is valid");
         let names: Vec<&str> = post.headers.iter().map(|(name, _)| *name).collect();
         assert_eq!(names, ["webhook-id", "webhook-timestamp", "webhook-signature"]);
         let event: Value = serde_json::from_str(&post.body).expect("it is JSON");

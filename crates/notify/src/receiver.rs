@@ -1,12 +1,14 @@
 //! The kinds of receivers, and what those that speak HTTP have in common.
 
 use serde_json::Value;
+use url::Url;
 
 use crate::alertmanager::Alertmanager;
 use crate::delivery::Delivery;
 use crate::http::{Answer, Post};
 use crate::mail::Mail;
 use crate::notification::Notification;
+use crate::outbound::Origin;
 use crate::pagerduty::{Changes, Events, PagerDuty};
 use crate::secret::Secret;
 use crate::slack::{Act, Call, SlackBot, SlackWebhook};
@@ -42,6 +44,11 @@ pub(crate) trait Instance: Send + Sync {
 
     /// Makes the request. Errors: the field of the receiver that is wrong, and why.
     fn post(&self, notification: &Notification) -> Result<Post, String>;
+
+    /// Returns the custom headers of each request.
+    fn headers(&self) -> &[(String, Secret)] {
+        &[]
+    }
 
     /// Returns what an answer means.
     fn judge(&self, answer: &Answer) -> Delivery;
@@ -86,6 +93,16 @@ impl OpenReceiver {
         }
     }
 
+    /// Returns the servers to which a delivery connects.
+    pub(crate) fn servers(&self) -> Vec<Origin> {
+        if let Self::Smtp(smtp) = self {
+            let issuer = smtp.oauth.as_ref().and_then(|oauth| Url::parse(&oauth.token_url).ok());
+            return issuer.iter().map(Origin::of).chain([smtp.origin()]).collect();
+        }
+        let (instances, example) = (self.instances(), Notification::default());
+        instances.iter().filter_map(|one| Some(Origin::of(&one.post(&example).ok()?.url))).collect()
+    }
+
     /// Returns all secrets of the receiver.
     pub(crate) fn secrets(&self) -> Vec<&Secret> {
         match self {
@@ -96,7 +113,7 @@ impl OpenReceiver {
             Self::SlackBot(to) => to.url.iter().chain([&to.token]).collect(),
             Self::Teams(to) => vec![&to.url],
             Self::Smtp(to) => to.login.iter().map(|(_, password)| password).collect(),
-            Self::Webhook(to) => to.secrets.iter().chain([&to.url]).collect(),
+            Self::Webhook(to) => to.all_secrets(),
             Self::Alertmanager(to) => to.secrets(),
         }
     }
@@ -119,6 +136,7 @@ mod tests {
             host: "mail.example".into(),
             port: 587,
             implicit_tls: false,
+            oauth: None,
             login: Some(("holdfast".into(), secret(KEY))),
             from: from.into(),
             to: vec!["Ops <ops@example.com>".into()],
@@ -127,7 +145,7 @@ mod tests {
     }
 
     fn webhook(key: &str, ca_pem: Option<&str>) -> Webhook {
-        Webhook { url: secret(URL), secrets: vec![secret(key)], ca_pem: ca_pem.map(Into::into) }
+        Webhook::new(secret(URL), vec![secret(key)], ca_pem.map(Into::into))
     }
 
     fn alertmanager(urls: Vec<Secret>) -> Alertmanager {

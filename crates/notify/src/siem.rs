@@ -2,18 +2,21 @@
 //!
 //! Syslog has no acknowledgement. So each batch has a connection of its own, which this side ends.
 //! The batch counts once the receiver has ended the connection too, after it has read everything.
-//! A receiver that dies with unread bytes resets the connection instead.
+//! A receiver that dies with unread bytes resets the connection instead. One that rejects the
+//! sender, or a load balancer without a backend, closes first. A balancer that is still trying
+//! its backend closes late, as a slow receiver does. A longer second connection distinguishes them.
 
+use std::io::{self, ErrorKind};
 use std::time::Duration;
 
 use holdfast_core::Timestamp;
 use serde_json::Value;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy, sink};
-use tokio::time::timeout;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::{Instant, timeout};
 
 use crate::courier::Courier;
 use crate::delivery::{Delivery, cleaned};
-use crate::http::{MOST_OF_BODY, Post, Stream};
+use crate::http::{Post, Stream};
 use crate::secret::Secret;
 use crate::text::hash_of;
 use crate::tls::authorities_in;
@@ -21,6 +24,11 @@ use crate::webhook::Webhook;
 
 /// The time limit of one batch.
 const LIMIT: Duration = Duration::from_secs(15);
+/// How long a syslog server must keep the connection open after a batch.
+const HOLD: Duration = Duration::from_millis(2250);
+/// A close within this time after ours is a response to it. Timeouts of load balancers are usually
+/// whole seconds, so none of these lies between `HOLD` and `HOLD + PROMPT`.
+const PROMPT: Duration = Duration::from_millis(500);
 
 /// A receiver of events over HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,7 +89,7 @@ impl EventCollector {
         let mut post = match &self.secret {
             Some(secret) => {
                 let (url, ca_pem) = (self.url.clone(), self.ca_pem.clone());
-                let signer = Webhook { url, secrets: vec![secret.clone()], ca_pem };
+                let signer = Webhook::new(url, vec![secret.clone()], ca_pem);
                 signer.signed(hash_of(&body.to_string()), at, body)?
             }
             None => Post {
@@ -130,39 +138,113 @@ impl Courier {
         to: &SyslogServer,
         at: Timestamp,
     ) -> Result<(), NotTaken> {
-        let sent = timeout(LIMIT, self.hand_over(messages, to, at)).await.unwrap_or_else(|_| {
-            let limit = LIMIT.as_secs();
-            Err(Delivery::unanswered(format!("it did not read and close within {limit} s")))
-        });
-        sent.map_err(|failed| NotTaken::of(failed, &[]))
-    }
-
-    async fn hand_over(
-        &self,
-        messages: &[String],
-        to: &SyslogServer,
-        at: Timestamp,
-    ) -> Result<(), Delivery> {
-        let tcp = self.http.dialer.connect(&to.host, to.port).await?;
-        let mut stream: Box<dyn Stream> = if to.tls {
-            let trusted = authorities_in(to.ca_pem.as_deref()).map_err(Delivery::Broken)?;
-            Box::new(self.http.tls.handshake(tcp, (&to.host, None), &trusted, at).await?)
-        } else {
-            Box::new(tcp)
-        };
         let frames: Vec<String> =
             messages.iter().map(|one| format!("{} {one}", one.len())).collect();
-        let broken = |error| Delivery::unanswered(format!("the connection broke off: {error}"));
-        stream.write_all(frames.concat().as_bytes()).await.map_err(broken)?;
-        stream.shutdown().await.map_err(broken)?;
-        match copy(&mut stream.take(MOST_OF_BODY as u64), &mut sink()).await {
-            Ok(0) => Ok(()),
-            // Many servers end TLS without its last message.
-            Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Ok(()),
-            Ok(_) => {
-                Err(Delivery::later("it answered, and no server of syslog does; check the url"))
-            }
-            Err(error) => Err(broken(error)),
+        let connections = [self.connect_syslog(to, at), self.connect_syslog(to, at)];
+        deliver(&frames.concat(), connections).await.map_err(|failed| NotTaken::of(failed, &[]))
+    }
+
+    async fn connect_syslog(&self, to: &SyslogServer, at: Timestamp) -> Connected {
+        let tcp = self.http.dialer.connect(&to.host, to.port).await?;
+        if !to.tls {
+            return Ok(Box::new(tcp));
         }
+        let trusted = authorities_in(to.ca_pem.as_deref()).map_err(Delivery::Broken)?;
+        self.http.tls.handshake(tcp, (&to.host, None), &trusted, at).await
+    }
+}
+
+type Connected = Result<Box<dyn Stream>, Delivery>;
+
+/// Sends the frames. After a late close, repeats them on a connection that outlasts the first.
+async fn deliver(
+    frames: &str,
+    connections: [impl Future<Output = Connected>; 2],
+) -> Result<(), Delivery> {
+    let mut longer = Duration::ZERO;
+    for connection in connections {
+        let limit = LIMIT + longer;
+        let sent = timeout(limit, async move {
+            let stream = connection.await?;
+            hand_over(stream, frames, HOLD + longer).await
+        });
+        let delay = sent.await.map_err(|_| {
+            Delivery::unanswered(format!("it did not read and close within {} s", limit.as_secs()))
+        })??;
+        if delay <= PROMPT {
+            break;
+        }
+        longer = delay + HOLD;
+    }
+    Ok(())
+}
+
+/// Writes the frames, and closes after `hold`. Returns how much later the server closed.
+async fn hand_over(
+    mut stream: Box<dyn Stream>,
+    frames: &str,
+    hold: Duration,
+) -> Result<Duration, Delivery> {
+    stream.write_all(frames.as_bytes()).await.map_err(broken)?;
+    stream.flush().await.map_err(broken)?;
+    if let Ok(early) = timeout(hold, closed(&mut stream)).await {
+        early?;
+        // Dropping the stream would reset the connection.
+        stream.shutdown().await.map_err(broken)?;
+        return Err(Delivery::unanswered(
+            "it closed the connection first, and may have discarded the records; check its \
+             allowed senders and the backends of its load balancer",
+        ));
+    }
+    stream.shutdown().await.map_err(broken)?;
+    let since = Instant::now();
+    closed(&mut stream).await.map(|()| since.elapsed())
+}
+
+/// Waits until a syslog server closes the connection. Errors: it answered, or reset it.
+async fn closed(stream: &mut Box<dyn Stream>) -> Result<(), Delivery> {
+    match stream.read_u8().await {
+        Ok(_) => Err(Delivery::later("it answered, and no server of syslog does; check the url")),
+        // This includes the many servers that end TLS without `close_notify`.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
+        Err(error) => Err(broken(error)),
+    }
+}
+
+fn broken(error: io::Error) -> Delivery {
+    Delivery::unanswered(format!("the connection broke off: {error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    /// Connects to a server that closes so many seconds after the start, or after it has read all.
+    async fn server(reads: bool, seconds: u64) -> Connected {
+        let (near, mut far) = tokio::io::duplex(64);
+        tokio::spawn(async move {
+            if reads {
+                far.read_to_end(&mut Vec::new()).await.expect("it is in memory");
+            }
+            sleep(Duration::from_secs(seconds)).await;
+            drop(far);
+        });
+        Ok(Box::new(near))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_balancer_that_gives_up_late_has_not_taken_the_messages() {
+        for seconds in 1..=20 {
+            let sent = deliver("1 a", [server(false, seconds), server(false, seconds)]).await;
+            assert!(sent.is_err(), "{seconds}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_server_takes_the_messages_and_a_prompt_one_gets_them_once() {
+        assert_eq!(deliver("1 a", [server(true, 12), server(true, 12)]).await, Ok(()));
+        assert_eq!(deliver("1 a", [server(true, 0), server(false, 1)]).await, Ok(()));
     }
 }

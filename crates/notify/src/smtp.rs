@@ -1,39 +1,45 @@
-//! Mail over SMTP, always under TLS. lettre speaks it, and judges certificates by the system clock.
+//! Mail over SMTP, always under TLS.
 //!
-//! Each recipient gets the mail over a connection of its own, so that one wrong address does not
-//! keep it from the others.
+//! A notification is one transaction on one connection, because providers limit both. Each recipient
+//! has its own outcome, so that one wrong address does not keep the mail from the others.
 //!
 //! lettre writes addresses and our name into commands as they are. So [`mailbox`] and [`greeting`]
 //! admit only text that cannot end a command, or add to it.
 
+use std::collections::BTreeMap;
 use std::error::Error as StdError;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use data_encoding::BASE64;
-use futures_util::future::join_all;
-use holdfast_core::pem;
-use lettre::Message;
-use lettre::address::Envelope;
+use holdfast_core::Timestamp;
 use lettre::message::header::{Header, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart};
-use lettre::transport::smtp::Error as SmtpError;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
-use lettre::transport::smtp::client::{AsyncSmtpConnection, Certificate, TlsParameters};
-use lettre::transport::smtp::extension::ClientId;
-use tokio::task::spawn_blocking;
+use lettre::transport::smtp::client::AsyncSmtpConnection;
+use lettre::transport::smtp::extension::{ClientId, Extension, MailBodyParameter, MailParameter};
+use lettre::transport::smtp::{Error as SmtpError, commands};
+use lettre::{Address, Message};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::courier::Courier;
 use crate::delivery::Delivery;
-use crate::dial::{Dialer, connect_first};
-use crate::line_wise::LineWise;
+use crate::dial::connect_first;
 use crate::mail::Mail;
-use crate::mail_tls::MailTls;
 use crate::notification::Notification;
+use crate::oauth::OauthClient;
+use crate::outbound::Origin;
 use crate::secret::Secret;
+use crate::tls::{Tls, authorities_in};
 
+/// The most connections of one account at once, which is the limit of Microsoft 365.
+const MOST_CONNECTIONS: usize = 3;
 /// The time limit from the connection to the server's answer to the mail.
 const LIMIT: Duration = Duration::from_secs(10);
+/// The further time for each recipient after the first, since servers delay their refusals.
+const PER_RECIPIENT: Duration = Duration::from_secs(1);
 /// The longest wait for the server's goodbye, after it accepted the mail.
 const GOODBYE: Duration = Duration::from_secs(1);
 
@@ -48,6 +54,8 @@ pub struct Smtp {
     pub implicit_tls: bool,
     /// User and password, if the server wants them.
     pub login: Option<(String, Secret)>,
+    /// The source of an access token, which takes the place of the password.
+    pub oauth: Option<Box<OauthClient>>,
     /// Mailbox of the sender, such as `Holdfast <holdfast@example.com>`.
     pub from: String,
     /// Mailboxes of the recipients.
@@ -59,18 +67,23 @@ pub struct Smtp {
 /// A mail that is ready to be sent.
 pub(crate) struct Letter {
     text: Vec<u8>,
-    /// One for each recipient.
-    envelopes: Vec<Envelope>,
-    tls: Security,
+    from: Address,
+    to: Vec<Address>,
     hello: ClientId,
 }
 
-/// How the connection becomes secure.
-enum Security {
-    /// From the first byte.
-    Implicit(MailTls),
-    /// After the server has greeted in clear.
-    StartTls(TlsParameters),
+/// The free connections of the accounts that are sending, which several receivers may share.
+#[derive(Debug, Default)]
+pub(crate) struct Accounts(Mutex<BTreeMap<String, Arc<Semaphore>>>);
+
+impl Accounts {
+    fn of(&self, smtp: &Smtp) -> Arc<Semaphore> {
+        let user = smtp.login.as_ref().map_or("", |(user, _)| user.as_str());
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, free| Arc::strong_count(free) > 1);
+        let account = all.entry(format!("{user}@{}", smtp.origin().authority()));
+        account.or_insert_with(|| Arc::new(Semaphore::new(MOST_CONNECTIONS))).clone()
+    }
 }
 
 /// Tells mail programs not to answer with an absence notice (RFC 3834).
@@ -94,6 +107,7 @@ impl Header for AutoSubmitted {
 impl Smtp {
     /// Writes a notification as mail. Errors: the field of the receiver that is wrong, and why.
     pub(crate) fn letter(&self, notification: &Notification) -> Result<Letter, String> {
+        authorities_in(self.ca_pem.as_deref())?;
         let from = mailbox("from", &self.from)?;
         let to = self.to.iter().map(|to| mailbox("to", to)).collect::<Result<Vec<_>, _>>()?;
         if to.is_empty() {
@@ -114,119 +128,136 @@ impl Smtp {
         }
         let message = message.multipart(MultiPart::alternative_plain_html(mail.text, mail.html));
         let message = message.map_err(|error| format!("from: {error}"))?;
-        let envelope = |to: Mailbox| Envelope::new(Some(from.email.clone()), vec![to.email]);
-        let envelopes = to.into_iter().map(envelope).collect::<Result<_, _>>();
         Ok(Letter {
             text: message.formatted(),
-            envelopes: envelopes.map_err(|error| format!("to: {error}"))?,
-            tls: self.tls()?,
+            from: from.email,
+            to: to.into_iter().map(|to| to.email).collect(),
             hello: greeting(&domain),
         })
     }
 
-    fn tls(&self) -> Result<Security, String> {
-        if self.implicit_tls {
-            return MailTls::new(&self.host, self.ca_pem.as_deref()).map(Security::Implicit);
-        }
-        // lettre takes the provider of the process. The binary has installed the same one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
-        let mut tls = TlsParameters::builder(self.host.clone());
-        if let Some(text) = &self.ca_pem {
-            let text = text.as_bytes();
-            let unread = |_| format!("ca_pem: {}", pem::why_no_certificate(text));
-            tls = tls.add_root_certificate(Certificate::from_pem(text).map_err(unread)?);
-        }
-        tls.build().map(Security::StartTls).map_err(|error| format!("host: {error}"))
+    pub(crate) fn origin(&self) -> Origin {
+        Origin::tls(&self.host, self.port)
     }
 
     /// Sends a notification to all recipients.
-    pub(crate) async fn deliver(&self, dialer: &Dialer, notification: &Notification) -> Delivery {
-        let delivery = self.send(dialer, notification).await.unwrap_or_else(|failed| failed);
-        let spoken = self.spoken();
-        delivery.without(&spoken.iter().collect::<Vec<_>>())
+    pub(crate) async fn deliver(&self, courier: &Courier, notification: &Notification) -> Delivery {
+        let mut smtp = self.clone();
+        if let (Some(oauth), Some((_, password))) = (&self.oauth, &mut smtp.login) {
+            match oauth.token(&courier.http, notification.at).await {
+                Ok(token) => *password = token,
+                Err(failed) => return failed,
+            }
+        }
+        let delivery = smtp.send(courier, notification).await.unwrap_or_else(|failed| failed);
+        delivery.redacted(&smtp.spoken())
     }
 
     async fn send(
         &self,
-        dialer: &Dialer,
+        courier: &Courier,
         notification: &Notification,
     ) -> Result<Delivery, Delivery> {
-        let letter = self.written(notification).await?;
-        let addresses = dialer.addresses(&self.host, self.port).await?;
-        let sent = letter.envelopes.iter().map(|to| self.hand_over(&addresses, &letter, to));
-        let sent = join_all(sent).await;
+        let letter = self.letter(notification).map_err(Delivery::Broken)?;
+        let addresses = courier.http.dialer.addresses(&self.origin().host, self.port).await?;
+        let (deadline, limit) = (Instant::now() + LIMIT, LIMIT.as_secs());
+        let late = |_| Delivery::later(format!("it took no mail within {limit} s"));
+        let account = courier.accounts.of(self);
+        let _permit = timeout_at(deadline, account.acquire()).await.map_err(late)?;
+        let connected = self.connect(&courier.http.tls, &addresses, &letter.hello, notification.at);
+        let mut connection = timeout_at(deadline, connected).await.map_err(late)??;
+        let further: Duration = letter.to.iter().skip(1).map(|_| PER_RECIPIENT).sum();
+        let sent = timeout_at(deadline + further, letter.hand_over(&mut connection)).await;
+        let limit = limit + further.as_secs();
+        let silent = format!("it did not accept the mail within {limit} s");
+        let sent = sent.map_err(|_| Delivery::unanswered(silent))?;
+        // The outcome stands, whatever the server says now.
+        let _ = timeout(GOODBYE, connection.quit()).await;
         let recipients = self.to.iter().map(String::as_str);
-        Ok(Delivery::of_recipients(recipients.zip(sent).collect()))
-    }
-
-    /// Writes a letter on a thread that may wait.
-    ///
-    /// It reads all certificate authorities of this machine, and their disk may hang.
-    async fn written(&self, notification: &Notification) -> Result<Letter, Delivery> {
-        let (smtp, notification) = (self.clone(), notification.clone());
-        let written = spawn_blocking(move || smtp.letter(&notification)).await;
-        let written = written.map_err(|error| Delivery::later(format!("no mail: {error}")))?;
-        written.map_err(Delivery::Broken)
+        Ok(Delivery::of_recipients(recipients.zip(sent?).collect()))
     }
 
     /// Returns the password, also in the forms that the server hears and may quote.
     fn spoken(&self) -> Vec<Secret> {
         let Some((user, password)) = &self.login else { return Vec::new() };
         let password = password.reveal();
-        let encoded = |text: &str| BASE64.encode(text.as_bytes());
-        let both = encoded(&format!("\0{user}\0{password}"));
-        vec![Secret::new(password), Secret::new(encoded(password)), Secret::new(both)]
-    }
-
-    async fn hand_over(&self, at: &[SocketAddr], letter: &Letter, to: &Envelope) -> Delivery {
-        let (deadline, limit) = (Instant::now() + LIMIT, LIMIT.as_secs());
-        let mut connection = match timeout_at(deadline, self.connect(at, letter)).await {
-            Ok(Ok(connection)) => connection,
-            Ok(Err(failed)) => return failed,
-            Err(_) => return Delivery::later(format!("it took no mail within {limit} s")),
-        };
-        match timeout_at(deadline, connection.send(to, &letter.text)).await {
-            Ok(Ok(_)) => {
-                // The server has the mail, whatever it says now.
-                let _ = timeout(GOODBYE, connection.quit()).await;
-                Delivery::Done(None)
-            }
-            Ok(Err(error)) => match code_of(&error) {
-                Some(code) => judge(Some(&code), error.to_string()).of_this_one(),
-                None => Delivery::unanswered(error.to_string()),
-            },
-            Err(_) => Delivery::unanswered(format!("it did not accept the mail within {limit} s")),
-        }
+        let encoded = |text: &str| Secret::new(BASE64.encode(text.as_bytes()));
+        vec![
+            encoded(&format!("user={user}\x01auth=Bearer {password}\x01\x01")),
+            encoded(&format!("\0{user}\0{password}")),
+            encoded(password),
+            Secret::new(password),
+        ]
     }
 
     /// Connects to the server, up to the point at which it takes a mail.
     async fn connect(
         &self,
-        at: &[SocketAddr],
-        letter: &Letter,
+        tls: &Tls,
+        addresses: &[SocketAddr],
+        hello: &ClientId,
+        at: Timestamp,
     ) -> Result<AsyncSmtpConnection, Delivery> {
-        let stream = connect_first(at).await?;
-        let (hello, peer) = (&letter.hello, stream.peer_addr().ok());
-        let mut connection = match &letter.tls {
-            Security::Implicit(tls) => {
-                let stream = Box::new(LineWise::new(tls.handshake(stream).await?, peer));
-                let connected = AsyncSmtpConnection::connect_with_transport(stream, hello);
-                connected.await.map_err(failed)?
-            }
-            Security::StartTls(tls) => {
-                let stream = Box::new(LineWise::new(stream, peer));
-                let connected = AsyncSmtpConnection::connect_with_transport(stream, hello);
-                let mut connection = connected.await.map_err(failed)?;
-                connection.starttls(tls.clone(), hello).await.map_err(failed)?;
-                connection
-            }
-        };
-        if let Some((user, password)) = &self.login {
-            let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
-            let known = connection.auth(&[Mechanism::Plain, Mechanism::Login], &credentials);
-            known.await.map_err(failed)?;
-        }
+        let stream = self.secure(tls, connect_first(addresses).await?, hello, at).await?;
+        let connected = AsyncSmtpConnection::connect_with_transport(Box::new(stream), hello);
+        let mut connection = connected.await.map_err(failed)?;
+        self.log_in(&mut connection).await?;
         Ok(connection)
+    }
+
+    async fn log_in(&self, connection: &mut AsyncSmtpConnection) -> Result<(), Delivery> {
+        let Some((user, password)) = &self.login else { return Ok(()) };
+        let (mechanisms, next) = match self.oauth {
+            Some(_) => (vec![Mechanism::Xoauth2], "check user, oauth.scope and the app's rights"),
+            None => (
+                vec![Mechanism::Plain, Mechanism::Login],
+                "check user and password, or use oauth if the server takes no passwords",
+            ),
+        };
+        let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
+        connection.auth(&mechanisms, &credentials).await.map(drop).map_err(|error| {
+            judge(code_of(&error).as_deref(), format!("authentication failed; {next}: {error}"))
+        })
+    }
+}
+
+impl Letter {
+    /// Sends the mail, and returns the outcome for each recipient. Errors: the outcome for all.
+    async fn hand_over(&self, to: &mut AsyncSmtpConnection) -> Result<Vec<Delivery>, Delivery> {
+        let is_ascii = |address: &Address| AsRef::<str>::as_ref(address).is_ascii();
+        let has_utf8 = to.server_info().supports_feature(Extension::SmtpUtfEight);
+        let mut options = Vec::new();
+        if has_utf8 && !self.to.iter().chain([&self.from]).all(is_ascii) {
+            options.push(MailParameter::SmtpUtfEight);
+        }
+        if !self.text.is_ascii() && to.server_info().supports_feature(Extension::EightBitMime) {
+            options.push(MailParameter::Body(MailBodyParameter::EightBitMime));
+        }
+        let sender = commands::Mail::new(Some(self.from.clone()), options);
+        to.command(sender).await.map_err(not_accepted)?;
+        let mut outcomes = Vec::new();
+        for address in &self.to {
+            outcomes.push(if has_utf8 || is_ascii(address) {
+                let named = to.command(commands::Rcpt::new(address.clone(), Vec::new())).await;
+                let outcome = named.map_or_else(not_accepted, |_| Delivery::Done(None));
+                outcome.with_reason(&|reason| format!("recipient {address}: {reason}"))
+            } else {
+                Delivery::Refused(format!("{address} needs SMTPUTF8, which the server lacks"))
+            });
+        }
+        if outcomes.contains(&Delivery::Done(None)) {
+            to.command(commands::Data).await.map_err(not_accepted)?;
+            to.message(&self.text).await.map_err(not_accepted)?;
+        }
+        Ok(outcomes)
+    }
+}
+
+/// Returns what an error within the transaction means.
+fn not_accepted(error: SmtpError) -> Delivery {
+    match code_of(&error) {
+        Some(code) => judge(Some(&code), error.to_string()).of_this_one(),
+        None => Delivery::unanswered(error.to_string()),
     }
 }
 
@@ -265,7 +296,7 @@ fn code_of(error: &SmtpError) -> Option<String> {
 }
 
 /// Returns what a reply code means, or the lack of a reply.
-fn judge(code: Option<&str>, reason: String) -> Delivery {
+pub(crate) fn judge(code: Option<&str>, reason: String) -> Delivery {
     match code {
         Some("535") => Delivery::Broken(reason),
         Some(code) if code.starts_with('5') => Delivery::Refused(reason),
@@ -279,18 +310,19 @@ mod tests {
     use crate::notification::tests::checkout_down;
 
     #[test]
-    fn a_letter_has_the_headers_of_its_thread_and_one_envelope_for_each_recipient() {
+    fn a_letter_has_the_headers_of_its_thread_and_all_recipients() {
         let smtp = Smtp {
             host: "mail.example".into(),
             port: 587,
             implicit_tls: false,
             login: None,
+            oauth: None,
             from: "Holdfast <ha@example.com>".into(),
             to: vec!["ops@example.com".into(), "Duty <duty@example.net>".into()],
             ca_pem: None,
         };
         let letter = smtp.letter(&checkout_down()).expect("it is valid");
-        assert_eq!(letter.envelopes.len(), 2);
+        assert_eq!(letter.to.len(), 2);
         let text = String::from_utf8(letter.text).expect("it is encoded");
         let (head, _) = text.split_once("\r\n\r\n").expect("it has a head");
         let mail = Mail::of(&checkout_down(), "example.com");

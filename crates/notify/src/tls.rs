@@ -1,30 +1,30 @@
-//! TLS with receivers over HTTP. Certificates are judged at the time of the notification.
+//! TLS with outside servers. Certificates are judged at the time of the attempt.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::{Timestamp, pem};
 use rustls::crypto::ring::default_provider;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject as _;
-use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio::net::TcpStream;
-use tokio::sync::OnceCell;
-use tokio::task::spawn_blocking;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use crate::delivery::Delivery;
+use crate::http::Stream;
+use crate::outbound::{Files, Origin};
+use crate::secret::Secret;
 
 /// Certificate authorities that one receiver trusts, or none for those of this machine.
 pub(crate) type Authorities = Option<Arc<RootCertStore>>;
 
 /// Speaks TLS with receivers.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Tls {
-    /// The certificate authorities of this machine, read once.
-    system: OnceCell<Arc<RootCertStore>>,
+    pub(crate) files: Files,
 }
 
 /// Reads declared certificate authorities. Errors: the field, and what is wrong with it.
@@ -42,26 +42,65 @@ pub(crate) fn authorities_in(ca_pem: Option<&str>) -> Result<Authorities, String
     Ok(Some(Arc::new(roots)))
 }
 
+/// Reads a client certificate chain and its key. Errors: what is wrong, without the key.
+pub(crate) fn identity_in(identity: &Secret) -> Result<Arc<SingleCertAndKey>, String> {
+    let text = identity.reveal().as_bytes();
+    let chain = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
+    let chain = chain.ok().filter(|chain| !chain.is_empty());
+    let chain = chain.ok_or_else(|| format!("cert: {}", pem::why_no_certificate(text)))?;
+    let key = PrivateKeyDer::from_pem_slice(text);
+    let key = key.map_err(|_| format!("key: {}", pem::why_no_key(text)))?;
+    let pair = CertifiedKey::from_der(chain, key, &default_provider());
+    let pair = pair.map_err(|why| match why {
+        rustls::Error::InvalidCertificate(why) => {
+            format!("cert: {why:?}; issue a certificate of X.509 version 3")
+        }
+        why => format!("key: {why}; give the pair that was issued together"),
+    })?;
+    Ok(Arc::new(SingleCertAndKey::from(pair)))
+}
+
 impl Tls {
-    /// Shakes hands with a receiver, and checks its certificate for `host`.
+    /// Shakes hands on a direct connection, and checks the server's certificate for `host`.
     pub(crate) async fn handshake(
         &self,
         stream: TcpStream,
         (host, protocol): (&str, Option<&[u8]>),
         authorities: &Authorities,
         at: Timestamp,
-    ) -> Result<TlsStream<TcpStream>, Delivery> {
-        let name = ServerName::try_from(host.to_owned());
+    ) -> Result<Box<dyn Stream>, Delivery> {
+        let server = Origin::tls(host, stream.peer_addr().map_or(0, |peer| peer.port()));
+        self.secure(Box::new(stream), (&server, protocol), authorities, at).await
+    }
+
+    /// Shakes hands if the server speaks TLS, and asks for `protocol` by ALPN.
+    pub(crate) async fn secure(
+        &self,
+        stream: Box<dyn Stream>,
+        (server, protocol): (&Origin, Option<&[u8]>),
+        authorities: &Authorities,
+        at: Timestamp,
+    ) -> Result<Box<dyn Stream>, Delivery> {
+        if !server.is_tls {
+            return Ok(stream);
+        }
+        let name = ServerName::try_from(server.host.clone());
         let name = name.map_err(|_| Delivery::Broken("no certificate can have its name".into()))?;
-        let roots = match authorities {
-            Some(declared) => declared,
-            None => self.system.get_or_try_init(system_roots).await?,
+        let (roots, note) = match authorities {
+            Some(declared) => (declared.clone(), String::new()),
+            None => {
+                let loaded = self.files.loaded().await?;
+                let note = loaded.ca.as_ref().err().map(|why| format!("; {why}"));
+                (loaded.roots.clone(), note.unwrap_or_default())
+            }
         };
         if roots.is_empty() {
-            let why = "this agent's machine has no certificate authorities; install the package \
-                       ca-certificates, and restart the agent";
-            return Err(Delivery::later(why));
+            return Err(Delivery::later(format!(
+                "this agent's machine has no certificate authorities; install the package \
+                 ca-certificates{note}"
+            )));
         }
+        let identity = self.files.credentials(server).await?.identity;
         let config = ClientConfig::builder_with_details(
             Arc::new(default_provider()),
             Arc::new(TimeOfAttempt(at)),
@@ -69,23 +108,24 @@ impl Tls {
         let mut config = config
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
-            .with_root_certificates(roots.clone())
+            .with_root_certificates(roots)
             .with_no_client_auth();
+        if let Some(identity) = &identity {
+            let pair = identity_in(identity).map_err(Delivery::later)?;
+            config.client_auth_cert_resolver = pair;
+        }
         config.alpn_protocols.extend(protocol.map(<[u8]>::to_vec));
         let shaken = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
-        shaken.map_err(|error| Delivery::later(format!("the TLS handshake failed: {error}")))
+        let failed = |error: std::io::Error| {
+            let next = match (error.to_string().contains("UnknownIssuer"), authorities) {
+                (false, _) => "",
+                (true, None) => "; add its certificate authority to outbound.ca",
+                (true, Some(_)) => "; add its certificate authority to its ca_pem or ca",
+            };
+            Delivery::later(format!("the TLS handshake failed: {error}{next}{note}"))
+        };
+        Ok(Box::new(shaken.map_err(failed)?))
     }
-}
-
-/// Reads the certificate authorities of this machine, on a thread that may wait for its disk.
-async fn system_roots() -> Result<Arc<RootCertStore>, Delivery> {
-    let read = spawn_blocking(|| {
-        let mut roots = RootCertStore::empty();
-        // Some machines have certificates that rustls cannot read. The others are still good.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        Arc::new(roots)
-    });
-    read.await.map_err(|error| Delivery::later(format!("no certificate authorities: {error}")))
 }
 
 /// The time at which certificates are judged.

@@ -1,16 +1,16 @@
 //! One HTTP request that carries a file, or a part of one, in either direction.
 
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::Timestamp;
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
-use hyper::header::{CONTENT_LENGTH, ETAG};
-use hyper::{Method, Response};
+use hyper::header::{CONTENT_LENGTH, ETAG, HeaderValue};
+use hyper::{HeaderMap, Method, Response};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
-use url::Url;
 
 use crate::courier::Courier;
 use crate::delivery::{Delivery, cleaned};
@@ -22,14 +22,13 @@ use crate::tls::authorities_in;
 const STRIDE: usize = 8 << 20;
 
 /// A request to a server that keeps files.
-#[derive(Debug)]
 pub struct FileRequest<'a> {
     /// The method, such as `PUT`.
-    pub method: &'static str,
-    /// The URL, which may have a signature.
+    pub method: Method,
+    /// The URL, which may have a token.
     pub url: Secret,
     /// Further headers.
-    pub headers: Vec<(&'static str, String)>,
+    pub headers: HeaderMap,
     /// The body.
     pub body: Bytes,
     /// PEM of the authorities that are trusted, if not those of the machine.
@@ -42,13 +41,20 @@ pub struct FileRequest<'a> {
     pub at: Timestamp,
 }
 
+impl fmt::Debug for FileRequest<'_> {
+    /// Leaves out the headers, which carry credentials.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FileRequest").field("method", &self.method).finish_non_exhaustive()
+    }
+}
+
 /// A whole answer to a [`FileRequest`].
 #[derive(Debug)]
 pub struct FileAnswer {
     /// The status.
     pub status: u16,
     /// The header `ETag`.
-    pub etag: Option<String>,
+    pub etag: Option<HeaderValue>,
     /// The body; only its beginning if the status is no success.
     pub body: Vec<u8>,
 }
@@ -57,19 +63,15 @@ impl Courier {
     /// Sends a request once, and reads the whole answer. Errors: why there is none.
     pub async fn transfer(&self, request: FileRequest<'_>) -> Result<FileAnswer, Delivery> {
         let FileRequest { method, url, headers, body, ca_pem, limit, most, at } = request;
-        let wrong = |what: &str| Delivery::Broken(format!("no request can have this {what}"));
         let post = Post {
-            method: Method::from_bytes(method.as_bytes()).map_err(|_| wrong("method"))?,
-            url: Url::parse(url.reveal()).map_err(|_| wrong("URL"))?,
-            body: String::new(),
-            content_type: "",
-            headers,
+            method,
             authorities: authorities_in(ca_pem).map_err(Delivery::Broken)?,
             limit,
-            at,
+            ..Post::bare(url.reveal(), at).map_err(Delivery::Broken)?
         };
         let length = body.len();
         let mut request = post.request().map_err(Delivery::Broken)?.map(|_| Full::new(body));
+        request.headers_mut().extend(headers);
         if matches!(post.method, Method::PUT | Method::POST) {
             request.headers_mut().insert(CONTENT_LENGTH, length.into());
         }
@@ -82,7 +84,14 @@ impl Courier {
         let answered = timeout_at(deadline, sender.send_request(request)).await;
         let answered = answered.map_err(|_| late("gave no answer"))?;
         let response = answered.map_err(|error| Delivery::unanswered(broken_off(&error)))?;
-        read(response, (deadline, limit), most).await
+        if response.status().as_u16() == 407 {
+            return Err(crate::proxy::refusal(407));
+        }
+        let mut answer = read(response, (deadline, limit), most).await?;
+        if answer.status >= 300 {
+            sender.redact(answer.status, &mut answer.body);
+        }
+        Ok(answer)
     }
 }
 
@@ -92,7 +101,7 @@ async fn read(
     most: usize,
 ) -> Result<FileAnswer, Delivery> {
     let (head, mut incoming) = response.into_parts();
-    let etag = head.headers.get(ETAG).and_then(|value| value.to_str().ok()).map(str::to_owned);
+    let etag = head.headers.get(ETAG).cloned();
     let mut body = Vec::new();
     while head.status.is_success() || body.len() < MOST_OF_BODY {
         let strides = u32::try_from(body.len() / STRIDE).unwrap_or(u32::MAX);

@@ -1,19 +1,21 @@
-//! Signed webhooks: Standard Webhooks 1.0 around an event of CloudEvents 1.0.
+//! Webhooks: an event of CloudEvents 1.0 or a body template, signed as in Standard Webhooks 1.0.
 
 use std::time::Duration;
 
 use data_encoding::BASE64;
 use holdfast_core::Timestamp;
 use holdfast_core::alert::Acknowledgement;
+use holdfast_core::resource::{ContentType, Receiver, WebhookRequest};
 use ring::hmac;
 use serde_json::{Map, Value, json};
 use url::form_urlencoded::byte_serialize;
 
 use crate::delivery::Delivery;
 use crate::http::{Answer, Post};
-use crate::notification::Notification;
+use crate::notification::{Notification, NotificationStatus};
 use crate::receiver::Instance;
 use crate::secret::Secret;
+use crate::template;
 use crate::text::{fitting, hash_of, without_nulls};
 use crate::tls::authorities_in;
 
@@ -34,36 +36,123 @@ pub struct Webhook {
     pub secrets: Vec<Secret>,
     /// Certificate authorities in PEM, if not those of the agent's machine.
     pub ca_pem: Option<String>,
+    /// Custom headers and templates.
+    pub options: WebhookOptions,
+}
+
+/// How the requests of a webhook differ from the usual ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WebhookOptions {
+    /// Further headers.
+    pub headers: Vec<(String, Secret)>,
+    /// Media type of the body, if not that of CloudEvents, or JSON for a template.
+    pub content_type: Option<ContentType>,
+    /// Template of the body. With one, secrets are optional.
+    pub body: Option<String>,
+    /// Another request for an acknowledged alert.
+    pub on_acknowledged: Option<Box<WebhookRequest>>,
+    /// Another request for a resolved alert.
+    pub on_resolved: Option<Box<WebhookRequest>>,
+}
+
+impl WebhookOptions {
+    /// Returns the options of a declaration whose secrets are open.
+    pub fn of(declared: &Receiver) -> Self {
+        let headers = declared.headers.iter();
+        Self {
+            headers: headers.map(|(name, value)| (name.clone(), Secret::new(value))).collect(),
+            content_type: declared.content_type,
+            body: (!declared.body.is_empty()).then(|| declared.body.clone()),
+            on_acknowledged: declared.on_acknowledged.clone(),
+            on_resolved: declared.on_resolved.clone(),
+        }
+    }
+
+    /// Returns the end of a failover event, if the service keeps alerts open under their alias.
+    pub(crate) fn closing(&self, notification: &Notification) -> Option<Notification> {
+        let request = self.on_resolved.as_deref()?;
+        let has_alias = request.path.contains(".alias") || request.body.contains(".alias");
+        (has_alias && notification.event.as_deref() == Some("failover")).then(|| Notification {
+            id: format!("{}-end", notification.id),
+            event: None,
+            status: NotificationStatus::Resolved,
+            ended: notification.began,
+            ..notification.clone()
+        })
+    }
+
+    /// Returns the templates of path and body for a notification, if there are any.
+    fn templates(&self, notification: &Notification) -> Option<(&str, &str)> {
+        let other = match notification.status {
+            NotificationStatus::Firing => None,
+            NotificationStatus::Acknowledged => self.on_acknowledged.as_deref(),
+            NotificationStatus::Resolved => self.on_resolved.as_deref(),
+        };
+        match other.filter(|_| notification.event.is_none()) {
+            Some(request) => Some((request.path.as_str(), request.body.as_str())),
+            None => self.body.as_deref().map(|body| ("", body)),
+        }
+    }
 }
 
 impl Webhook {
+    /// Makes a webhook that gets signed events.
+    pub fn new(url: Secret, secrets: Vec<Secret>, ca_pem: Option<String>) -> Self {
+        Self { url, secrets, ca_pem, options: WebhookOptions::default() }
+    }
+
+    /// Returns all that no reason may show.
+    pub(crate) fn all_secrets(&self) -> Vec<&Secret> {
+        let headers = self.options.headers.iter().map(|(_, value)| value);
+        self.secrets.iter().chain(headers).chain([&self.url]).collect()
+    }
+
     /// Makes a request that each secret signs. Errors: the field of the receiver that is wrong, and
     /// why.
     pub(crate) fn signed(&self, id: String, at: Timestamp, event: &Value) -> Result<Post, String> {
-        let post = Post::json(self.url.reveal(), "", event, at)?;
-        let seconds = at.0 / 1000;
-        let signatures = signatures(&self.secrets, &format!("{id}.{seconds}.{}", post.body))?;
-        Ok(Post {
-            content_type: "application/cloudevents+json",
-            headers: vec![
-                ("webhook-id", id),
-                ("webhook-timestamp", seconds.to_string()),
-                ("webhook-signature", signatures),
-            ],
-            authorities: authorities_in(self.ca_pem.as_deref())?,
-            limit: LIMIT,
-            ..post
-        })
+        let mut post = Post::json(self.url.reveal(), "", event, at)?;
+        if self.options.content_type.is_none() {
+            post.content_type = "application/cloudevents+json";
+        }
+        self.sign(id, post)
+    }
+
+    fn sign(&self, id: String, post: Post) -> Result<Post, String> {
+        let seconds = post.at.0 / 1000;
+        let text = format!("{id}.{seconds}.{}", post.body);
+        let mut headers = vec![("webhook-id", id), ("webhook-timestamp", seconds.to_string())];
+        if self.options.body.is_none() || !self.secrets.is_empty() {
+            headers.push(("webhook-signature", signatures(&self.secrets, &text)?));
+        }
+        let authorities = authorities_in(self.ca_pem.as_deref())?;
+        Ok(Post { headers, authorities, limit: LIMIT, ..post })
     }
 }
 
 impl Instance for &Webhook {
     fn body(&self, notification: &Notification) -> Value {
-        fitting(notification, LONGEST_BODY, event)
+        let Some((_, body)) = self.options.templates(notification) else {
+            return fitting(notification, LONGEST_BODY, event);
+        };
+        let format = self.options.content_type.unwrap_or_default();
+        let text = template::render(body, format, notification).unwrap_or_else(|why| why);
+        serde_json::from_str(&text).unwrap_or_else(|_| text.as_str().into())
     }
 
     fn post(&self, notification: &Notification) -> Result<Post, String> {
-        self.signed(id_of(notification), notification.at, &self.body(notification))
+        let Some((path, body)) = self.options.templates(notification) else {
+            return self.signed(id_of(notification), notification.at, &self.body(notification));
+        };
+        let format = self.options.content_type.unwrap_or_default();
+        let mut post = Post::json(self.url.reveal(), "", &Value::Null, notification.at)?;
+        post.body = template::render(body, format, notification)?;
+        post.content_type = format.header();
+        template::append(&mut post.url, &template::render(path, ContentType::Form, notification)?);
+        self.sign(id_of(notification), post)
+    }
+
+    fn headers(&self) -> &[(String, Secret)] {
+        &self.options.headers
     }
 
     fn judge(&self, answer: &Answer) -> Delivery {
@@ -77,7 +166,7 @@ impl Instance for &Webhook {
 
 /// Returns the id of a notification, or its hash if the id has other signs than letters, digits,
 /// `-` and `_`. A dot would end the id in the signed text.
-fn id_of(notification: &Notification) -> String {
+pub(crate) fn id_of(notification: &Notification) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
     let id = &notification.id;
     if id.chars().all(is_plain) { id.clone() } else { hash_of(id) }
@@ -192,7 +281,7 @@ mod tests {
 
     fn webhook(secrets: &[&str]) -> Webhook {
         let secrets = secrets.iter().map(|secret| Secret::new(*secret)).collect();
-        Webhook { url: Secret::new("https://hook.example/"), secrets, ca_pem: None }
+        Webhook::new(Secret::new("https://hook.example/"), secrets, None)
     }
 
     #[test]

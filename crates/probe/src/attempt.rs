@@ -17,7 +17,7 @@ use holdfast_core::seam::Clock;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::board::SlotId;
-use crate::gate::{Gate, Lane, Place, Rank};
+use crate::gate::{Gate, Lane, Place, Rank, Tenant};
 use crate::metrics::Meters;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
@@ -104,14 +104,14 @@ impl Attempt {
         if let Some(places) = self.try_places(self.lane) {
             return Ok(places);
         }
-        let mut why = HOST_FULL;
+        let (mut why, tenant) = (HOST_FULL, self.tenant());
         let gates = async {
-            let host = self.host.enter(self.lane, self.rank).await;
-            if let Some(global) = self.means.global.try_enter(self.lane) {
+            let host = self.host.enter(tenant, self.lane, self.rank).await;
+            if let Some(global) = self.means.global.try_enter(tenant, self.lane) {
                 return (host, global);
             }
             why = AGENT_FULL;
-            (host, self.means.global.enter(self.lane, self.rank).await)
+            (host, self.means.global.enter(tenant, self.lane, self.rank).await)
         };
         let places = timeout_at(latest, gates).await;
         places.ok().filter(|_| Instant::now() <= latest).ok_or(why)
@@ -160,8 +160,13 @@ impl Attempt {
         self.try_places(if self.lane == Lane::Quick { Lane::Slow } else { self.lane })
     }
 
+    fn tenant(&self) -> Tenant {
+        Tenant::of(self.spec.target.service.namespace())
+    }
+
     fn try_places(&self, lane: Lane) -> Option<Places<'_>> {
-        Some((self.host.try_enter(lane)?, self.means.global.try_enter(lane)?))
+        let tenant = self.tenant();
+        Some((self.host.try_enter(tenant, lane)?, self.means.global.try_enter(tenant, lane)?))
     }
 
     fn start(&self) -> Start {
@@ -222,5 +227,9 @@ async fn fairly_at(moment: Option<Instant>) {
 }
 
 fn abstained(kind: AbstentionKind, why: &str) -> Sample {
-    Sample { finding: Finding::Abstain(Abstention::new(kind, why)), latency: Duration::ZERO }
+    Sample {
+        finding: Finding::Abstain(Abstention::new(kind, why)),
+        latency: Duration::ZERO,
+        role: None,
+    }
 }

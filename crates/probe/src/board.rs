@@ -299,6 +299,7 @@ fn targets_of(status: &ServiceStatus) -> BTreeMap<Target, TargetSpec> {
             let asked = TargetSpec {
                 service: service.dns.name.clone(),
                 endpoint: endpoint.clone(),
+                needs_ipv4: !status.allows_cname,
                 check: check.clone(),
                 fingerprint: marked.fingerprint,
             };

@@ -10,9 +10,10 @@
 //! between the question and the connection.
 
 use std::io::{self, Write as _};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use holdfast_core::DnsName;
 use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_core::spec::Address;
 use rustix::io::Errno;
@@ -22,7 +23,7 @@ use tokio::net::TcpStream;
 use crate::batch::give_way;
 use crate::names::Missing;
 use crate::plain::Plain;
-use crate::prober::Course;
+use crate::prober::{Course, ProbeSpec};
 use crate::race::first_of;
 use crate::tls::alerts::refuses_client;
 use crate::trace::{Awaited, Step, Stop, abstained, failed};
@@ -39,20 +40,17 @@ impl Course<'_> {
     /// The addresses of a host that may be probed, at least one.
     pub(crate) async fn resolve(&mut self, host: &Address, port: u16) -> Step<Vec<SocketAddr>> {
         self.trace.enter(Phase::Resolve);
+        let (host, port) = self.spec.destination(host, port);
         let found = match host {
             Address::Ip(ip) => vec![*ip],
             Address::Name(name) => {
                 let known = self.found.take().filter(|(known, _)| *known == name);
                 let found = match known {
                     Some((_, found)) => found,
-                    None => Box::pin(self.net.names.addresses(name, self.timeout)).await,
+                    None => Box::pin(self.net.names.addresses(name, self.spec.timeout)).await,
                 };
                 found.map_err(|missing| match missing {
-                    Missing::Nothing => failed(
-                        Phase::Resolve,
-                        FailureKind::NoAddress,
-                        format!("{name} has no address"),
-                    ),
+                    Missing::Nothing => no_address(name),
                     Missing::Unclear(why) => abstained(AbstentionKind::Unresolved, why),
                 })?
             }
@@ -68,6 +66,10 @@ impl Course<'_> {
                     denied.get_or_insert(why);
                 }
             }
+        }
+        let is_answered = *host == self.spec.endpoint.address;
+        if self.spec.needs_ipv4 && is_answered && has_ipv4_route(&permitted) {
+            permitted.retain(SocketAddr::is_ipv4);
         }
         permitted.truncate(MAX_ADDRESSES);
         match denied {
@@ -134,7 +136,7 @@ impl Course<'_> {
     where
         F: Future<Output = Step<T>>,
     {
-        let stagger = (self.timeout / 8).clamp(STAGGER.0, STAGGER.1);
+        let stagger = (self.spec.timeout / 8).clamp(STAGGER.0, STAGGER.1);
         first_of(addresses.iter().copied(), stagger, attempt).await.map_err(|stops| {
             stops.iter().for_each(|stop| self.trace.note(|| stop.to_string()));
             gravest(stops)
@@ -143,10 +145,34 @@ impl Course<'_> {
 
     /// Notes which address of a host served: it is tried first from then on.
     pub(crate) fn prefer(&self, host: &Address, address: SocketAddr) {
-        if let Address::Name(name) = host {
+        if let (Address::Name(name), _) = self.spec.destination(host, address.port()) {
             self.net.names.prefer(name, address.ip());
         }
     }
+}
+
+impl ProbeSpec {
+    /// Returns where a connection to a host goes. A probe address changes only this, as `curl --connect-to` does.
+    fn destination<'a>(&'a self, host: &'a Address, port: u16) -> (&'a Address, u16) {
+        match &self.endpoint.probe {
+            Some(probe) if *host == self.endpoint.address => {
+                let is_mapped = port == self.endpoint.port && self.check.kind.port() != Some(port);
+                (&probe.address, if is_mapped { probe.port } else { port })
+            }
+            _ => (host, port),
+        }
+    }
+}
+
+/// Returns `true` if there are addresses of both families, and this node has a route to the IPv4 ones. No packet is sent.
+fn has_ipv4_route(addresses: &[SocketAddr]) -> bool {
+    let connect = |to| std::net::UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0))?.connect(to);
+    addresses.iter().any(SocketAddr::is_ipv6)
+        && addresses.iter().any(|to| to.is_ipv4() && connect(to).is_ok())
+}
+
+pub(crate) fn no_address(name: &DnsName) -> Stop {
+    failed(Phase::Resolve, FailureKind::NoAddress, format!("{name} has no address"))
 }
 
 /// The addresses as a text.

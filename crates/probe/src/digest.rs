@@ -3,7 +3,7 @@
 //!
 //! One reporter takes from it: the changes, or `page` by page after a new connection to a leader.
 //!
-//! A change to or from down is urgent, and may be taken ahead of a backlog. The other changes of its service go with it.
+//! A change of role, or to or from down, is urgent, and may be taken ahead of a backlog. The other changes of its service go with it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -135,18 +135,22 @@ impl Digest {
         self.len() == 0
     }
 
-    /// Keeps an opinion. It is a change if the state differs, or why the endpoint fails, or why there is no opinion, or what was
+    /// Keeps an opinion. It is a change if the state or role differs, or why the endpoint fails, or why there is no opinion, or what was
     /// probed, or the latency, which the sampler changes seldom.
     pub(crate) fn put(&self, observation: Observation) {
         let mut latest = self.lock();
         let old = latest.opinions.get(&observation.target);
         let is_down = |one: &Observation| one.state == ObserverState::Down;
-        let is_urgent = is_down(&observation) || old.is_some_and(is_down);
+        let is_urgent = is_down(&observation)
+            || old.is_some_and(|old| {
+                is_down(old) || old.role.is_some() && old.role != observation.role
+            });
         let is_news = match old {
             Some(old) => {
                 old.state != observation.state
                     || reason(old) != reason(&observation)
                     || old.failure != observation.failure
+                    || old.role != observation.role
                     || old.fingerprint != observation.fingerprint
                     || old.latency != observation.latency
             }
@@ -220,6 +224,7 @@ mod tests {
             latency: std::time::Duration::ZERO,
             since: Timestamp(0),
             abstention: why.map(|kind| Abstention::new(kind, "no way")),
+            role: None,
         }
     }
 

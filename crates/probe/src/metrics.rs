@@ -43,7 +43,7 @@ pub(crate) struct Meters {
 }
 
 /// The number of labels that `CheckKind::label` has.
-const KINDS: usize = 7;
+const KINDS: usize = 10;
 
 #[derive(Debug)]
 struct OfKind {

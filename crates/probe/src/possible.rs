@@ -57,6 +57,7 @@ fn anybody() -> Endpoint {
         address: Address::Ip(IpAddr::from([192, 0, 2, 1])),
         port: 80,
         weight: 1,
+        probe: None,
     }
 }
 
@@ -71,6 +72,7 @@ fn by_itself(kind: &CheckKind) -> Judged {
             check.tls.as_ref().map_or(Ok(()), authorities)
         }
         CheckKind::Grpc(check) => check.tls.as_ref().map_or(Ok(()), authorities),
+        CheckKind::Database(check) => check.tls.as_ref().map_or(Ok(()), authorities),
         CheckKind::Tls(check) => authorities(&check.options),
         CheckKind::Dns(check) => {
             dns::possible(check).map_err(|why| problem_of(&why))?;
@@ -100,6 +102,7 @@ fn with(kind: &CheckKind, endpoint: &Endpoint) -> Judged {
             }
             named(check.tls.as_ref())
         }
+        CheckKind::Database(check) => named(check.tls.as_ref()),
         CheckKind::Tls(check) => named(Some(&check.options)),
         CheckKind::Tcp(_) | CheckKind::Dns(_) | CheckKind::Heartbeat(_) => Ok(()),
     }
@@ -200,6 +203,7 @@ mod tests {
             max_latency: None,
             follow_redirects: 0,
             reuse_connection: false,
+            standby_status: Vec::new(),
         }
     }
 

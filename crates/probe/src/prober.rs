@@ -20,6 +20,7 @@ use holdfast_core::spec::{Address, Check, CheckKind, Endpoint};
 use holdfast_core::{DnsName, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
+use crate::connect::no_address;
 use crate::expect::Patterns;
 use crate::kind;
 use crate::names::{Missing, Names};
@@ -38,6 +39,8 @@ pub struct ProbeSpec {
     pub service: DnsName,
     /// The endpoint that is probed.
     pub endpoint: Endpoint,
+    /// `true` if a host name with IPv4 addresses has to pass at one of those.
+    pub needs_ipv4: bool,
     /// The check that the endpoint has to pass.
     pub check: Check,
     /// The time limit of the probe, at most the check's timeout.
@@ -48,6 +51,11 @@ pub struct ProbeSpec {
 pub trait Prober: Send + Sync + 'static {
     /// Carries out one probe. It always ends within a few times `spec.timeout`.
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample>;
+
+    /// Returns the present addresses of a host name; none if it cannot be resolved now.
+    fn resolve<'a>(&'a self, _name: &'a DnsName) -> BoxFuture<'a, Vec<IpAddr>> {
+        Box::pin(std::future::ready(Vec::new()))
+    }
 }
 
 /// The time by which a probe may exceed its deadline before this machine counts as overloaded.
@@ -74,10 +82,7 @@ pub struct NetProber {
 pub(crate) struct Course<'a> {
     pub(crate) net: &'a NetProber,
     pub(crate) trace: &'a mut Trace,
-    /// The service's DNS name.
-    pub(crate) service: &'a DnsName,
-    /// The time limit of the probe.
-    pub(crate) timeout: Duration,
+    pub(crate) spec: &'a ProbeSpec,
     /// The endpoint's name and its addresses, which were resolved before the time limit began.
     pub(crate) found: Option<(&'a DnsName, ResolvedAddresses)>,
 }
@@ -110,27 +115,36 @@ impl NetProber {
     /// Carries out one probe, and reports each of its steps.
     #[inline(never)]
     pub fn probe_debug<'a>(&'a self, spec: &'a ProbeSpec) -> BoxFuture<'a, ProbeReport> {
-        Box::pin(async move { self.run(spec, true).await })
+        Box::pin(self.run(spec, true))
+    }
+
+    /// Fails if resolvers say that a name has no address: a probe address must not hide that from the check.
+    async fn check_exists(&self, name: &DnsName, limit: Duration) -> Step {
+        match self.names.addresses(name, limit).await {
+            Err(Missing::Nothing) => Err(no_address(name)),
+            Ok(_) | Err(Missing::Unclear(_)) => Ok(()),
+        }
     }
 
     async fn run(&self, spec: &ProbeSpec, verbose: bool) -> ProbeReport {
         let mut trace = Trace::new(verbose);
-        let found = match &spec.endpoint.address {
+        let found = match spec.endpoint.probed().0 {
             Address::Ip(_) => None,
             Address::Name(name) => {
                 Some((name, Box::pin(self.names.addresses(name, spec.timeout)).await))
             }
         };
+        let answered = match spec.endpoint.probe.as_ref().and(spec.endpoint.address.host_name()) {
+            Some(name) => Box::pin(self.check_exists(name, spec.timeout)).await,
+            None => Ok(()),
+        };
         let (started, wall) = (Instant::now(), self.clock.0.now());
         let watch = self.pace.watch();
-        let course = Course {
-            net: self,
-            trace: &mut trace,
-            service: &spec.service,
-            timeout: spec.timeout,
-            found,
+        let course = Course { net: self, trace: &mut trace, spec, found };
+        let outcome = match answered {
+            Ok(()) => within(spec.timeout, &watch, pin!(ask(course, spec))).await,
+            missing => Some(missing),
         };
-        let outcome = within(spec.timeout, &watch, pin!(ask(course, spec))).await;
         let outcome = outcome.unwrap_or_else(|| Err(trace.timeout(spec.timeout)));
         let spent = Spent {
             latency: started.elapsed(),
@@ -148,7 +162,8 @@ impl NetProber {
         };
         let latency = trace.elapsed();
         tracing::trace!(target = %spec.target, ?finding, ?latency, "probed");
-        trace.report(Sample { finding, latency })
+        let role = trace.role.filter(|_| finding == Finding::Pass);
+        trace.report(Sample { finding, latency, role })
     }
 }
 
@@ -173,6 +188,10 @@ async fn within(
 }
 
 impl Prober for NetProber {
+    fn resolve<'a>(&'a self, name: &'a DnsName) -> BoxFuture<'a, Vec<IpAddr>> {
+        Box::pin(self.names.current(name))
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         async move { self.run(&spec, false).await.sample }.boxed()
     }
@@ -187,6 +206,9 @@ async fn ask(mut course: Course<'_>, spec: &ProbeSpec) -> Step {
         CheckKind::Grpc(check) => Box::pin(kind::grpc::probe(&mut course, endpoint, check)).await,
         CheckKind::Dns(check) => Box::pin(kind::dns::probe(&mut course, endpoint, check)).await,
         CheckKind::Tls(check) => Box::pin(kind::tls::probe(&mut course, endpoint, check)).await,
+        CheckKind::Database(check) => {
+            Box::pin(kind::database::probe(&mut course, endpoint, check)).await
+        }
         CheckKind::Heartbeat(_) => {
             let why = "heartbeats are reported by the endpoint, not probed";
             Err(abstained(AbstentionKind::Invalid, why))

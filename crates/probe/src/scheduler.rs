@@ -273,8 +273,9 @@ impl Scheduler {
         while let Some((id, slot)) = self.board.take_due(now) {
             let spec = slot.spec.clone();
             let new_gate = || Arc::new(Gate::new(self.config.per_host));
-            let of_host =
-                || self.hosts.entry(spec.endpoint.address.clone()).or_insert_with(new_gate).clone();
+            let of_host = || {
+                self.hosts.entry(spec.endpoint.probed().0.clone()).or_insert_with(new_gate).clone()
+            };
             let host = slot.gate.get_or_insert_with(of_host).clone();
             let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
             let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());

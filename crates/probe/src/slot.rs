@@ -40,6 +40,7 @@ pub(crate) struct TargetSpec {
     /// The name by which clients ask for the service.
     pub(crate) service: DnsName,
     pub(crate) endpoint: Endpoint,
+    pub(crate) needs_ipv4: bool,
     pub(crate) check: Check,
     /// The mark of the declaration, which every observation of the target carries.
     pub(crate) fingerprint: u64,
@@ -47,11 +48,12 @@ pub(crate) struct TargetSpec {
 
 impl TargetSpec {
     fn into_probe(self, target: &Target) -> Arc<ProbeSpec> {
-        let Self { service, endpoint, check, .. } = self;
+        let Self { service, endpoint, needs_ipv4, check, .. } = self;
         Arc::new(ProbeSpec {
             target: target.clone(),
             service,
             endpoint,
+            needs_ipv4,
             timeout: check.timeout,
             check,
         })
@@ -134,6 +136,7 @@ impl Slot {
         // A check keeps its mark when its secrets are sealed under another key.
         (self.fingerprint == *fingerprint || former.kind.sealed_as(&check.kind) == check.kind)
             && (&known.address, known.port) == (&endpoint.address, endpoint.port)
+            && known.probe == endpoint.probe
     }
 
     /// Sets new times and thresholds. True if anything changed.

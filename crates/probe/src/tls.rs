@@ -7,6 +7,7 @@
 pub(crate) mod alerts;
 mod algorithms;
 mod expiry;
+mod roots;
 mod verify;
 mod words;
 
@@ -33,19 +34,12 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use self::alerts::Shown;
+use self::roots::SystemRoots;
 use self::verify::{Judge, Trust};
 use self::words::{example_of, in_words};
 use crate::connect::broken;
 use crate::prober::Course;
 use crate::trace::{Step, Stop, Trace, abstained, failed};
-
-/// Where Linux distributions keep the certificate authorities; the first that exists is read, once.
-const SYSTEM_ROOTS: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// The most client configurations kept; beyond it they are made anew.
 const MAX_CONFIGS: usize = 256;
@@ -84,7 +78,7 @@ pub(crate) struct TlsClients {
     clock: Arc<dyn Clock>,
     provider: Arc<CryptoProvider>,
     configs: Mutex<BTreeMap<Key, Client>>,
-    system: OnceLock<Result<Arc<RootCertStore>, String>>,
+    system: SystemRoots,
 }
 
 impl fmt::Debug for TlsClients {
@@ -99,7 +93,7 @@ impl TlsClients {
             clock,
             provider: Arc::new(algorithms::provider()),
             configs: Mutex::default(),
-            system: OnceLock::new(),
+            system: SystemRoots::default(),
         }
     }
 
@@ -156,8 +150,12 @@ impl TlsClients {
     }
 
     fn client(&self, key: Key) -> Step<Client> {
-        if let Some(client) = self.lock().get(&key) {
-            return Ok(client.clone());
+        let is_current = |trust: &Arc<Trust>| {
+            key.ca_pem.is_some() || self.system.get().is_ok_and(|it| Arc::ptr_eq(&it, &trust.roots))
+        };
+        let known = self.lock().get(&key).cloned();
+        if let Some(client) = known.filter(|(_, trust)| trust.iter().all(is_current)) {
+            return Ok(client);
         }
         let client = self.build(&key)?;
         let mut configs = self.lock();
@@ -209,7 +207,7 @@ impl TlsClients {
                 (given, Arc::new(roots))
             }
             None => {
-                let roots = self.system.get_or_init(system_roots).clone();
+                let roots = self.system.get();
                 (Vec::new(), roots.map_err(|why| abstained(AbstentionKind::Resources, why))?)
             }
         };
@@ -221,6 +219,20 @@ impl TlsClients {
 }
 
 impl Course<'_> {
+    /// Starts TLS on an open connection to the endpoint.
+    pub(crate) async fn start_tls(
+        &mut self,
+        tcp: TcpStream,
+        options: &TlsOptions,
+    ) -> Step<TlsStream<TcpStream>> {
+        let (net, spec) = (self.net, self.spec);
+        let asked: Vec<_> = usual_names(&spec.endpoint.address, Some(&spec.service)).collect();
+        let peer = Peer { host: &spec.endpoint.address, asked: &asked, options };
+        let names = peer.names().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
+        let stream = net.tls.handshake(self.trace, tcp, names, (options, Alpn::Nothing)).await;
+        stream.map_err(|ended| ended.stop)
+    }
+
     /// Connects to a peer and shakes hands.
     ///
     /// Some servers refuse all names but their own. Such a server is asked for that one on a second connection.
@@ -309,25 +321,6 @@ fn roots_of(given: &[CertificateDer<'static>]) -> Result<RootCertStore, String> 
         added.map_err(|error| format!("a certificate does not parse: {error}"))?;
     }
     Ok(roots)
-}
-
-fn system_roots() -> Result<Arc<RootCertStore>, String> {
-    for path in SYSTEM_ROOTS {
-        let Ok(pem) = std::fs::read(path) else { continue };
-        let mut roots = RootCertStore::empty();
-        // A system's bundle may hold what webpki does not take; the rest is still good.
-        roots
-            .add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).filter_map(Result::ok));
-        if !roots.is_empty() {
-            return Ok(Arc::new(roots));
-        }
-    }
-    let why = format!(
-        "this node has no certificate authorities (looked in {}); install the package ca-certificates or give the check tls.ca_pem",
-        SYSTEM_ROOTS.join(", ")
-    );
-    tracing::warn!("{why}");
-    Err(why)
 }
 
 /// Who is expected at the other end.

@@ -6,7 +6,9 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase, Sample};
+use holdfast_core::sample::{
+    Abstention, AbstentionKind, EndpointRole, Failure, FailureKind, Phase, Sample,
+};
 use tokio::time::Instant;
 
 /// Why a probe ended without passing.
@@ -99,6 +101,7 @@ pub(crate) struct Trace {
     resolving: Duration,
     waiting: Option<Awaited>,
     pub(crate) address: Option<SocketAddr>,
+    pub(crate) role: Option<EndpointRole>,
     timings: Vec<(Phase, Duration)>,
     notes: Option<Vec<String>>,
 }
@@ -116,6 +119,7 @@ impl Trace {
             resolving: Duration::ZERO,
             waiting: None,
             address: None,
+            role: None,
             timings: Vec::new(),
             notes: verbose.then(Vec::new),
         }

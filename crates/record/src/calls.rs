@@ -103,6 +103,7 @@ impl Recorder {
             address: Some(pb::endpoint::Address::Ip(address.into())),
             port: PORT,
             weight: 1,
+            probe: None,
         };
         let request = pb::RegisterEndpointRequest {
             request_id: id.into(),

@@ -74,7 +74,7 @@ pub(crate) fn left<'a>(from: &'a Selection, to: &Selection) -> Vec<&'a Served> {
 
 /// Returns from where and to where clients go, if a changed selection is a failover.
 pub(crate) fn way(from: &Selection, to: &Selection, cause: Cause) -> Option<(String, String)> {
-    let changes_pool = from.active != to.active;
+    let changes_pool = from.pool_move(to).is_some();
     let is_failover = cause == Cause::Failed || cause == Cause::Ordered && changes_pool;
     let left = left(from, to);
     if !is_failover || left.is_empty() || to.served.is_empty() || to.basis == Basis::AllDown {

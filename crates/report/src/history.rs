@@ -1,7 +1,7 @@
 //! The history of one service: follows its verdicts and selections, and finds failures and
 //! failovers in them.
 //!
-//! A service is down while it refuses queries, or while every served endpoint is down. That is the
+//! A service is down while it refuses queries or writes, or every served endpoint is down. That is the
 //! condition of the alert `ServiceDown`, but it counts from the first failed probe. So a failover
 //! within one entry of the log is a failure too, although it raises no such alert.
 //!
@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use holdfast_core::alert::{AlertFamily, AlertKey};
 use holdfast_core::audit::Content;
+use holdfast_core::authorization::AuthorizationStep::{Unwritable, Writable};
 use holdfast_core::decision::{Cause, Selection};
 use holdfast_core::event::Event;
 use holdfast_core::propagation::Convergence;
@@ -44,6 +45,8 @@ pub(crate) struct ServiceHistory {
     declared_at: Option<Timestamp>,
     served: Vec<EndpointName>,
     refused: bool,
+    /// `true` while an exclusive service has no writable endpoint.
+    unwritable: bool,
     down: BTreeMap<EndpointName, Judged>,
     /// Begin of the outage that lasts.
     down_since: Option<Timestamp>,
@@ -77,6 +80,7 @@ impl ServiceHistory {
                 | Event::VerdictChanged { .. }
                 | Event::SelectionChanged { .. }
                 | Event::FailoverConverged(_)
+                | Event::AuthorizationChanged { step: Unwritable | Writable, .. }
                 | Event::AlertAcknowledged { .. }
                 | Event::AlertEnded { .. }
         ) || handover(event).is_some()
@@ -105,6 +109,10 @@ impl ServiceHistory {
             Event::SelectionChanged { to, .. } => {
                 self.note_failover(content, setting.periods);
                 self.select(to, at, setting);
+            }
+            Event::AuthorizationChanged { step: step @ (Unwritable | Writable), .. } => {
+                self.unwritable = *step == Unwritable;
+                self.review(at, setting);
             }
             Event::FailoverConverged(convergence) => self.converge(convergence),
             Event::AlertAcknowledged { withdrawn: false, .. } => {
@@ -204,7 +212,9 @@ impl ServiceHistory {
 
     fn is_down(&self) -> bool {
         let is_dead = |endpoint| self.down.contains_key(endpoint);
-        self.refused || !self.served.is_empty() && self.served.iter().all(is_dead)
+        self.refused
+            || self.unwritable
+            || !self.served.is_empty() && self.served.iter().all(is_dead)
     }
 
     fn unrestored(&mut self) -> impl Iterator<Item = &mut Failure> {
@@ -245,6 +255,10 @@ impl ServiceHistory {
     fn select(&mut self, to: &Selection, at: Timestamp, setting: Setting<'_>) {
         self.served = to.served.iter().map(|one| one.endpoint.clone()).collect();
         self.refused = to.refused;
+        self.review(at, setting);
+    }
+
+    fn review(&mut self, at: Timestamp, setting: Setting<'_>) {
         if !self.is_down() {
             self.end_outage(at, setting.periods);
         } else if self.down_since.is_none() {
@@ -310,7 +324,7 @@ impl ServiceHistory {
                 lifetime.declared += span.overlap(since, at);
             }
         }
-        (self.served, self.refused, self.down) = Default::default();
+        (self.served, self.refused, self.unwritable, self.down) = Default::default();
     }
 
     pub(crate) fn delete(&mut self, at: Timestamp, periods: &Periods) {

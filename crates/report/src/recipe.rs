@@ -104,5 +104,9 @@ pub fn first_difference<'a>(written: &'a str, computed: &'a str) -> Option<LineD
         computed: computed.next(),
     });
     let mut pairs = pairs.take_while(|pair| pair.written.is_some() || pair.computed.is_some());
-    pairs.find(|pair| pair.written != pair.computed)
+    // Earlier releases wrote bidirectional controls as they were.
+    pairs.find(|pair| {
+        pair.written != pair.computed
+            && pair.written.map(crate::form::undirected).as_deref() != pair.computed
+    })
 }

@@ -1,10 +1,10 @@
-//! The secrets of a check: headers whose names say so, the like in what is sent over TCP, the certificate that the check shows,
+//! The secrets of a check: its password, headers whose names say so, the like in what is sent over TCP, the certificate that the check shows,
 //! and whatever was sealed before it was declared. Those in a path are only found and hidden: no agent seals a path.
 
 use std::convert::Infallible;
 
 use holdfast_core::ServiceId;
-use holdfast_core::spec::{Check, CheckKind};
+use holdfast_core::spec::{Check, CheckKind, DatabaseCheck};
 
 use crate::is_sealed;
 
@@ -172,6 +172,9 @@ pub fn change_texts<E>(
                 }
             }
         }
+        CheckKind::Database(DatabaseCheck { password: Some(password), .. }) => {
+            change_text(&mut change, "password", password)?;
+        }
         CheckKind::Tcp(tcp) if !tcp.send.is_empty() => {
             let sealed = std::str::from_utf8(&tcp.send).is_ok_and(is_sealed);
             if (all || sealed || has_secret(&tcp.send))
@@ -195,6 +198,9 @@ pub fn has_sealed(kind: &CheckKind) -> bool {
             (http.headers.iter().any(|(_, value)| is_sealed(value)), http.tls.as_ref())
         }
         CheckKind::Tcp(tcp) => (std::str::from_utf8(&tcp.send).is_ok_and(is_sealed), None),
+        CheckKind::Database(check) => {
+            (check.password.as_deref().is_some_and(is_sealed), check.tls.as_ref())
+        }
         CheckKind::Grpc(grpc) => (false, grpc.tls.as_ref()),
         CheckKind::Tls(tls) => (false, Some(&tls.options)),
         CheckKind::Dns(_) | CheckKind::Heartbeat(_) => (false, None),

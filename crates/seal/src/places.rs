@@ -26,7 +26,9 @@ pub fn secret_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> St
 
 /// For what that secret is sealed before logic version 14, if that is something else.
 pub fn former_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> Option<String> {
-    server_of(spec, field).map(|_| resource_context(key))
+    // These fields are younger than that version.
+    let is_always_bound = field == "headers" || field.starts_with("oauth.");
+    server_of(spec, field).filter(|_| !is_always_bound).map(|_| resource_context(key))
 }
 
 /// All that decides who gets the secret of a receiver or an objective; `None` if it is not sent.
@@ -38,6 +40,7 @@ fn server_of(spec: &ResourceSpec, field: &str) -> Option<String> {
             let port = to.port.map(|port| port.to_string()).unwrap_or_default();
             let mut urls = to.urls.clone();
             urls.sort();
+            urls.extend(to.oauth.as_ref().map(|oauth| oauth.token_url.clone()));
             ([to.url.clone(), to.host.clone(), port].into_iter().chain(urls).collect(), &*to.ca_pem)
         }
         ResourceSpec::Slo(slo) => {

@@ -47,7 +47,8 @@ mod tests {
 
     use holdfast_core::seam::Entropy;
     use holdfast_core::spec::{
-        CheckKind, GrpcCheck, HttpCheck, HttpVersion, TcpCheck, TlsCheck, TlsOptions,
+        CheckKind, DatabaseCheck, DatabaseEngine, GrpcCheck, HttpCheck, HttpVersion, TcpCheck,
+        TlsCheck, TlsOptions,
     };
 
     use super::*;
@@ -126,6 +127,7 @@ mod tests {
             max_latency: None,
             follow_redirects: 0,
             reuse_connection: false,
+            standby_status: Vec::new(),
         };
         for text in [sealed.clone(), "clear".to_owned()] {
             let options = TlsOptions { client_pem: Some(text.clone()), ..TlsOptions::default() };
@@ -137,6 +139,15 @@ mod tests {
                 CheckKind::Tcp(TcpCheck { port, send: text.clone().into(), expect: Vec::new() }),
                 CheckKind::Grpc(GrpcCheck { port, service: String::new(), tls }),
                 CheckKind::Tls(TlsCheck { port, options }),
+                CheckKind::Database(DatabaseCheck {
+                    engine: DatabaseEngine::Redis,
+                    port,
+                    user: None,
+                    password: Some(text.clone()),
+                    database: None,
+                    tls: None,
+                    max_lag: None,
+                }),
             ] {
                 assert_eq!(crate::has_sealed(&kind), text == sealed, "{kind:?}");
             }

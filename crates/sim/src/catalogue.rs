@@ -8,7 +8,7 @@ use holdfast_core::spec::{
     Address, AllDown, Check, CheckKind, Endpoint, Exclusive, Failback, FailoverRules, NameServer,
     Policy, Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{CheckName, DnsName, EndpointName, PoolName, ServiceId};
+use holdfast_core::{AgentId, CheckName, DnsName, EndpointName, PoolName, ServiceId};
 
 /// Services that clients write to.
 pub(crate) const LEDGERS: u64 = 4;
@@ -38,7 +38,8 @@ fn zone_at(apex: DnsName) -> Zone {
         Soa { negative_ttl: second(5), ..Soa::new(below("ops")) },
         vec![NameServer {
             name: below("ns"),
-            addresses: vec![IpAddr::V4(Ipv4Addr::new(10, 9, 0, 1))],
+            // Drills query name servers through real sockets, except at loopback addresses.
+            addresses: vec![IpAddr::V4(Ipv4Addr::LOCALHOST)],
         }],
         second(300),
     )
@@ -55,12 +56,19 @@ pub(crate) fn services(lone: bool) -> Vec<Service> {
         ..FailoverRules::default()
     };
     let shop = service(0, "shop", &[2, 2, 1], (Policy::Failover, rules(200, AllDown::FailOpen)));
-    let pay = service(1, "pay", &[2, 1], (Policy::Weighted, rules(50, AllDown::LastKnownGood)));
+    let mut pay = service(1, "pay", &[2, 1], (Policy::Weighted, rules(50, AllDown::LastKnownGood)));
     let policy = Policy::Multivalue { max: 2 };
     let media = service(2, "media", &[2, 2], (policy, rules(50, AllDown::FailClosed)));
     let last = AllDown::Fallback(pool_name(1));
     let manual = FailoverRules { failback: Failback::Manual, ..rules(2, last) };
-    let bank = service(3, "bank", &[1, 2], (Policy::Failover, manual));
+    let mut bank = service(3, "bank", &[2, 2], (Policy::Failover, manual));
+    // Both are dual-stack, and have a host name in their second pool.
+    for (number, service) in [(1, &mut pay), (3, &mut bank)] {
+        service.pools[0].endpoints[1].address =
+            Address::Ip([0xfd00, number, 0, 0, 0, 0, 0, 1].into());
+        service.pools[1].endpoints[0].address =
+            Address::Name(name(&format!("lb{number}.cloud.test")));
+    }
     let mut services = vec![shop, pay, media, bank];
     if lone {
         let quorum = Quorum { regions: RegionRule::Any, veto_percent: 100 };
@@ -83,6 +91,16 @@ pub(crate) fn vault_of(number: u8) -> Service {
         ..services(false).remove(SHOP).failover
     };
     service(number, "vault", &[1, 1], (Policy::Failover, rules))
+}
+
+/// The service from which the model makes its database.
+pub(crate) fn database() -> Service {
+    let rules = services(false).remove(SHOP).failover;
+    let mut service = within("data.test", service(8, "db", &[1, 1, 1], (Policy::Failover, rules)));
+    for (number, pool) in (1..).zip(&mut service.pools) {
+        pool.region = Some(format!("region-{number}").parse().expect("a region's name"));
+    }
+    service
 }
 
 /// A service like `shop` with two endpoints, in a zone. Services of one `number` have the same ones.
@@ -121,6 +139,19 @@ pub(crate) fn addresses(service: &Service, pool: usize) -> Vec<Address> {
 /// The addresses of all endpoints of a service.
 pub(crate) fn all_addresses(service: &Service) -> Vec<Address> {
     service.endpoints().map(|(_, endpoint)| endpoint.address.clone()).collect()
+}
+
+/// What any host name resolves to at an agent. As with a real load balancer, agents differ.
+pub(crate) fn resolved(agent: AgentId) -> Vec<IpAddr> {
+    let [last, ..] = agent.0.to_le_bytes();
+    vec![[10, 99, 0, last].into(), [0xfd00, 99, 0, 0, 0, 0, 0, last.into()].into()]
+}
+
+/// The declared address of the endpoint from which an answered IP address comes.
+pub(crate) fn declared(service: &Service, ip: IpAddr) -> Address {
+    let host = service.host_names().next();
+    let host = host.filter(|_| (0..16).any(|agent| resolved(AgentId(agent)).contains(&ip)));
+    host.cloned().map_or(Address::Ip(ip), Address::Name)
 }
 
 fn pool_name(number: usize) -> PoolName {
@@ -163,6 +194,7 @@ fn endpoint(service: u8, pool: u8, number: u8) -> Endpoint {
         address: Address::Ip(IpAddr::V4(Ipv4Addr::new(10, service, pool, number))),
         port: 80,
         weight: 10,
+        probe: None,
     }
 }
 

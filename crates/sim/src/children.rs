@@ -33,6 +33,8 @@ pub struct Batch {
     pub exclusive: bool,
     /// See [`Options::regions`](crate::Options::regions).
     pub regions: bool,
+    /// See [`Options::database`](crate::Options::database).
+    pub database: bool,
     /// Processes at a time.
     pub jobs: usize,
 }
@@ -42,7 +44,8 @@ impl Batch {
     fn flags(self, seed: u64) -> String {
         let exclusive = if self.exclusive { " --exclusive" } else { "" };
         let regions = if self.regions { " --regions" } else { "" };
-        format!("--seed {seed} --seconds {}{exclusive}{regions}", self.seconds)
+        let database = if self.database { " --database" } else { "" };
+        format!("--seed {seed} --seconds {}{exclusive}{regions}{database}", self.seconds)
     }
 }
 

@@ -18,6 +18,7 @@ mod clients;
 mod clock;
 mod coverage;
 mod currency;
+mod database;
 mod dice;
 mod disk;
 mod history;

@@ -69,6 +69,9 @@ struct Seeds {
     /// Has three regions of three agents, each with a group of its own beside the global one.
     #[arg(long, conflicts_with = "exclusive")]
     regions: bool,
+    /// Runs a database with hooks, plans and a random operator.
+    #[arg(long, conflicts_with = "exclusive")]
+    database: bool,
     /// Processes at a time; as many as there are processors by default.
     #[arg(long)]
     jobs: Option<usize>,
@@ -88,6 +91,9 @@ struct Seed {
     /// Has three regions of three agents, each with a group of its own beside the global one.
     #[arg(long, conflicts_with = "exclusive")]
     regions: bool,
+    /// Runs a database with hooks, plans and a random operator.
+    #[arg(long, conflicts_with = "exclusive")]
+    database: bool,
     /// Puts a defect in on purpose, to see that it is found.
     #[arg(long, hide = true)]
     sabotage: Option<Sabotage>,
@@ -127,15 +133,15 @@ fn main() -> anyhow::Result<ExitCode> {
 impl Seeds {
     fn batch(&self) -> Batch {
         let jobs = processes(self.jobs);
-        let Self { first, seeds, seconds, exclusive, regions, .. } = *self;
-        Batch { first, seeds, seconds, exclusive, regions, jobs }
+        let Self { first, seeds, seconds, exclusive, regions, database, .. } = *self;
+        Batch { first, seeds, seconds, exclusive, regions, database, jobs }
     }
 }
 
 impl Seed {
     fn options(&self, show: bool) -> Options {
-        let Self { seed, seconds, exclusive, regions, sabotage, .. } = *self;
-        Options { seed, seconds, exclusive, regions, show, sabotage }
+        let Self { seed, seconds, exclusive, regions, database, sabotage, .. } = *self;
+        Options { seed, seconds, exclusive, regions, database, show, sabotage }
     }
 }
 

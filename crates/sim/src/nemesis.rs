@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use holdfast_core::AgentId;
 use holdfast_core::membership::MembershipChange;
+use holdfast_core::spec::{Address, AddressFamily};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -182,9 +183,13 @@ impl Nemesis {
             SimFault::Storm { latest_ms, loss_permille } => {
                 stage.net.storm(latest_ms, loss_permille);
             }
-            SimFault::Endpoints { service, pool, hung } => {
+            SimFault::Endpoints { service, pool, hung, spared } => {
                 let trouble = if hung { Trouble::Hangs } else { Trouble::Refuses };
-                stage.world.trouble(&catalogue::addresses(&stage.services[service], pool), trouble);
+                let mut endpoints = catalogue::addresses(&stage.services[service], pool);
+                endpoints.retain(
+                    |one| !matches!(one, Address::Ip(ip) if Some(AddressFamily::of(*ip)) == spared),
+                );
+                stage.world.trouble(&endpoints, trouble);
             }
             SimFault::PathCut { whom, service } => {
                 let endpoints = catalogue::all_addresses(&stage.services[service]);

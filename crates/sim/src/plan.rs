@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use holdfast_core::AgentId;
 
+use holdfast_core::spec::AddressFamily;
+
 use crate::dice::Dice;
 use crate::disk::DiskFailure;
 use crate::placement::Placement;
@@ -47,8 +49,8 @@ pub(crate) enum SimFault {
     OneWay { whom: Whom, mute: bool },
     /// Messages are late, reordered and sometimes lost.
     Storm { latest_ms: u64, loss_permille: u64 },
-    /// Every endpoint of a pool fails, at once or by hanging.
-    Endpoints { service: usize, pool: usize, hung: bool },
+    /// Every endpoint of a pool fails, at once or by hanging, except those of a spared family.
+    Endpoints { service: usize, pool: usize, hung: bool, spared: Option<AddressFamily> },
     /// The agent no longer reaches the endpoints of a service; the endpoints are well.
     PathCut { whom: Whom, service: usize },
     /// The agent's wall clock jumps.
@@ -256,6 +258,9 @@ pub(crate) fn fault(dice: &Dice, kind: &str) -> SimFault {
         "endpoints" => SimFault::Endpoints {
             service,
             pool: usize::from(dice.permille(300)),
+            // The services at odd places are dual-stack.
+            spared: (service % 2 == 1 && dice.permille(700))
+                .then(|| AddressFamily::ALL[usize::from(dice.permille(600))]),
             hung: dice.permille(400),
         },
         "path_cut" => SimFault::PathCut { whom, service },

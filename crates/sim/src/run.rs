@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use holdfast_core::Command;
 use holdfast_core::audit::Hash;
+use holdfast_model::database::DatabaseCounts;
 use tokio::runtime::{Builder, RngSeed};
 
 use crate::catalogue;
@@ -24,7 +25,7 @@ use crate::liveness;
 use crate::nemesis::Nemesis;
 use crate::oracle::Tally;
 use crate::placement::Placement;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimFault};
 use crate::regions;
 use crate::sabotage::Sabotage;
 use crate::stage::Stage;
@@ -45,6 +46,8 @@ pub struct Options {
     pub exclusive: bool,
     /// Whether there are three regions of three agents, each with a group beside the global one.
     pub regions: bool,
+    /// Whether there is a database with hooks, plans and a random operator.
+    pub database: bool,
     /// Whether every line of the trace is printed.
     pub show: bool,
     /// A defect put in on purpose, to see that it is found.
@@ -70,6 +73,7 @@ pub struct RunReport {
     agreed: Duration,
     placement: Placement,
     coverage: String,
+    database: DatabaseCounts,
 }
 
 impl fmt::Display for RunReport {
@@ -92,6 +96,9 @@ impl fmt::Display for RunReport {
         let [before, after] = self.timed.map(|took| took.as_millis());
         write!(f, " failover {before}/{after}ms agreement {}ms", self.agreed.as_millis())?;
         write!(f, " faults{}", self.coverage)?;
+        if !self.database.0.is_empty() {
+            write!(f, " database: {}", self.database)?;
+        }
         match self.failure.as_ref().or(self.missed.as_ref()) {
             Some(why) => write!(f, "\n  {why}"),
             None => Ok(()),
@@ -104,6 +111,7 @@ impl fmt::Display for RunReport {
 pub(crate) struct Measured {
     pub(crate) timed: [Duration; 2],
     pub(crate) agreed: Duration,
+    pub(crate) database: DatabaseCounts,
 }
 
 /// Runs one seed, with only the faults at the places `keep` if that is given. One per process.
@@ -127,12 +135,17 @@ pub(crate) fn on_virtual_time<T>(seed: u64, work: impl Future<Output = T>) -> T 
 
 /// The plan that these options ask for.
 pub(crate) fn plan_of(options: Options) -> Plan {
-    let draw = match (options.regions, options.exclusive) {
+    let draw = match (options.regions, options.exclusive || options.database) {
         (true, _) => Plan::regions,
         (false, true) => Plan::exclusive,
         (false, false) => Plan::new,
     };
-    Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) }
+    let mut plan = Plan { sabotage: options.sabotage, ..draw(options.seed, options.seconds) };
+    // Regional faults need services that a run with a database does not declare.
+    for round in plan.rounds.iter_mut().filter(|_| options.database) {
+        round.faults.retain(|fault| !matches!(fault, SimFault::Regional(_)));
+    }
+    plan
 }
 
 async fn simulate(options: Options, plan: Plan) -> RunReport {
@@ -145,14 +158,14 @@ async fn simulate(options: Options, plan: Plan) -> RunReport {
     let ended = tokio::select! {
         biased;
         why = stage.oracle.broken() => Err(why),
-        ended = tokio::time::timeout(limit, script(&stage, &history, &mut measured)) => {
+        ended = tokio::time::timeout(limit, script(options, &stage, &history, &mut measured)) => {
             ended.unwrap_or_else(|_| Err(format!("the run does not end; {}", stage.standing())))
         }
     };
     if let Err(why) = &ended {
         note!(trace, "FAILED {why}");
     }
-    let missed = if ended.is_ok() { unmet(&stage, &history) } else { None };
+    let missed = if ended.is_ok() { unmet(options, &stage, &history) } else { None };
     let (hash, events) = trace.digest();
     RunReport {
         seed: options.seed,
@@ -166,14 +179,19 @@ async fn simulate(options: Options, plan: Plan) -> RunReport {
         agreed: measured.agreed,
         placement: stage.plan.placement,
         coverage: stage.coverage.to_string(),
+        database: measured.database,
     }
 }
 
 async fn script(
+    options: Options,
     stage: &Arc<Stage>,
     history: &History,
     measured: &mut Measured,
 ) -> Result<(), String> {
+    if options.database {
+        return crate::database::script(stage, options.seconds, measured).await;
+    }
     if !stage.regions.is_empty() {
         return regions::script(stage, measured).await;
     }
@@ -222,12 +240,12 @@ fn reckon(stage: &Stage, history: &History) -> Result<(), String> {
 }
 
 /// What the run did not exercise.
-fn unmet(stage: &Stage, history: &History) -> Option<String> {
+fn unmet(options: Options, stage: &Stage, history: &History) -> Option<String> {
     let missed = stage.coverage.missed();
     if !missed.is_empty() {
         return Some(format!("it did not meet {}", missed.join(", ")));
     }
-    if !stage.regions.is_empty() {
+    if options.database || !stage.regions.is_empty() {
         return regions::idle(stage);
     }
     let (tally, count) = (stage.oracle.tally(), history.count());

@@ -28,6 +28,8 @@ pub enum Sabotage {
     DeafServer,
     /// The clocks by which agents measure their leases stand still.
     StoppedClocks,
+    /// The database becomes read-only, and its checks do not see that.
+    ReadOnlyWriter,
 }
 
 impl Sabotage {
@@ -44,6 +46,7 @@ impl Sabotage {
             | Self::LoneWitness
             | Self::LeakyPartition
             | Self::StoppedClocks
+            | Self::ReadOnlyWriter
             | Self::DeafServer => true,
         }
     }

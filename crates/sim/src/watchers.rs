@@ -26,6 +26,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::catalogue::declared;
 use crate::dice::Dice;
 use crate::disk::Disk;
 use crate::net::Net;
@@ -135,9 +136,13 @@ impl Watched {
     fn question(&self, answers: &Answers, service: &Service) -> Option<(Epoch, Observed)> {
         let epoch = answers.names.get(&service.dns.name)?.epoch;
         let turn = u32::try_from(self.dice.below(1 << 16)).expect("16 bits");
-        let reply = answer(answers, &service.dns.name, Kind::A, &Client::anybody(turn));
+        let is_dual_stack = service.host_names().next().is_some();
+        let kind = if is_dual_stack && turn % 2 == 1 { Kind::AAAA } else { Kind::A };
+        let reply = answer(answers, &service.dns.name, kind, &Client::anybody(turn));
         let addresses = reply.answers.iter().filter_map(|record| match &record.data {
-            AnswerData::Record(RecordData::A(ip)) => Some(Address::Ip((*ip).into())),
+            AnswerData::Record(RecordData::A(ip)) => Some(declared(service, (*ip).into())),
+            AnswerData::Record(RecordData::Aaaa(ip)) => Some(declared(service, (*ip).into())),
+            AnswerData::Record(RecordData::Cname(name)) => Some(Address::Name(name.clone())),
             AnswerData::Record(_) | AnswerData::Soa { .. } => None,
         });
         let observed = Observed {
@@ -146,7 +151,9 @@ impl Watched {
             addresses: addresses.collect(),
             refused: reply.code == Code::ServerFailure,
         };
-        Some((epoch, observed))
+        // S8 judges in every view whether one family may be empty.
+        (!is_dual_stack || observed.refused || !observed.addresses.is_empty())
+            .then_some((epoch, observed))
     }
 
     async fn check(self, mut receiver: mpsc::Receiver<Seen>) {

@@ -8,9 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use holdfast_core::AgentId;
 use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::spec::Address;
+use holdfast_core::{AgentId, DnsName};
 use holdfast_probe::{ProbeSpec, Prober};
 use tokio::time::Instant;
 
@@ -59,6 +59,14 @@ impl World {
     /// Endpoints fail.
     pub(crate) fn trouble(&self, endpoints: &[Address], trouble: Trouble) {
         self.lock().troubled.extend(endpoints.iter().map(|one| (one.clone(), trouble)));
+    }
+
+    /// Sets or ends the trouble of one endpoint.
+    pub(crate) fn set(&self, endpoint: &Address, trouble: Option<Trouble>) {
+        match trouble {
+            Some(trouble) => self.lock().troubled.insert(endpoint.clone(), trouble),
+            None => self.lock().troubled.remove(endpoint),
+        };
     }
 
     /// The way of an agent to endpoints is cut, by a fault of this kind.
@@ -139,6 +147,13 @@ impl SimProber {
 }
 
 impl Prober for SimProber {
+    /// An agent that is cut off from a host cannot resolve its name either.
+    fn resolve<'a>(&'a self, name: &'a DnsName) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
+        let is_cut = self.world.lock().cut.contains_key(&(self.agent, Address::Name(name.clone())));
+        std::future::ready(if is_cut { Vec::new() } else { crate::catalogue::resolved(self.agent) })
+            .boxed()
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let (soonest, latest) = ROUND_TRIP_MICROS;
         let latency = Duration::from_micros(self.world.0.dice.between(soonest, latest));
@@ -147,7 +162,7 @@ impl Prober for SimProber {
             match self.meets(&spec) {
                 None => {
                     tokio::time::sleep(latency / 2).await;
-                    Sample { finding: Finding::Pass, latency }
+                    Sample { finding: Finding::Pass, latency, role: None }
                 }
                 Some(Trouble::Refuses) => {
                     tokio::time::sleep(latency / 2).await;
@@ -164,5 +179,9 @@ impl Prober for SimProber {
 }
 
 fn failed(kind: FailureKind, latency: Duration) -> Sample {
-    Sample { finding: Finding::Fail(Failure::new(Phase::Connect, kind, "simulated")), latency }
+    Sample {
+        finding: Finding::Fail(Failure::new(Phase::Connect, kind, "simulated")),
+        latency,
+        role: None,
+    }
 }

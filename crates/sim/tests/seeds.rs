@@ -17,6 +17,7 @@ fn text(output: &Output) -> String {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn seeds_pass() {
     let output = sim(&["run", "--seeds", "3", "--first", "1"]);
     assert!(output.status.success(), "{}", text(&output));
@@ -30,6 +31,7 @@ fn a_seed_repeats_bit_for_bit() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn seeds_differ() {
     let (one, two) = (sim(&["replay", "--seed", "5"]), sim(&["replay", "--seed", "6"]));
     for output in [&one, &two] {
@@ -39,8 +41,15 @@ fn seeds_differ() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn regions_with_groups_of_their_own_pass_and_repeat_bit_for_bit() {
     let output = sim(&["meta", "--regions", "--seeds", "1", "--first", "1"]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
+#[test]
+fn regions_with_groups_of_their_own_pass() {
+    let output = sim(&["one", "--regions", "--seed", "1"]);
     assert!(output.status.success(), "{}", text(&output));
 }
 
@@ -79,6 +88,7 @@ fn altered_audit_records_are_found() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_wiped_disk_is_found() {
     finds("wiped-disk", 7, "does not start");
 }
@@ -104,25 +114,45 @@ fn a_failure_that_nobody_notices_is_found() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_quorum_that_does_not_decide_is_found() {
     finds("wide-cut", 7, "L3");
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_cluster_that_does_not_come_together_is_found() {
     finds("lasting-partition", 7, "L5");
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_lease_that_never_ends_is_found() {
     finds("stopped-clocks", 7, "S6");
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_failure_shrinks_to_the_faults_that_it_needs() {
     // Blind probers fail the run before its first fault.
     let output = sim(&["shrink", "--seed", "7", "--sabotage", "blind-probers"]);
     let text = text(&output);
     assert!(output.status.code() == Some(1) && text.starts_with("0 of "), "{text}");
     assert!(text.contains(" --keep\nFAILED") && text.contains("L1"), "{text}");
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn a_database_survives_its_operator() {
+    let output = sim(&["one", "--database", "--seed", "4"]);
+    assert!(output.status.success(), "{}", text(&output));
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn a_database_that_stays_read_only_is_found() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast-sim"));
+    command.args("one --database --seed 1 --seconds 0 --sabotage read-only-writer".split(' '));
+    let output = command.output().expect("the simulation starts");
+    assert!(text(&output).contains("L7: no writer"), "{}", text(&output));
 }

@@ -72,6 +72,8 @@ pub mod command {
     pub struct Proposal {
         /// The client's number for this request.
         pub request_id: Option<RequestId>,
+        /// Digest of the request; see [`Entry::digest`](holdfast_core::Entry::digest).
+        pub digest: Option<u64>,
         /// Who asked.
         pub actor: Actor,
         /// What is asked.
@@ -83,6 +85,7 @@ pub mod command {
         let proto = pb::Proposal {
             format: PROPOSAL_FORMAT,
             request_id: request_id_bytes(proposal.request_id),
+            digest: proposal.digest,
             actor: Some(proposal.actor.to_proto()),
             command: Some(proposal.command.to_proto()),
         };
@@ -94,6 +97,7 @@ pub mod command {
         let proto: pb::Proposal = decode_versioned("proposal", PROPOSAL_FORMAT, bytes)?;
         Ok(Proposal {
             request_id: from_request_id_bytes(&proto.request_id)?,
+            digest: proto.digest,
             actor: required("actor", proto.actor)?,
             command: required("command", proto.command)?,
         })

@@ -101,6 +101,12 @@ fn copied_once() -> State {
 /// Whether the command is taken.
 fn apply(state: &mut State, command: Command) -> bool {
     let index = state.index() + 1;
-    let entry = Entry { at: Timestamp(index), actor: Actor::system(), request_id: None, command };
+    let entry = Entry {
+        at: Timestamp(index),
+        actor: Actor::system(),
+        request_id: None,
+        command,
+        digest: None,
+    };
     state.apply(index, &entry).outcome.result.is_ok()
 }

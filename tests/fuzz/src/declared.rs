@@ -87,7 +87,7 @@ impl Group {
     fn apply(&mut self, command: Command) {
         let index = self.0.index() + 1;
         let at = Timestamp(BEGUN + index * 3_600_000);
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         self.0.apply(index, &entry).outcome.result.expect("what is declared here is possible");
     }
 
@@ -205,7 +205,7 @@ fn pool(label: &str, priority: u16, endpoints: Vec<Endpoint>) -> Pool {
 
 fn endpoint(label: &str, address: Address) -> Endpoint {
     let name = EndpointName::new(label).expect("a label");
-    Endpoint { name, address, port: 443, weight: 1 }
+    Endpoint { name, address, port: 443, weight: 1, probe: None }
 }
 
 /// An endpoint that is a name: `a` below another.

@@ -132,7 +132,8 @@ pub(crate) fn update(mut bytes: &[u8]) {
 }
 
 fn apply(state: &mut State, command: Command) -> bool {
-    let entry = Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command };
+    let entry =
+        Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command, digest: None };
     let bytes = holdfast_wire::entry::encode(&entry);
     assert_eq!(holdfast_wire::entry::decode(&bytes).expect("it was encoded here"), entry);
     state.apply(state.index() + 1, &entry).outcome.result.is_ok()

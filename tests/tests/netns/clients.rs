@@ -106,6 +106,7 @@ fn replay(cluster: &Cluster, leader: usize) -> Result<Vec<pb::RegisterEndpointRe
             port: 80,
             weight: 1,
             address: Some(pb::endpoint::Address::Ip("10.77.0.22".into())),
+            probe: None,
         }),
     };
     cluster.client.run(async || {

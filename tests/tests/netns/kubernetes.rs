@@ -50,6 +50,20 @@ fn the_manifests_fit_the_schemas() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn external_dns_keeps_ownership_and_each_balancer_asks_for_both_protocols() {
+    let external_dns = include_str!("../../../deploy/kubernetes/external-dns.yaml");
+    for flag in ["- --policy=upsert-only\n", "- --rfc2136-min-ttl=60s\n"] {
+        assert!(external_dns.contains(flag), "{flag}");
+    }
+    for service in include_str!("../../../deploy/kubernetes/public.yaml").split("\n---\n") {
+        for setting in ["balancer-type: external", "tcp-udp-listener: \"true\"", "eip-allocations"]
+        {
+            assert!(service.contains(setting), "{setting} is not in {service}");
+        }
+    }
+}
+
 /// Builds the image of the binary under test, and unpacks it to `dir/bundle`.
 fn unpack_image(dir: &Path) -> Result<()> {
     let mut build = Command::new(workspace().join("deploy/image"));
@@ -131,14 +145,15 @@ fn three_pods_of_the_image_register_endpoints_and_outlive_their_quorum() -> Resu
     reader.does(&keys)?;
     let mut pods = (0..3).map(|one| Pod::new(&mut lab, dir, one)).collect::<Result<Vec<_>>>()?;
     let mut first = Site::start(&mut lab, ("first", address(31)), dir, None)?;
-    let _second = Site::start(&mut lab, ("second", address(32)), dir, None)?;
+    let mut second = Site::start(&mut lab, ("second", address(32)), dir, None)?;
+    let _standby = Site::start(&mut lab, ("standby", address(33)), dir, None)?;
     pods.iter().try_for_each(|pod| pod.await_probes([200; 3]))?;
 
     let answers = |pod: u8, addresses: &[Ipv4Addr]| {
         let ask = || dns::ask(&reader.host, address(20 + pod), WEB);
         poll::until_equal("the answer", LIMIT, &Answer::of(addresses), ask)
     };
-    reader.does(&declare)?;
+    reader.does(&declare.replace("198.51.100.20", &address(33).to_string()))?;
     reader.does(&hand_over)?;
     let register = format!("update add {WEB} 60 A {}\nsend", address(32));
     reader.does(&hand_over.replace("send", &register))?;
@@ -155,5 +170,17 @@ fn three_pods_of_the_image_register_endpoints_and_outlive_their_quorum() -> Resu
     pods[1].start()?;
     pods[..2].iter().try_for_each(|pod| pod.await_probes([200; 3]))?;
     answers(1, &[address(32)])?;
+
+    // After all pods were down, external-dns replaces the standby, which it sees, by a new pod.
+    second.kill()?;
+    answers(0, &[address(33)])?;
+    let replace = format!(
+        "prereq yxrrset owner-a.{WEB} TXT\nupdate delete {WEB} A {}\nupdate add {WEB} 60 A {}\nsend",
+        address(33),
+        address(34)
+    );
+    reader.does(&hand_over.replace("send", &replace))?;
+    let service = reader.does("holdfast get service web --manifest yaml")?;
+    ensure!(service.contains("ip-10-96-0-34") && service.contains("standby"), "{service}");
     pods.iter_mut().try_for_each(Pod::end)
 }

@@ -42,6 +42,7 @@ mod one_front;
 mod one_writer;
 mod orders;
 mod packages;
+mod panics;
 mod peers;
 mod placements;
 mod plans;

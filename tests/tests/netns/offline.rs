@@ -44,7 +44,7 @@ fn await_no_quorum(scene: &Scene, place: usize) -> Result<()> {
 }
 
 /// Runs a command that has to fail for this reason.
-fn refused(scene: &Scene, command: &str, why: &str) -> Result<()> {
+pub(crate) fn refused(scene: &Scene, command: &str, why: &str) -> Result<()> {
     let said = reader(scene).does(&format!("if {command} 2>&1; then exit 1; fi"))?;
     ensure!(said.contains(why), "{command} does not say {why:?}:\n{said}");
     Ok(())

@@ -48,6 +48,11 @@ fn declare(scene: &Scene, ear: &Ear) -> Result<()> {
         plain("Binding", "op", "role: admin, subjects: [user:op]"),
         plain("Binding", "olga", "role: operator, subjects: [user:olga]"),
         plain("Binding", "vera", "role: viewer, subjects: [user:vera]"),
+        plain(
+            "Binding",
+            "tim",
+            "role: operator, subjects: [user:tim], on: [service/cart], limit_reads: true",
+        ),
         plain("Receiver", "people", &receiver),
         plain("AlertRoute", "main", route),
         regions::service_in("eu", &cart),
@@ -58,10 +63,22 @@ fn declare(scene: &Scene, ear: &Ear) -> Result<()> {
     let twin = scene.cluster.apply(&cart.to_yaml()).err().context("cart is in two groups")?;
     ensure!(format!("{twin:#}").contains("service cart is in group eu"), "{twin:#}");
     let pki = scene.cluster.pki.display();
-    for person in ["olga", "vera"] {
+    for person in ["olga", "tim", "vera"] {
         run(scene, ("op", INSIDE), &format!("ca issue user {person} --dir {pki}"))?.ok()?;
     }
     run(scene, ("op", INSIDE), "delete binding people --yes")?.ok().map(drop)
+}
+
+/// A team with limited reads finds its incident in the region, and must name the group of a drill.
+fn look_up_as_a_team(scene: &Scene) -> Result<()> {
+    let tim = ("tim", OUTSIDE);
+    let opened = run(scene, tim, "incident open sluggish --service cart -o json")?.json()?;
+    run(scene, tim, &format!("incident close {} done", opened["id"]))?.ok()?;
+    let refused = run(scene, tim, "drill abort 1")?;
+    ensure!(refused.code == 5 && refused.stderr.contains("--in GROUP"), "{refused:?}");
+    let sent = run(scene, tim, "drill abort 1 --in eu")?;
+    ensure!(sent.stderr.contains("cannot abort the drill"), "it stopped at the read: {sent:?}");
+    Ok(())
 }
 
 fn story(scene: &mut Scene) -> Result<()> {
@@ -74,6 +91,7 @@ fn story(scene: &mut Scene) -> Result<()> {
         ensure!(refused.code == 5 && refused.stderr.contains("user:vera"), "{refused:?}");
         says(scene, ("vera", place), "status", &["group global", "www", "group eu", "cart"])?;
     }
+    look_up_as_a_team(scene)?;
     says(scene, ("vera", OUTSIDE), "slo list --in eu", &["carts"])?;
     let set = run(scene, ("olga", OUTSIDE), &format!("{PIN} -o json"))?.json()?;
     ensure!(set["in"] == "eu", "the index names no group: {set}");

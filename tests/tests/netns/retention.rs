@@ -249,6 +249,13 @@ fn a_siem_gets_every_record_although_it_the_leader_and_all_agents_are_killed_lon
         consumers.await_all(&scene.cluster, &dir)?;
         let [list] = SEND.steps(3)?;
         ensure!(reader.does(&list)?.contains("syslog"));
+
+        // The syslog server loses all that it has stored.
+        fs::write(dir.join("holdfast.log"), "")?;
+        let [rewind] = SEND.under("Send records again")?;
+        refused(&reader, &rewind.trim().replace("--from 1", "--from 0"), "begins at record 1")?;
+        reader.does(&rewind)?;
+        consumers.await_all(&scene.cluster, &dir)?;
         Ok(consumers)
     })
 }

@@ -1,5 +1,7 @@
 //! What each kind of check makes of real servers, as Debian has them.
 
+mod databases;
+
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -31,7 +33,7 @@ const APACHE_TLS12: u16 = 8446;
 const APACHE_TLS13: u16 = 8447;
 
 /// A server, a check, and what comes of it: `pass`, or words of the failure.
-const TABLE: [(u16, &str, &str); 39] = [
+const TABLE: [(u16, &str, &str); 43] = [
     (NGINX, "type: tcp", "pass"),
     (NGINX, "type: http", "pass"),
     (
@@ -65,6 +67,14 @@ const TABLE: [(u16, &str, &str); 39] = [
     (APACHE, "type: http, path: /missing", "404"),
     (HAPROXY, "type: http, expect: { body_matches: \"^ok$\" }", "pass"),
     (HAPROXY_ALONE, "type: http", "503"),
+    (HAPROXY, "type: http, expect: { standby_status: [503] }", "pass primary"),
+    (HAPROXY_ALONE, "type: http, expect: { standby_status: [503] }", "pass standby"),
+    (
+        HAPROXY_ALONE,
+        "type: http, expect: { standby_status: [503], body_contains: running }",
+        "content",
+    ),
+    (NGINX, "type: postgres, user: u", "fail"),
     (NODE, "type: http, expect: { body_contains: in parts }", "pass"),
     (
         NODE,
@@ -136,7 +146,8 @@ fn probe(observer: &Host, dir: &Path, port: u16, check: &str) -> Result<String> 
     let found =
         run(command.args(["-o", "json", "check", "run", "web", "c", "-f"]).arg(&file))?.json()?;
     let probe = &found["probes"][0];
-    Ok(format!("{} {}", probe["finding"].as_str().unwrap_or_default(), probe["why"]))
+    let detail = probe["role"].as_str().map_or_else(|| probe["why"].to_string(), str::to_owned);
+    Ok(format!("{} {detail}", probe["finding"].as_str().unwrap_or_default()))
 }
 
 /// Starts every server in a folder of its own files, and waits until all take connections.

@@ -18,6 +18,7 @@ fn large() -> Vec<u8> {
 
 fn config(server: &BucketServer) -> S3Config {
     S3Config {
+        scheme: "s3",
         bucket: "kept".into(),
         prefix: "eu=1/prod/".into(),
         endpoint: format!("http://{}", server.address),

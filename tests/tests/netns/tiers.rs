@@ -1,15 +1,24 @@
 //! Agents that run their region's group beside the global one.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use hickory_proto::op::ResponseCode;
 use holdfast_tests::cluster::{CLUSTER, LIMIT};
+use holdfast_tests::ear::{Ear, Heard};
 use holdfast_tests::manifest::{BRISK, Service, WEB};
 use holdfast_tests::scenario::{EU, NAME, US};
 use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, load, poll, regions};
 
+use crate::told::listens;
+
 /// The name of the region's service.
 pub(crate) const CART: &str = "cart.eu.test";
+/// The keys of a route for lost quorums and waiting runs.
+const PAGES: &str = "matchers: ['alertname=~\"RegionQuorumLost|RunWaits\"'], group_by: [alertname], \
+                     group_wait: 1s, group_interval: 1s";
+/// A plan of the global group that only waits for an approval.
+const PLAN: &str = "apiVersion: holdfast/v1\nkind: Plan\nmetadata: { name: ask }\n\
+                    spec: { steps: [{ type: approval }] }\n";
 
 /// Gives `eu` a group with a zone, and a service with the endpoints of `shop`.
 pub(crate) fn give_cart(scene: &Scene) -> Result<()> {
@@ -30,6 +39,35 @@ fn await_ready_alone(scene: &Scene, place: usize) -> Result<()> {
     })
 }
 
+/// Waits for the notification that an alert has this status.
+fn await_page(ear: &Ear, alert: &str, status: &str) -> Result<Heard> {
+    poll::until(alert, 3 * LIMIT, || {
+        let heard = ear.heard();
+        let is_it =
+            |one: &&Heard| one.text("/data/alert") == alert && one.text("/data/status") == status;
+        heard.iter().find(is_it).cloned().with_context(|| format!("not {status}: {heard:?}"))
+    })
+}
+
+/// Outside the silent region, printed commands approve a global run, and bare ids are refused.
+fn operate_without_eu(scene: &Scene, ear: &Ear) -> Result<()> {
+    let run = |line: &str| {
+        let words: Vec<&str> = line.split_whitespace().skip(1).collect();
+        scene.cluster.cli_at(1, &words)
+    };
+    run("holdfast plan run ask --reason outage --yes")?.ok()?;
+    for (line, advice) in
+        [("holdfast plan approve 1", "--in global"), ("holdfast override clear 1", "--in eu")]
+    {
+        let refused = run(line)?;
+        ensure!(refused.code == 4 && refused.stderr.contains(advice), "{refused:?}");
+    }
+    let shown = run(await_page(ear, "RunWaits/1", "firing")?.text("/data/command"))?.ok()?;
+    let next = shown.lines().find_map(|line| line.strip_prefix("next:")).context("a next step")?;
+    run(next)?.ok()?;
+    await_page(ear, "RunWaits/1", "resolved").map(drop)
+}
+
 #[test]
 fn a_region_that_is_cut_off_decides_for_its_own_service_also_after_a_restart() -> Result<()> {
     regions::scenario(&[("eu", 1, 1), ("us", 1, 1), ("ap", 1, 1)], |scene| {
@@ -41,12 +79,17 @@ fn a_region_that_is_cut_off_decides_for_its_own_service_also_after_a_restart() -
         let counted = [services(&[])?, services(&["group=\"2\""])?].map(|sum| sum.to_string());
         ensure!(counted == ["2", "1"], "of both groups, and of the region's: {counted:?}");
 
+        let ear = listens(scene, PAGES)?;
+        scene.cluster.apply(PLAN)?;
         scene.cut_region("eu")?;
         scene.eu.kill()?;
         scene.cluster.await_answer(&[0], CART, &scene.answer_us())?;
         scene.cluster.await_answer(&[1, 2], NAME, &scene.answer_us())?;
         await_ready_alone(scene, 0)?;
         ensure!(scene.cluster.ask(0, NAME)? == scene.answer_eu(), "it moved a global service");
+        let page = await_page(&ear, "RegionQuorumLost/eu", "firing")?;
+        ensure!(page.text("/data/severity") == "critical", "{page:?}");
+        operate_without_eu(scene, &ear)?;
 
         scene.cluster.kill9(0)?;
         scene.cluster.start_node(0)?;
@@ -57,6 +100,7 @@ fn a_region_that_is_cut_off_decides_for_its_own_service_also_after_a_restart() -
 
         scene.lab.heal()?;
         scene.await_everywhere(&scene.answer_eu())?;
+        await_page(&ear, "RegionQuorumLost/eu", "resolved")?;
         scene.cluster.await_answer(&[1, 2], CART, &scene.answer_eu())
     })
 }
@@ -66,9 +110,11 @@ fn a_regions_group_is_recovered_from_one_agent_and_ends_with_its_data_set_aside_
 {
     regions::scenario(&[("eu", 3, 1), ("us", 1, 1), ("ap", 1, 1)], |scene| {
         give_cart(scene)?;
+        let ear = listens(scene, PAGES)?;
         for place in [1, 2] {
             scene.cluster.kill9(place)?;
         }
+        await_page(&ear, "RegionQuorumLost/eu", "firing")?;
         let recover =
             ["cluster", "recover", "--in", "eu", "--force-new-cluster", "--confirm", CLUSTER];
         poll::until("the recovery", LIMIT, || scene.cluster.cli_at(0, &recover)?.ok())?;

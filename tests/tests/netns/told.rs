@@ -55,7 +55,7 @@ fn routes(scene: &Scene, receiver: &str, route: &str) -> Result<()> {
 }
 
 /// Starts an ear that gets signed webhooks about what a route with these keys takes.
-fn listens(scene: &mut Scene, route: &str) -> Result<Ear> {
+pub(crate) fn listens(scene: &mut Scene, route: &str) -> Result<Ear> {
     let ear = Ear::start(&mut scene.lab, EAR)?;
     let receiver = format!("type: webhook, url: \"{}/hook\", secrets: [\"{SECRET}\"]", ear.url());
     routes(scene, &receiver, route)?;
@@ -274,7 +274,8 @@ fn await_region(scene: &Scene, verdict: pb::Verdict) -> Result<()> {
 #[test]
 fn a_region_with_two_hundred_services_dies_and_people_get_one_page() -> Result<()> {
     bare_scenario(|scene| {
-        let ear = listens(scene, "matchers: [alertname=\"ServiceDown\"], group_wait: 20s")?;
+        let route = "matchers: [alertname=\"ServiceDown\"], group_by: [alertname], group_wait: 20s";
+        let ear = listens(scene, route)?;
         scene.cluster.apply(&region(scene.eu.address()))?;
         await_region(scene, pb::Verdict::Up)?;
         scene.eu.kill()?;

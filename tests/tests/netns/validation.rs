@@ -6,6 +6,7 @@
 //!                                       └  NSD: lab.hf.test.  unsigned, delegated by hf.test.
 //! ```
 
+mod host_names;
 mod mistaken;
 mod offline;
 mod parent;

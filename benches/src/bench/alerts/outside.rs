@@ -102,13 +102,13 @@ fn body(request: &[u8]) -> Option<&[u8]> {
 }
 
 /// An alert as Prometheus reports it, with these labels.
-pub(super) fn alert(labels: Value) -> Value {
+pub(crate) fn alert(labels: Value) -> Value {
     let ends = Timestamp(holdfast_core::time::millis(wall::now() + LASTS));
     json!({ "labels": labels, "endsAt": ends.to_string() })
 }
 
 /// Reports alerts to an agent; returns when the group has agreed on them.
-pub(super) async fn report(agent: SocketAddr, alerts: Vec<Value>) -> Result<()> {
+pub(crate) async fn report(agent: SocketAddr, alerts: Vec<Value>) -> Result<()> {
     let body = Value::from(alerts).to_string();
     let length = body.len();
     let request = format!(

@@ -92,7 +92,7 @@ pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig, sealer: &Sealer)
     let keeper = config.backup.as_ref().map(|backup| {
         Arc::new(Keeper {
             voice: voice.clone(),
-            store: crate::stores::open(&backup.to, &config.probe.policy),
+            store: crate::stores::open(&backup.to, config),
             taker: Taker::new(group, audit.clone(), sealer.clone(), cluster.clone(), name),
             config: backup.clone(),
             sealer: sealer.clone(),

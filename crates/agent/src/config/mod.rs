@@ -16,6 +16,7 @@ mod filter;
 mod hooks;
 mod key_command;
 mod offline;
+mod outbound;
 mod propagation;
 mod raw;
 mod roles;
@@ -82,6 +83,8 @@ pub struct AgentConfig {
     pub traces: Option<CollectorConfig>,
     /// Where it sends metrics, if it does.
     pub otlp_metrics: Option<CollectorConfig>,
+    /// How it reaches servers outside the cluster.
+    pub outbound: holdfast_notify::Outbound,
     /// Which programs it runs for hooks.
     pub hooks: HookCommands,
     /// Its part in the schedule of backups, if it has one.

@@ -59,6 +59,8 @@ pub(super) struct Raw {
     #[serde(default)]
     otlp_metrics: RawCollector,
     #[serde(default)]
+    outbound: super::outbound::RawOutbound,
+    #[serde(default)]
     hooks: RawHooks,
     backup: Option<RawBackup>,
     #[serde(default)]
@@ -276,6 +278,7 @@ impl Raw {
             metrics: self.metrics.check()?,
             traces: self.traces.check(base, "traces", "traces")?,
             otlp_metrics: self.otlp_metrics.check(base, "otlp_metrics", "metrics")?,
+            outbound: self.outbound.check(base)?,
             hooks: self.hooks.check()?,
             backup: self.backup.map(|backup| backup.check(base)).transpose()?,
             audit: self.audit.check(base)?,

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_backup::store::{CommandConfig, CredentialSource, S3Config, StoreConfig};
+use holdfast_backup::store::{CommandConfig, CredentialSource, IamRole, S3Config, StoreConfig};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -22,6 +22,8 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(300);
 const LONGEST_LIMIT: Duration = Duration::from_secs(3600);
 /// What servers that have no regions expect in a signature.
 const ANY_REGION: &str = "us-east-1";
+/// The S3-compatible XML API of Google Cloud Storage.
+const GOOGLE: &str = "https://storage.googleapis.com";
 
 /// A store as it is written.
 #[derive(Debug, Clone)]
@@ -72,9 +74,10 @@ impl RawStore {
         let keys = *self.0;
         match (keys.url.clone(), keys.command.clone()) {
             (None, Some(argv)) => keys.of_command(key, argv).map(StoreConfig::Command),
-            (Some(url), None) => match url.strip_prefix("s3://") {
-                Some(place) => keys.of_bucket(base, key, place).map(StoreConfig::S3),
-                None => keys.of_directory(base, key, &url).map(StoreConfig::Directory),
+            (Some(url), None) => match url.split_once("://") {
+                Some(("s3", place)) => keys.of_bucket(base, key, place).map(StoreConfig::S3),
+                Some(("gs", place)) => keys.of_google(base, key, place).map(StoreConfig::S3),
+                _ => keys.of_directory(base, key, &url).map(StoreConfig::Directory),
             },
             _ => Err(problem(key, "write either `url` or `command` in this table")),
         }
@@ -116,7 +119,7 @@ impl Keys {
     fn of_directory(&self, base: &Path, key: &str, url: &str) -> Result<PathBuf, Problem> {
         let path = url.strip_prefix("file://").or(url.strip_prefix("file:")).unwrap_or(url);
         if path.is_empty() || path.contains("://") || path.starts_with("s3:") {
-            return Err(problem(key, "write the path of a directory, or s3://BUCKET/PREFIX"));
+            return Err(problem(key, "write the path of a directory, or an s3:// or gs:// URL"));
         }
         self.only(key, "a directory", &[])?;
         let path = base.join(path);
@@ -133,6 +136,17 @@ impl Keys {
         }
         let timeout = self.limit(key, COMMAND_LIMIT)?;
         Ok(CommandConfig { argv, fetch: self.fetch.clone(), env, prefix: String::new(), timeout })
+    }
+
+    fn of_google(&self, base: &Path, key: &str, place: &str) -> Result<S3Config, Problem> {
+        if let Ok(CredentialSource::Role(_)) | Err(_) = self.source(base, key) {
+            let why = "Google Cloud Storage needs an HMAC key; write \"file:PATH\" or \"env:WORD\"";
+            return Err(problem(&format!("{key}.credentials"), why));
+        }
+        let mut keys = self.clone();
+        keys.endpoint.get_or_insert_with(|| GOOGLE.into());
+        keys.region.get_or_insert_with(|| "auto".into());
+        Ok(S3Config { scheme: "gs", ..keys.of_bucket(base, key, place)? })
     }
 
     fn of_bucket(&self, base: &Path, key: &str, place: &str) -> Result<S3Config, Problem> {
@@ -157,6 +171,7 @@ impl Keys {
         // No certificate covers a host with the dots of a bucket in it.
         let path_style = self.path_style.unwrap_or(self.endpoint.is_some() || bucket.contains('.'));
         let config = S3Config {
+            scheme: "s3",
             bucket,
             prefix,
             endpoint,
@@ -172,7 +187,11 @@ impl Keys {
 
     /// The error does not quote the value, because somebody may write the secret itself.
     fn source(&self, base: &Path, key: &str) -> Result<CredentialSource, Problem> {
-        match self.credentials.as_deref().and_then(|text| text.split_once(':')) {
+        let text = self.credentials.as_deref().unwrap_or_default();
+        if let Some(role) = IamRole::parse(text, &|name| std::env::var(name).ok()) {
+            return Ok(CredentialSource::Role(role));
+        }
+        match text.split_once(':') {
             Some(("file", path)) if !path.is_empty() => Ok(CredentialSource::File(base.join(path))),
             Some(("env", word)) if is_word(word, "_") => {
                 Ok(CredentialSource::Variables(word.to_owned()))
@@ -180,7 +199,8 @@ impl Keys {
             _ => Err(problem(
                 &format!("{key}.credentials"),
                 "write \"file:/path/to/credentials\", or \"env:AWS\" for AWS_ACCESS_KEY_ID and \
-                 AWS_SECRET_ACCESS_KEY",
+                 AWS_SECRET_ACCESS_KEY; for an IAM role, write \"web-identity\", \"pod-identity\" \
+                 or \"instance:URL\" with the URL of the metadata service",
             )),
         }
     }
@@ -216,6 +236,9 @@ mod tests {
             ("'/var/backups'", "/var/backups"),
             ("'kept'", "/etc/kept"),
             ("'file:///mnt/b'", "/mnt/b"),
+            ("{ url = 'gs://b/p', credentials = 'file:c' }", "gs://b/p"),
+            ("{ url = 's3://b', region = 'a', credentials = 'pod-identity' }", "s3://b"),
+            ("{ url = 's3://b', region = 'a', credentials = 'instance:http://[::1]' }", "s3://b"),
             ("{ url = 's3://b/p/q/', region = 'eu-1', credentials = 'env:AWS' }", "s3://b/p/q"),
             ("{ url = 's3://b', endpoint = 'http://[::1]:9', credentials = 'file:c' }", "s3://b"),
             ("{ command = ['/bin/up', '--token=x'], fetch = ['/bin/down'] }", "command /bin/up"),
@@ -229,7 +252,11 @@ mod tests {
         let bucket = |more: &str| format!("{{ url = 's3://b', {more} }}");
         for (written, said) in [
             ("''".to_owned(), "to: write the path"),
-            ("'gs://b'".into(), "to: write the path"),
+            ("'az://b'".into(), "to: write the path"),
+            ("'gs://b'".into(), "needs an HMAC key"),
+            ("{ url = 'gs://b', credentials = 'web-identity' }".into(), "needs an HMAC key"),
+            (bucket("region = 'eu-1', credentials = 'instance'"), "instance:URL"),
+            (bucket("region = 'a', credentials = 'instance:http://k:hunter2@h'"), "instance:URL"),
             ("'s3://b'".into(), "needs `region` or `endpoint`"),
             ("'s3://k:hunter2@b'".into(), "to: write s3://BUCKET/PREFIX"),
             ("'s3://b/../c'".into(), "to: write s3://BUCKET/PREFIX"),

@@ -78,8 +78,13 @@ impl Stage {
 
     fn apply(&self, command: Command) {
         let mut state = self.state.lock().expect("nobody panics");
-        let entry =
-            Entry { at: self.clock.now(), request_id: None, actor: Actor::system(), command };
+        let entry = Entry {
+            at: self.clock.now(),
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        };
         let index = state.index() + 1;
         state.apply(index, &entry).outcome.result.expect("it is possible");
         self.views.send_replace(state.view());

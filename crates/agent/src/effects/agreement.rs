@@ -58,6 +58,7 @@ pub(super) trait Carrier: Send + Sync + 'static {
     async fn deliver(
         &self,
         notification: &Notification,
+        name: &str,
         receiver: &OpenReceiver,
         earlier: Option<&MessageRef>,
     ) -> Delivery;
@@ -68,9 +69,10 @@ impl Carrier for Courier {
     async fn deliver(
         &self,
         notification: &Notification,
+        name: &str,
         receiver: &OpenReceiver,
         earlier: Option<&MessageRef>,
     ) -> Delivery {
-        Self::deliver(self, notification, receiver, earlier).await
+        Self::deliver(&self.on_behalf_of("receiver", name), notification, receiver, earlier).await
     }
 }

@@ -97,7 +97,9 @@ impl<A: Agreement> Effects<A> {
         let (delivery, pace) = match receiver {
             Ok(receiver) => {
                 let earlier = place.message.as_deref().and_then(MessageRef::read);
-                let exchange = self.courier.deliver(notification, &receiver, earlier.as_ref());
+                let name = errand.to.receiver.as_str();
+                let exchange =
+                    self.courier.deliver(notification, name, &receiver, earlier.as_ref());
                 let delivery = timeout(LONGEST_EXCHANGE, exchange).await;
                 let limit = LONGEST_EXCHANGE.as_secs();
                 let unanswered = |_| Delivery::unanswered(format!("no answer within {limit} s"));
@@ -144,6 +146,7 @@ fn suited(to: &Destination, receiver: OpenReceiver) -> Result<OpenReceiver, Deli
         (OpenReceiver::Webhook(webhook), Some(_)) => Ok(OpenReceiver::Webhook(webhook)),
         (_, Some(_)) => Err(Delivery::Refused("only webhooks take follow-ups".to_owned())),
         (OpenReceiver::PagerDuty(pagerduty), None) => Ok(OpenReceiver::PagerDutyChanges(pagerduty)),
+        (open, None) if to.is_failover() => Ok(open),
         _ => Err(Delivery::Refused("only PagerDuty takes change events".to_owned())),
     }
 }

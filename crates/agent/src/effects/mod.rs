@@ -24,6 +24,7 @@ mod lanes;
 #[cfg(test)]
 mod loops;
 mod meters;
+mod names;
 mod notice;
 mod queues;
 mod receivers;
@@ -39,8 +40,6 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_core::seam::Entropy;
-use holdfast_notify::Courier;
-use holdfast_probe::AddressPolicy;
 use holdfast_seal::SealingKeys;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -65,19 +64,10 @@ const CLOSING: Duration = Duration::from_millis(500);
 type Origin<'a> = (&'a str, Option<&'a str>);
 
 /// Begins to send what the outbox of a group holds, while this agent leads.
-///
-/// The policy decides which addresses the agent may connect to.
-pub(crate) fn begin(
-    tasks: &Tasks,
-    group: &Group,
-    keys: &SealingKeys,
-    policy: &AddressPolicy,
-    config: &AgentConfig,
-) {
-    let policy = policy.clone();
+pub(crate) fn begin(tasks: &Tasks, group: &Group, keys: &SealingKeys, config: &AgentConfig) {
     let manual: Option<Arc<str>> = config.cluster.manual.as_deref().map(Arc::from);
-    let may_dial = move |ip| policy.check(ip).map_err(|denial| denial.to_string());
-    let courier = Arc::new(Courier::new(may_dial));
+    let courier = Arc::new(config.courier());
+    names::begin(tasks, group, keys, &courier, &config.node.data_dir);
     // A region that still calls a watchdog would hide that the global group cannot notify.
     if config.founding.is_none() {
         watchdogs::begin(tasks, group, keys, &courier);
@@ -93,6 +83,8 @@ pub(crate) fn begin(
     };
     let token = tasks.cancel_token();
     tasks.supervise("alertmanagers", move || repeating.clone().run(token.clone()));
+    let served = crate::runbooks::manual_url(config.listen.http, config.listen.peer);
+    let manual = manual.or(served.map(Arc::from));
     let effects = Effects {
         group: Replicated::new(group, keys),
         courier,

@@ -2,14 +2,17 @@
 //!
 //! A letter about a change or a follow-up says itself what it is about.
 
+mod failovers;
+
 use std::cmp::Reverse;
 
 use holdfast_core::advice::advice;
 use holdfast_core::alert::{
     Acknowledgement, Alert, AlertKey, Alerts, Attempt, ChangeNotice, Destination, FollowUpEvent,
-    FollowUpNotice, OutboxPlace, Severity, groups,
+    FollowUpNotice, OutboxPlace, groups,
 };
-use holdfast_core::resource::alert_rules;
+use holdfast_core::failed_endpoints::failed_endpoints;
+use holdfast_core::resource::alert_routes;
 use holdfast_core::{Timestamp, View};
 use holdfast_notify::{FurtherAlert, Notification, NotificationStatus};
 
@@ -44,8 +47,11 @@ pub(super) fn write(
     view: &View,
     (cluster, manual): Origin<'_>,
 ) -> Notification {
+    if to.is_failover() {
+        return in_its_group(failovers::write(attempt, view, (cluster, manual)), view, cluster);
+    }
     if let Some(notice) = to.follow_up() {
-        return about_follow_up(notice, attempt.begun_at, cluster);
+        return in_its_group(about_follow_up(notice, attempt.begun_at, cluster), view, cluster);
     }
     if let Some(change) = to.change() {
         return about_change(change, attempt.begun_at, cluster);
@@ -53,7 +59,7 @@ pub(super) fn write(
     let letter = &attempt.letter;
     let mention = |key| Mentioned::new((to, key), view, letter.firing.contains(key));
     let mut mentioned: Vec<_> = letter.firing.union(&place.known).map(mention).collect();
-    mentioned.sort_by_cached_key(Mentioned::rank);
+    mentioned.sort_by_cached_key(|one| one.rank(place.known.contains(one.key)));
     let mut mentioned = mentioned.into_iter();
     let first = mentioned.next().map(|first| first.notification(view, manual));
     let further = mentioned.by_ref().take(MOST_LISTED).map(|one| one.further(view)).collect();
@@ -76,14 +82,22 @@ pub(super) fn write(
     }
 }
 
-/// Has the command of a notification ask the region group that sends it, as `CLUSTER/REGION`.
+/// Has the command of a notification ask the group that sends it.
 fn in_its_group(notification: Notification, view: &View, sender: &str) -> Notification {
-    let parts = sender.rsplit_once('/').filter(|_| view.answers.group.is_regional());
-    let Some((_, region)) = parts else { return notification };
-    let command = notification
-        .command
-        .map(|command| command.replace("holdfast ", &format!("holdfast --in {region} ")));
+    let command = notification.command.map(|command| with_group(command, view, sender));
     Notification { command, ..notification }
+}
+
+/// Adds `--in` to a command that needs it. A region group's `sender` is `CLUSTER/REGION`.
+pub(super) fn with_group(command: String, view: &View, sender: &str) -> String {
+    // A region may have a run or incident of the same number.
+    let has_id = command.split([' ', '/']).any(|word| word.parse::<u64>().is_ok());
+    let group = match sender.rsplit_once('/') {
+        Some((_, region)) if view.answers.group.is_regional() => region,
+        _ if has_id && !view.region_groups.is_empty() => holdfast_core::regions::GLOBAL_NAME,
+        _ => return command,
+    };
+    command.replace("holdfast ", &format!("holdfast --in {group} "))
 }
 
 /// Writes the notification about a change, for which nobody is called.
@@ -151,7 +165,7 @@ impl<'a> Mentioned<'a> {
         let is_end = self.status == NotificationStatus::Resolved;
         let alert = view.alerts.get(self.key).filter(|alert| is_end && alert.is_firing())?;
         let alone: Alerts = [(self.key.clone(), alert.clone())].into();
-        let groups = groups(&alone, &alert_rules(&view.resources).route);
+        let groups = groups(&alone, &alert_routes(&view.resources));
         let way = groups.get(&self.to.group).map(|group| &group.way);
         let is_named = way.is_some_and(|way| {
             let later = way.escalation.iter().map(|step| &step.receiver);
@@ -165,15 +179,15 @@ impl<'a> Mentioned<'a> {
         }
     }
 
-    /// Returns the place in the order: alerts that fire, then the most severe, then the oldest.
+    /// Returns the place in the order: alerts that fire, the most severe, the new, the oldest.
     ///
     /// Alerts that have ended come last, also among those that are told as over.
-    fn rank(&self) -> (bool, bool, Reverse<Option<Severity>>, Option<Timestamp>, AlertKey) {
+    fn rank(&self, is_known: bool) -> impl Ord + use<> {
         let is_told_as_over = self.status == NotificationStatus::Resolved;
         let is_over = !self.alert.is_some_and(Alert::is_firing);
         let severity = self.alert.map(|alert| alert.severity);
         let since = self.alert.map(|alert| alert.since);
-        (is_told_as_over, is_over, Reverse(severity), since, self.key.clone())
+        (is_told_as_over, is_over, Reverse(severity), is_known, since, self.key.clone())
     }
 
     /// Returns who takes care of the alert, if the receiver is told that it fires.
@@ -198,6 +212,8 @@ impl<'a> Mentioned<'a> {
         let advice = advice(view, self.key).with_manual_at(manual);
         let has_ended = self.status == NotificationStatus::Resolved;
         let told_instead = self.told_instead(view);
+        let evidence = failed_endpoints(view, self.key).filter(|_| !has_ended);
+        let reason = evidence.unwrap_or_else(|| advice.reason.clone());
         let label = |name: &str| {
             let value = self.alert.map(|alert| alert.labels.get(name)).unwrap_or_default();
             (!value.is_empty()).then(|| value.to_owned())
@@ -215,7 +231,7 @@ impl<'a> Mentioned<'a> {
             kind: label("alertname")
                 .unwrap_or_else(|| key.split('/').next().unwrap_or_default().to_owned()),
             summary: advice.summary,
-            reason: told_instead.map_or(advice.reason, ToOwned::to_owned),
+            reason: told_instead.map_or(reason, ToOwned::to_owned),
             still_fires: told_instead.is_some(),
             alert: Some(key),
             command: Some(advice.next_step),
@@ -223,7 +239,7 @@ impl<'a> Mentioned<'a> {
             region: label("region"),
             runbook: has_link.then_some(advice.runbook),
             explain: outside.and_then(|report| url(&report.source)),
-            began: self.alert.map(|alert| alert.since),
+            began: self.alert.map(|alert| alert.resumed_at),
             ended: self.alert.and_then(|alert| alert.ended_at).filter(|_| has_ended),
             acknowledged: self.acknowledged(),
             decision: self.alert.map(|alert| alert.decision.to_string()),
@@ -239,7 +255,7 @@ mod tests {
     use std::sync::Arc;
 
     use holdfast_core::ResourceName;
-    use holdfast_core::alert::{Labels, Letter, OutsideReport};
+    use holdfast_core::alert::{Labels, Letter, OutsideReport, Severity};
     use holdfast_core::id::IncidentId;
     use holdfast_core::resource::{
         DeclaredRoute, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Resources,
@@ -366,7 +382,7 @@ mod tests {
         let route = ResourceState { spec: ResourceSpec::AlertRoute(route), revision: 7 };
         let main = ResourceKey { kind: ResourceKind::AlertRoute, name: name("main") };
         let resources: Resources = [(main, Arc::new(route))].into();
-        let group = groups(&alerts, &alert_rules(&resources).route).into_keys().next();
+        let group = groups(&alerts, &alert_routes(&resources)).into_keys().next();
         let present = Destination { receiver: name("pager"), group: group.expect("the route's") };
         let dropped = Destination { receiver: name("boss"), ..present.clone() };
         let view = View { alerts, resources, ..View::default() };
@@ -452,13 +468,15 @@ mod tests {
             let severity = Severity::Info;
             let letter = Letter { number, severity, firing: keys(&["a"]), acknowledged: false };
             let attempt = Attempt { term: 1, begun_at: Timestamp(90_000), letter };
-            write(&to, (&OutboxPlace::default(), &attempt), &View::default(), ("prod", None))
+            let mut view = View::default();
+            Arc::make_mut(&mut view.answers).group = holdfast_core::GroupId(2);
+            write(&to, (&OutboxPlace::default(), &attempt), &view, ("prod/eu", None))
         };
         let added = written(FollowUpEvent::Added, 830);
         let done = written(FollowUpEvent::Done, 840);
         assert_eq!((&added.key, added.id == done.id), (&done.key, false));
         assert_eq!(added.event.as_deref(), Some("follow_up.added"));
-        let command = "holdfast incident followup done 812 830";
+        let command = "holdfast --in eu incident followup done 812 830";
         assert_eq!((added.command.as_deref(), done.command), (Some(command), None));
         let details = [("incident", "812"), ("follow_up", "830"), ("owner", "ben")];
         let details = details.map(|(name, value)| (name.to_owned(), value.to_owned()));
@@ -471,5 +489,16 @@ mod tests {
         let subjects: Vec<&str> = subjects.iter().map(String::as_str).collect();
         let notification = written(&subjects, &[], Alerts::default());
         assert_eq!((notification.further.len(), notification.more), (MOST_LISTED, 9));
+    }
+
+    #[test]
+    fn a_new_alert_comes_first_with_the_start_of_its_present_outage() {
+        let mut returned = Alert::clone(&alert(Severity::Error, 20, "eu"));
+        returned.end(Timestamp(30_000));
+        returned.resume(Timestamp(50_000));
+        let key = |subject| AlertKey::new("ServiceDown", subject);
+        let alerts = [(key("a"), alert(Severity::Error, 10, "eu")), (key("b"), Arc::new(returned))];
+        let sent = written(&["a", "b"], &["a"], alerts.into());
+        assert_eq!((sent.service.as_deref(), sent.began), (Some("b"), Some(Timestamp(50_000))));
     }
 }

@@ -35,6 +35,8 @@ struct Rank {
     /// All alerts of the letter ended.
     has_ended: bool,
     severity: Reverse<Severity>,
+    /// A flood of external alerts must not delay Holdfast's own.
+    is_external: bool,
     has_failed: bool,
     /// Number of the letter.
     number: u64,
@@ -170,6 +172,7 @@ fn permitted(to: &Destination, place: &OutboxPlace, term: u64) -> Option<(Timest
         is_missed: place.missing().is_some(),
         has_ended: letter.firing.is_empty(),
         severity: Reverse(letter.severity),
+        is_external: letter.is_external(),
         has_failed: place.failures > 0,
         number: letter.number,
     };

@@ -2,11 +2,11 @@
 
 use holdfast_core::ResourceName;
 use holdfast_core::resource::{
-    Receiver, ReceiverType, ResourceKey, ResourceKind, ResourceSpec, Resources,
+    MailOauth, Receiver, ReceiverType, ResourceKey, ResourceKind, ResourceSpec, Resources,
 };
 use holdfast_notify::{
-    Alertmanager, Delivery, OpenReceiver, PagerDuty, Secret, SlackBot, SlackWebhook, Smtp, Teams,
-    Webhook,
+    Alertmanager, Delivery, OauthClient, OpenReceiver, PagerDuty, Secret, SlackBot, SlackWebhook,
+    Smtp, Teams, Webhook, WebhookOptions,
 };
 use holdfast_seal::SealingKeys;
 
@@ -49,7 +49,9 @@ pub(crate) fn unsealed(
     Ok(open)
 }
 
-fn receiver(declared: Receiver) -> OpenReceiver {
+/// Converts a declaration whose secrets are open.
+pub(super) fn receiver(declared: Receiver) -> OpenReceiver {
+    let options = WebhookOptions::of(&declared);
     let ca_pem = given(declared.ca_pem);
     let url = Secret::new(declared.url.clone());
     let other_url = given(declared.url).map(Secret::new);
@@ -73,6 +75,7 @@ fn receiver(declared: Receiver) -> OpenReceiver {
                 port,
                 implicit_tls: port == SUBMISSIONS,
                 login: given(declared.user).map(|user| (user, password)),
+                oauth: declared.oauth.map(|oauth| Box::new(oauth_client(*oauth))),
                 from: declared.from,
                 to: declared.to,
                 ca_pem,
@@ -80,13 +83,23 @@ fn receiver(declared: Receiver) -> OpenReceiver {
         }
         ReceiverType::Webhook => {
             let secrets = declared.secrets.into_iter().map(Secret::new).collect();
-            OpenReceiver::Webhook(Webhook { url, secrets, ca_pem })
+            OpenReceiver::Webhook(Webhook { url, secrets, ca_pem, options })
         }
         ReceiverType::Alertmanager => OpenReceiver::Alertmanager(Alertmanager {
             urls: declared.urls.into_iter().map(Secret::new).collect(),
             authorization: given(declared.authorization).map(Secret::new),
             ca_pem,
         }),
+    }
+}
+
+fn oauth_client(declared: MailOauth) -> OauthClient {
+    OauthClient {
+        token_url: declared.token_url,
+        client_id: declared.client_id,
+        client_secret: Secret::new(declared.client_secret),
+        scope: given(declared.scope),
+        refresh_token: given(declared.refresh_token).map(Secret::new),
     }
 }
 

@@ -62,6 +62,7 @@ mod tests {
             port: 587,
             implicit_tls: false,
             login: None,
+            oauth: None,
             from: "ha@example.com".into(),
             to: to.iter().map(ToString::to_string).collect(),
             ca_pem: None,

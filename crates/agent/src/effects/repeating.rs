@@ -18,7 +18,7 @@ use futures_util::future::join_all;
 use holdfast_consensus::GroupStatus;
 use holdfast_core::advice::advice;
 use holdfast_core::alert::{Alert, AlertKey, AlertRoute, Labels, mark_passed};
-use holdfast_core::resource::{ReceiverType, ResourceKind, ResourceSpec, alert_rules};
+use holdfast_core::resource::{ReceiverType, ResourceKind, ResourceSpec, alert_routes};
 use holdfast_core::seam::Clock;
 use holdfast_core::{ResourceName, Timestamp, View};
 use holdfast_notify::{Alertmanager, Courier, Delivery, OpenReceiver, RepeatedAlert};
@@ -129,15 +129,16 @@ impl Repeating {
             Ok(OpenReceiver::Alertmanager(all)) => {
                 let urls = vec![all.urls.get(*place)?.clone()];
                 let to = Alertmanager { urls, ..all };
-                Some(self.send(&alerts, &to, self.clock.now()).await)
+                Some(self.send(&alerts, &to, receiver.as_str()).await)
             }
             Ok(_) => None,
             Err(delivery) => Some(delivery),
         }
     }
 
-    async fn send(&self, alerts: &[RepeatedAlert], to: &Alertmanager, at: Timestamp) -> Delivery {
-        let sent = timeout(LONGEST, self.courier.repeat(alerts, to, at)).await;
+    async fn send(&self, alerts: &[RepeatedAlert], to: &Alertmanager, name: &str) -> Delivery {
+        let courier = self.courier.on_behalf_of("receiver", name);
+        let sent = timeout(LONGEST, courier.repeat(alerts, to, self.clock.now())).await;
         let limit = LONGEST.as_secs();
         sent.unwrap_or_else(|_| Delivery::unanswered(format!("it took not all within {limit} s")))
     }
@@ -182,7 +183,7 @@ fn alerts_for(
     since: Timestamp,
     origin: Origin<'_>,
 ) -> Vec<RepeatedAlert> {
-    let route = alert_rules(&view.resources).route;
+    let route = alert_routes(&view.resources);
     let told = view.groups.values().filter_map(|group| group.told.get(receiver));
     // Only the group knows whether an escalation came as far as this receiver.
     let told: BTreeSet<&AlertKey> = told.flat_map(|told| told.firing.keys()).collect();
@@ -213,7 +214,11 @@ pub(super) fn repeated(
             let source = Some(report.source.clone()).filter(|source| !source.is_empty());
             (report.annotations.clone(), source)
         }
-        None => (advice(view, key).with_manual_at(manual).annotations().collect(), None),
+        None => {
+            let mut advice = advice(view, key).with_manual_at(manual);
+            advice.next_step = super::notice::with_group(advice.next_step, view, cluster);
+            (advice.annotations().collect(), None)
+        }
     };
     mark_passed(&mut annotations, cluster);
     // An alert from outside may name its own cluster, and may have no room for one more label.
@@ -320,6 +325,16 @@ mod tests {
         shop.end(Timestamp(40_000));
         view.alerts.insert(key("shop"), Arc::new(shop));
         assert_eq!(services(&view, 11), ["shop"], "it ended since");
+    }
+
+    #[test]
+    fn the_command_names_the_region_group() {
+        let mut view = View::default();
+        Arc::make_mut(&mut view.answers).group = holdfast_core::GroupId(2);
+        let alert = Alert::new(Severity::Error, Labels::default(), (Timestamp(1), 1));
+        let sent = repeated(&view, &AlertKey::new("RunWaits", "1"), &alert, ("prod/eu", None));
+        let command = ("command".to_owned(), "holdfast --in eu plan status 1".to_owned());
+        assert!(sent.annotations.contains(&command), "{:?}", sent.annotations);
     }
 
     #[test]

@@ -68,7 +68,8 @@ impl Agreement for Replicated {
     ) -> BoxFuture<'a, Result<Latest, Unchanged>> {
         Box::pin(async move {
             let command = Command::ChangeOutbox { to: to.clone(), change };
-            let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+            let proposal =
+                Proposal { request_id: None, actor: Actor::system(), command, digest: None };
             let proposed = self.group.propose_within(proposal, PATIENCE).await;
             let outcome = proposed.map_err(|error| Unchanged::Undecided(error.to_string()))?;
             if let Err(rejection) = outcome.result {

@@ -136,6 +136,7 @@ impl Carrier for Network {
     async fn deliver(
         &self,
         notification: &Notification,
+        _: &str,
         receiver: &OpenReceiver,
         _: Option<&MessageRef>,
     ) -> Delivery {

@@ -122,8 +122,9 @@ impl Caller {
     }
 
     async fn call(self, key: ResourceKey, spec: ResourceSpec, at: Timestamp) {
+        let courier = self.courier.on_behalf_of("watchdog", key.name.as_str());
         let delivery = match unsealed(&key, &spec, &self.keys) {
-            Ok(ResourceSpec::Watchdog(open)) => self.courier.call(&Secret::new(open.url), at).await,
+            Ok(ResourceSpec::Watchdog(open)) => courier.call(&Secret::new(open.url), at).await,
             Ok(_) => return,
             Err(failed) => failed,
         };

@@ -29,7 +29,6 @@ use holdfast_core::seam::Clock;
 use holdfast_core::time::millis;
 use holdfast_dns::AnswersSource;
 use holdfast_notify::TraceSpan;
-use holdfast_probe::AddressPolicy;
 use metrics::{counter, histogram};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
@@ -106,15 +105,10 @@ struct Failovers {
     outlet: Option<Arc<dyn Outlet>>,
 }
 
-/// Begins to follow failovers. The policy decides whether the agent may connect to the collector.
-pub(crate) fn begin(
-    agent: &RunningAgent,
-    clock: Arc<dyn Clock>,
-    config: &AgentConfig,
-    policy: &AddressPolicy,
-) {
+/// Begins to follow failovers.
+pub(crate) fn begin(agent: &RunningAgent, clock: Arc<dyn Clock>, config: &AgentConfig) {
     describe();
-    let collector = config.traces.clone().map(|to| Collector::new(to, config, policy, clock));
+    let collector = config.traces.clone().map(|to| Collector::new(to, config, clock));
     let failovers = Failovers {
         tap: agent.bridge.tap().clone(),
         group: agent.group.clone(),

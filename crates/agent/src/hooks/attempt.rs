@@ -86,7 +86,7 @@ impl Caller {
     async fn propose(&self, id: CallId, change: CallChange) -> Option<Outcome> {
         let actor = Actor::new(ActorKind::Agent, self.name.as_str());
         let command = Command::ChangeCall { agent: self.id, id, change };
-        let proposal = Proposal { request_id: None, actor, command };
+        let proposal = Proposal { request_id: None, actor, command, digest: None };
         self.group.propose_within(proposal, PATIENCE).await.ok()
     }
 
@@ -101,7 +101,12 @@ impl Caller {
 
     /// Calls the hook once, without a time limit.
     async fn call(&self, view: Arc<View>, call: &Call) -> CallResult {
-        let request = HookRequest::new(call, view.answers.generation, &self.name, &self.region);
+        let request = HookRequest::new(
+            call,
+            view.generation_of(call.service.as_ref()),
+            &self.name,
+            &self.region,
+        );
         let key = ResourceKey { kind: ResourceKind::Hook, name: call.hook.clone() };
         let opened = view.resources.get(&key).map(|state| unsealed(&key, &state.spec, &self.keys));
         // An attempt may last long, and the view keeps old data alive.
@@ -111,7 +116,8 @@ impl Caller {
             return CallResult::new(CallStatus::Failed, why);
         };
         let only_looks = call.only_looks_at(&hook);
-        let (courier, at) = (&self.courier, self.clock.now());
+        let (courier, at) =
+            (self.courier.on_behalf_of("hook", key.name.as_str()), self.clock.now());
         match hook.r#type {
             HookType::Command => self.run(&hook, &request, only_looks).await,
             HookType::Prometheus => courier.query_hook(&hook, call, at).await,

@@ -25,7 +25,6 @@ use holdfast_core::call::{Call, CallId, CallPhase};
 use holdfast_core::resource::{Hook, ResourceKey, ResourceKind};
 use holdfast_core::seam::Clock;
 use holdfast_core::{ResourceName, View};
-use holdfast_notify::Courier;
 use holdfast_seal::SealingKeys;
 use metrics::describe_counter;
 use tokio::task::{AbortHandle, JoinSet};
@@ -54,7 +53,6 @@ pub(crate) fn begin(
     config: &AgentConfig,
     clock: Arc<dyn Clock>,
 ) {
-    let policy = config.probe.policy.for_servers();
     let caller = Arc::new(Caller {
         group: group.clone(),
         cluster: config.group_label(),
@@ -63,7 +61,7 @@ pub(crate) fn begin(
         region: config.node.region.clone(),
         commands: config.hooks.clone(),
         keys: keys.clone(),
-        courier: Courier::new(move |ip| policy.check(ip).map_err(|denial| denial.to_string())),
+        courier: config.courier(),
         clock,
     });
     let token = tasks.cancel_token();

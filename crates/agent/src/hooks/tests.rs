@@ -52,7 +52,9 @@ impl Scene {
             region,
             commands: [(db(), command)].into(),
             keys: SealingKeys::new([[1; 32]]),
-            courier: Courier::new(|ip| if ip.is_loopback() { Ok(()) } else { Err("far".into()) }),
+            courier: holdfast_notify::Courier::new(|ip| {
+                if ip.is_loopback() { Ok(()) } else { Err("far".into()) }
+            }),
             clock: Arc::new(SystemClock),
         };
         let (name, region) = (caller.name.clone(), caller.region.clone());

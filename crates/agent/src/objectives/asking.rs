@@ -37,7 +37,7 @@ pub(super) struct Asker {
     pub(super) indicators: Indicators,
 }
 
-/// What the group has recorded. Errors: why it has recorded nothing.
+/// What Prometheus answered. Errors: why there is no answer, or why it was not recorded.
 type Answer = Result<Counted, QueryFailure>;
 
 impl Asker {
@@ -95,15 +95,22 @@ impl Asker {
     async fn record(&self, question: &Question) -> Answer {
         let opened = unsealed(&question.key, &question.declared.spec, &self.keys);
         let source = match opened {
-            Ok(ResourceSpec::Slo(slo)) => slo.prometheus,
+            Ok(ResourceSpec::Slo(slo)) => slo.prometheus.zip(Some(slo.service)),
             _ => None,
         };
         let sealed = "no key of the leader opens the token or password; check [secrets] keys";
-        let source = source.ok_or_else(|| QueryFailure::Wrong(sealed.to_owned()))?;
-        let counted = count(&self.courier, &source, question.slices, self.clock.now()).await?;
-        let (slo, slices) = (question.key.name.clone(), counted.slices.clone());
+        let (source, service) = source.ok_or_else(|| QueryFailure::Wrong(sealed.to_owned()))?;
+        // Any team can take any free name of an objective, so its service counts.
+        let service = format!("{}/{}", service.namespace(), service.name());
+        let courier = self.courier.on_behalf_of("service", &service);
+        let counted = count(&courier, &source, question.slices, self.clock.now()).await?;
+        let (slo, slices) =
+            (question.key.name.clone(), counted.settled(self.group.time()).to_vec());
+        if slices.is_empty() {
+            return Ok(counted);
+        }
         let command = Command::RecordEvents { slo, term: Some(question.term), slices };
-        let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+        let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
         let unrecorded =
             |why: String| QueryFailure::Later(format!("they were not recorded: {why}"));
         let outcome = self.group.propose_within(proposal, PATIENCE).await;

@@ -22,6 +22,9 @@ const NO_TOTAL: &str = "total gives no series; correct the query, or check the s
 const NO_GOOD: &str = "good gives no series while total does; correct the query, or add \
                        `or vector(0)` if no event was good";
 
+/// How long a slice without data is queried again: the time for which remote write resends samples.
+pub(super) const LATE_DATA: Duration = Duration::from_secs(2 * 3600);
+
 /// Slices that follow one another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Slices {
@@ -67,6 +70,16 @@ pub(super) struct Counted {
     pub(super) slices: Vec<SliceCount>,
     /// Why the last slice has no data.
     pub(super) problem: Option<String>,
+}
+
+impl Counted {
+    /// Returns the slices to record, which is final.
+    ///
+    /// Remote write delivers in order, so a gap is final once a later slice has data.
+    pub(super) fn settled(&self, now: Timestamp) -> &[SliceCount] {
+        let is_final = |slice: &SliceCount| slice.count.is_some() || slice.at + LATE_DATA <= now;
+        &self.slices[..self.slices.iter().rposition(is_final).map_or(0, |last| last + 1)]
+    }
 }
 
 /// Asks for the events of these slices. The secrets of the source are open. Errors: why there is no

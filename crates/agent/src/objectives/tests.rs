@@ -13,7 +13,7 @@ use holdfast_notify::Courier;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use super::counting::{Counted, Slices, count};
+use super::counting::{Counted, LATE_DATA, Slices, count};
 use super::turns::{AT_ONE_SERVER, Indicators, Question, RETRY, Turns};
 use crate::testing::view_of_objectives;
 
@@ -196,4 +196,30 @@ async fn a_range_that_fails_is_halved_after_a_pause_and_grows_again() {
         }
     }
     assert_eq!(sizes, [499, 250, 125, 250, 499]);
+}
+
+#[tokio::test]
+async fn a_gap_stays_open_until_later_data_comes_or_it_is_old() {
+    let (source, now) = (json!({ "bad": "bad", "total": "all" }), BEGIN + 4 * MINUTE);
+    for (values, settled) in [("- - - -", 0), ("- 5 - -", 1), ("- 5 - 5", 3)] {
+        let counted = asked(source.clone(), &[("all", values)], (0, 3)).await;
+        assert_eq!(counted.settled(now).len(), settled, "{values}");
+        assert_eq!(counted.settled(now + LATE_DATA).len(), 3, "{values}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slice_waits_for_the_delay_and_is_asked_for_again_without_data() {
+    let source = json!({ "url": "http://late.test", "total": "a", "bad": "b", "delay": "2m" });
+    let spec = json!({ "target": 99.9, "indicator": "prometheus", "prometheus": source });
+    let view = view_of_objectives(BEGIN, std::iter::once(("late".to_owned(), spec)));
+    let mut turns = Turns::default();
+    turns.line_up(&view, 1, BEGIN + 3 * MINUTE);
+    assert!(turns.begin().is_none(), "the delay has not passed");
+    let question = begun(&mut turns, &view).pop().expect("it is due");
+    let slices = question.slices;
+    turns.end(question, true, Some("no series".to_owned()));
+    assert!(begun(&mut turns, &view).is_empty(), "it rests");
+    tokio::time::advance(RETRY).await;
+    assert_eq!(begun(&mut turns, &view)[0].slices, slices);
 }

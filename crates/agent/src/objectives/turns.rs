@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::counting::Slices;
 
-/// Pause after a failure, unless the declaration changes.
+/// Pause after a failure or a slice without data, unless the declaration changes.
 pub(super) const RETRY: Duration = Duration::from_secs(30);
 /// Most questions that are under way to one URL.
 pub(super) const AT_ONE_SERVER: usize = 16;
@@ -86,10 +86,13 @@ impl Turns {
         let (source, objective) =
             (view.slo(name)?.prometheus.as_ref()?, view.objectives.get(name)?);
         let last = self.last.get(name);
-        let rests = last.is_some_and(|last| !last.is_answered && last.at.elapsed() < RETRY);
+        let rests = last.is_some_and(|last| {
+            (!last.is_answered || last.problem.is_some()) && last.at.elapsed() < RETRY
+        });
         if rests || self.asked.get(&source.url).is_some_and(|names| names.contains(name)) {
             return None;
         }
+        let now = now.before(source.delay());
         let slices =
             Slices::due(objective.unasked(), objective.terms.slice.0, source.scrape(), now)?;
         let slices = slices.first(last.map_or(Slices::MOST, |last| last.most));

@@ -129,6 +129,7 @@ mod tests {
             latency: Duration::ZERO,
             since: NOON,
             abstention: None,
+            role: None,
         };
         let (agent, boot, extent) = (AgentId(1), BootId(1), Extent::Changes);
         let observations = (0..1024).map(observation).collect();

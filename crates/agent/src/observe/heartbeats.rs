@@ -527,8 +527,13 @@ mod tests {
         let mut state = State::new(GroupId(1));
         let mut watch = Watch::default();
         let mut apply = |command| {
-            let entry =
-                Entry { at: Timestamp(0), request_id: None, actor: Actor::system(), command };
+            let entry = Entry {
+                at: Timestamp(0),
+                request_id: None,
+                actor: Actor::system(),
+                command,
+                digest: None,
+            };
             state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
             let view = state.view();
             (watch.follow(&view), watch.services.len(), std::mem::take(&mut watch.differs))

@@ -85,6 +85,7 @@ mod tests {
             latency: Duration::ZERO,
             since: Timestamp(1),
             abstention: None,
+            role: None,
         };
         (0..2000).map(observation).collect()
     }

@@ -429,6 +429,7 @@ mod tests {
             latency: Duration::from_secs(1),
             since: Timestamp(u64::MAX),
             abstention: None,
+            role: None,
         };
         (0..count).map(observation).collect()
     }

@@ -123,7 +123,7 @@ mod tests {
         let known = state.view().agents.iter().map(|(id, agent)| (*id, agent.clone())).collect();
         for command in differences(members, &known) {
             let (at, actor) = (Timestamp(0), Actor::system());
-            let entry = Entry { at, request_id: None, actor, command };
+            let entry = Entry { at, request_id: None, actor, command, digest: None };
             let applied = state.apply(state.index() + 1, &entry);
             assert!(applied.outcome.result.is_ok(), "{:?}: {:?}", entry.command, applied.outcome);
         }

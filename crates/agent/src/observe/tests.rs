@@ -119,7 +119,7 @@ impl Prober for Way {
             true => Finding::Fail(Failure::new(Phase::Connect, FailureKind::Refused, "")),
             false => Finding::Pass,
         };
-        Box::pin(std::future::ready(Sample { finding, latency: Duration::ZERO }))
+        Box::pin(std::future::ready(Sample { finding, latency: Duration::ZERO, role: None }))
     }
 }
 
@@ -457,6 +457,7 @@ async fn until_pages(net: &Net, count: usize) -> Instant {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_digest_without_news_rests_between_its_pages_and_holds_up_no_failure() {
     let cluster = with_six_pages().await;
     let (first, _) = cluster.followers();

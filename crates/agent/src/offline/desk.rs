@@ -12,9 +12,12 @@ use holdfast_api::offline::{
 use holdfast_consensus::Group;
 use holdfast_core::offline::{OFFLINE, OfflineOrder, StandingOrder};
 use holdfast_core::seam::Entropy as _;
-use holdfast_core::spec::Transfer;
+use holdfast_core::spec::{RecordData, Transfer};
 use holdfast_core::spool::{Deed, SpoolReplay, SpooledEvent};
-use holdfast_core::{Actor, ActorKind, Command, Rejection, State, View, answer};
+use holdfast_core::view::Answers;
+use holdfast_core::{
+    Actor, ActorKind, Command, DnsName, Rejection, ServiceId, State, View, answer,
+};
 use holdfast_dns::AnswersSource;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -107,6 +110,23 @@ impl Desk {
         Err(OfflineRefusal::Unable(why))
     }
 
+    /// Checks that the state has the endpoints that DNS answers. It is older after a panic during log replay.
+    fn check_current(&self, view: &View, id: &ServiceId) -> Result<(), OfflineRefusal> {
+        let Some(served) = self.answers.current() else { return Ok(()) };
+        let (known, served) = (&view.answers, served.agreed());
+        if known.index >= served.index
+            || endpoint_records(known, id) == endpoint_records(served, id)
+        {
+            return Ok(());
+        }
+        let problem = format!(
+            "this agent's state ends at log index {}, and the endpoints of {id} have changed since",
+            known.index
+        );
+        let next_step = "if the agent panicked after an upgrade, start its previous version; otherwise try again".into();
+        Err(OfflineRefusal::Rejected(Rejection::Unsafe { problem, next_step }))
+    }
+
     fn receipt(
         &self,
         view: &View,
@@ -140,6 +160,19 @@ impl Desk {
     }
 }
 
+/// Returns the records at the names of a service's endpoints, which do not depend on their health.
+fn endpoint_records(answers: &Answers, id: &ServiceId) -> Vec<(DnsName, Vec<(RecordData, u32)>)> {
+    let own = answers.names.iter().filter(|(_, data)| data.service.as_ref() == Some(id));
+    let mut records = Vec::new();
+    // The service's own name sorts before those below it.
+    for (name, data) in own.skip(1) {
+        for set in data.sets.all().iter().chain(&data.flattened) {
+            records.push((name.clone(), set.records.clone()));
+        }
+    }
+    records
+}
+
 impl OfflineDesk for Desk {
     fn take(&self, delivery: OrderDelivery) -> BoxFuture<'_, Result<OrderReceipt, OfflineRefusal>> {
         Box::pin(async move {
@@ -159,6 +192,7 @@ impl OfflineDesk for Desk {
             book.admit(&order, known_now, &view.offline)?;
             if !ends_one {
                 self.check_able(&view)?;
+                self.check_current(&view, &order.service)?;
                 if !view.services.contains_key(&order.service) {
                     let (kind, name) = ("service".into(), order.service.to_string());
                     return Err(OfflineRefusal::Rejected(Rejection::NotFound { kind, name }));

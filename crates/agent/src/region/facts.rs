@@ -125,6 +125,12 @@ impl RegionFacts {
         std::iter::once(global).chain(standing.parts().into_iter().filter_map(renamed)).collect()
     }
 
+    /// Returns `true` if the region has a group that does not run here, or has no quorum.
+    pub(crate) fn lacks_quorum(&self) -> bool {
+        let has_quorum = |facts: AgentFacts| facts.group().status().borrow().quorum_ok;
+        self.present().is_some_and(|standing| !standing.facts.is_ok_and(has_quorum))
+    }
+
     /// Sets the gauges of the region's group.
     pub(crate) fn measure(&self) {
         let Some(standing) = self.present() else { return };

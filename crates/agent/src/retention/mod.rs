@@ -19,8 +19,6 @@ use holdfast_consensus::{Group, RaftRole};
 use holdfast_core::retention::{Retention, RetentionReport};
 use holdfast_core::seam::Clock;
 use holdfast_core::{Actor, Command};
-use holdfast_notify::Courier;
-use holdfast_probe::AddressPolicy;
 
 use self::pruning::Pruner;
 use self::sender::Sender;
@@ -64,17 +62,13 @@ impl Chain {
     }
 }
 
-/// Begins the tasks. The policy decides which addresses the agent may connect to.
-pub(crate) fn begin(
-    agent: &RunningAgent,
-    config: &AgentConfig,
-    policy: &AddressPolicy,
-    clock: Arc<dyn Clock>,
-) {
+/// Begins the tasks.
+pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig, clock: Arc<dyn Clock>) {
     let chain = Chain { group: agent.group.clone(), audit: agent.audit.clone() };
     let pruner = Arc::new(Pruner {
         chain: chain.clone(),
-        archive: config.audit.archive_to.as_ref().map(|to| crate::stores::open(to, policy)),
+        global: agent.global().map(|global| global.group.clone()),
+        archive: config.audit.archive_to.as_ref().map(|to| crate::stores::open(to, config)),
         streams: config.audit.streams.iter().map(|stream| stream.name.clone()).collect(),
         agent: config.node.name.to_string(),
     });
@@ -83,8 +77,7 @@ pub(crate) fn begin(
         let (pruner, token) = (pruner.clone(), token.clone());
         async move { token.run_until_cancelled(pruner.run()).await.unwrap_or_default() }
     });
-    let policy = policy.clone();
-    let courier = Arc::new(Courier::new(move |ip| policy.check(ip).map_err(|why| why.to_string())));
+    let courier = Arc::new(config.courier());
     let senders = config.audit.streams.iter().map(|stream| Sender {
         stream: stream.clone(),
         cluster: config.group_label(),

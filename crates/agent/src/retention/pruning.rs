@@ -1,12 +1,16 @@
 //! The leader's task that chooses due records, archives them, and proposes their pruning.
+//!
+//! The global group's legal holds apply in every group. A region group prunes nothing until a global
+//! quorum has confirmed them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_audit::{AuditLog, DueSearch, Health, StoreError, record_to_json};
 use holdfast_backup::store::Store;
+use holdfast_consensus::Group;
 use holdfast_core::audit::Record;
-use holdfast_core::retention::{Pruning, Retention, RetentionClass, RetentionReport};
+use holdfast_core::retention::{LegalHold, Pruning, Retention, RetentionClass, RetentionReport};
 use holdfast_core::{ResourceName, Timestamp};
 use tokio::time::{Instant, sleep};
 
@@ -24,6 +28,8 @@ const BETWEEN: Duration = Duration::from_millis(100);
 /// Prunes while this agent leads.
 pub(super) struct Pruner {
     pub(super) chain: Chain,
+    /// The global group, if this is a region's pruner.
+    pub(super) global: Option<Group>,
     pub(super) archive: Option<Store>,
     /// The streams of this agent's configuration.
     pub(super) streams: Vec<ResourceName>,
@@ -72,15 +78,39 @@ impl Pruner {
             let has_cursors =
                 |kept: &Retention| self.streams.iter().all(|one| kept.stream(one).is_some());
             let led = self.chain.led().filter(|kept| has_cursors(kept));
+            let led = led.map(|kept| {
+                let mut kept = Retention::clone(&kept);
+                kept.holds.extend(self.global_holds());
+                kept
+            });
             let terms =
                 led.as_ref().map(|it| (it.rules.clone(), it.holds.clone(), it.needs_archive));
             if terms != decided {
                 (rounds, decided) = (BTreeMap::new(), terms);
             }
             if let Some(retention) = led {
-                self.prune_all(Retention::clone(&retention), &mut rounds).await;
+                self.prune_all(retention, &mut rounds).await;
             }
         }
+    }
+
+    fn global_holds(&self) -> Vec<LegalHold> {
+        let Some(global) = &self.global else { return Vec::new() };
+        let view = global.view().borrow().clone();
+        view.retention.holds.clone()
+    }
+
+    /// Checks that the global group has no legal hold beyond those by which records were chosen.
+    async fn confirm_holds(&self, retention: &Retention) -> Result<(), Stopped> {
+        let Some(global) = &self.global else { return Ok(()) };
+        if global.read_index().await.is_err() {
+            let why = "the global group is unreachable, so its legal holds are unknown";
+            return Err(Stopped::Problem(why.to_owned()));
+        }
+        if self.global_holds().iter().all(|hold| retention.holds.contains(hold)) {
+            return Ok(());
+        }
+        Err(Stopped::Overtaken("the global group has a new legal hold".to_owned()))
     }
 
     /// Prunes each class whose turn it is, and tells the group what keeps it from that.
@@ -143,7 +173,10 @@ impl Pruner {
             search = advanced;
             match found {
                 Some((pruning, lines)) => {
+                    self.confirm_holds(retention).await?;
                     let pruning = self.archived(pruning, lines).await?;
+                    // Archiving can take long.
+                    self.confirm_holds(retention).await?;
                     let report = RetentionReport::Prune(pruning);
                     self.chain.report(report).await.map_err(Stopped::Overtaken)?;
                     retention.revision += 1;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Chain;
 use super::sender::{Sender, own_failure};
+use crate::config::StreamTarget;
 
 /// Pause of a stream that has nothing to send.
 const IDLE: Duration = Duration::from_millis(250);
@@ -22,6 +23,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Stored bytes after which no further records join a batch.
 const BATCH_BYTES: usize = 128 << 10;
+/// Batches in one syslog connection, which stays open for seconds however little it carries.
+const SYSLOG_BATCHES: usize = 10;
 /// Attempts that failed.
 pub(super) const FAILURES: &str = "holdfast_audit_stream_failures_total";
 
@@ -49,7 +52,12 @@ async fn follow(chain: &Chain, sender: &Sender) {
         let Some(Some(recorded)) = recorded else {
             known = None;
             if recorded.is_some() {
-                let first = StreamCursor { name: name.clone(), sent: 0, problem: String::new() };
+                let first = StreamCursor {
+                    name: name.clone(),
+                    sent: 0,
+                    problem: String::new(),
+                    rewinds: 0,
+                };
                 if let Err(why) = chain.report(RetentionReport::Stream(first)).await {
                     tracing::warn!(stream = %name, why, "an audit stream has no cursor yet");
                     sleep(refused).await;
@@ -59,6 +67,7 @@ async fn follow(chain: &Chain, sender: &Sender) {
             sleep(IDLE).await;
             continue;
         };
+        known.take_if(|progress| progress.cursor.rewinds != recorded.rewinds);
         let progress = known.get_or_insert_with(|| Progress {
             cursor: recorded.clone(),
             recorded_at: None,
@@ -110,8 +119,12 @@ impl Progress {
 
 /// Sends a batch of the records after `sent`, and returns the sequence of its last.
 async fn send_after(chain: &Chain, sender: &Sender, sent: u64) -> Result<u64, NotTaken> {
-    let range = sent + 1..=sent + sender.stream.batch as u64;
-    let records = chain.read(move |audit| audit.read(range, BATCH_BYTES)).await;
+    let batches = match sender.stream.to {
+        StreamTarget::Events { .. } => 1,
+        StreamTarget::Syslog { .. } => SYSLOG_BATCHES,
+    };
+    let range = sent + 1..=sent + (batches * sender.stream.batch) as u64;
+    let records = chain.read(move |audit| audit.read(range, batches * BATCH_BYTES)).await;
     let records = records.map_err(own_failure)?;
     let lacks = || own_failure(format!("the leader lacks audit record {}", sent + 1));
     let last = records.last().ok_or_else(lacks)?.sequence;

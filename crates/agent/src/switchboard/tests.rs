@@ -70,7 +70,8 @@ struct Passing(watch::Sender<usize>);
 impl Prober for Passing {
     fn probe(&self, _: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         self.0.send_modify(|probes| *probes += 1);
-        std::future::ready(Sample { finding: Finding::Pass, latency: Duration::ZERO }).boxed()
+        std::future::ready(Sample { finding: Finding::Pass, latency: Duration::ZERO, role: None })
+            .boxed()
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
     let Some(to) = config.otlp_metrics.clone() else { return };
     let Some(exposition) = Exposition::of_agent(facts) else { return };
     describe_counter!(PUSHES, "Attempts to send all metrics to a collector, by result");
-    let collector = Collector::new(to, config, &config.probe.policy.for_servers(), clock.clone());
+    let collector = Collector::new(to, config, clock.clone());
     let pusher = Arc::new(Pusher { facts: facts.clone(), exposition, collector, clock });
     let token = facts.tasks().cancel_token();
     facts.tasks().supervise("otlp-metrics", move || {

@@ -142,7 +142,7 @@ impl Prober for Endpoints {
             tokio::time::sleep(latency).await;
             if self.1.load(Ordering::Relaxed) {
                 let why = Abstention::new(AbstentionKind::NoRoute, "there is none");
-                return Sample { finding: Finding::Abstain(why), latency };
+                return Sample { finding: Finding::Abstain(why), latency, role: None };
             }
             let refuses = match &spec.endpoint.address {
                 Address::Ip(ip) => {
@@ -152,7 +152,7 @@ impl Prober for Endpoints {
             };
             let failure = || Failure::new(Phase::Connect, FailureKind::Refused, "it is down");
             let finding = if refuses { Finding::Fail(failure()) } else { Finding::Pass };
-            Sample { finding, latency }
+            Sample { finding, latency, role: None }
         })
     }
 }
@@ -174,7 +174,7 @@ impl Member {
     /// Tries once to change something.
     pub(crate) async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
         let actor = Actor::new(ActorKind::Person, "ann".to_owned());
-        let proposal = Proposal { request_id: None, actor, command };
+        let proposal = Proposal { request_id: None, actor, command, digest: None };
         self.agent.group.propose_within(proposal, Duration::from_millis(500)).await
     }
 }

@@ -67,6 +67,7 @@ fn shop(version: u32) -> Service {
             address: Address::Ip(address(number)),
             port: 80,
             weight: 10,
+            probe: None,
         }],
     };
     Service {

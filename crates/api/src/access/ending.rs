@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use futures_util::stream::unfold;
 use holdfast_core::Actor;
-use holdfast_core::access::{Ask, Rights};
+use holdfast_core::access::Rights;
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use tokio::time::timeout;
-use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::http::HeaderMap;
+use tonic::{Code, Status};
 
-use super::Access;
+use super::{Access, Reader};
 use crate::refusal::Refusal;
 
 /// Longest time for which a silent stream outlasts its right.
@@ -32,9 +32,18 @@ impl Access {
     }
 
     /// The frame that ends a stream whose reader may no longer read.
-    pub(super) fn last_frame<T>(self: &Arc<Self>, actor: &Actor, ask: &Ask) -> Option<Frame<T>> {
-        let denied = Refusal::from(self.rights_of(actor).check(actor, ask).err()?);
-        self.record_at_times(actor, ask);
+    pub(super) fn last_frame<T>(self: &Arc<Self>, reader: &Reader) -> Option<Frame<T>> {
+        let Reader { actor, ask, scope } = reader;
+        let rights = self.rights_of(actor);
+        let denied = if let Err(denial) = rights.require(actor, ask) {
+            self.record_at_times(actor, ask);
+            Refusal::from(denial)
+        } else {
+            rights.read_scope(actor).filter(|now| Some(now) != scope.as_ref())?;
+            let problem =
+                format!("the bindings that limit the reads of {} have changed", actor.name);
+            Refusal::new(Code::PermissionDenied, "PERMISSION_DENIED", problem, "repeat the request")
+        };
         let mut trailers = HeaderMap::new();
         // What does not fit into trailers leaves them empty: the stream ends all the same.
         let _ = Status::from(denied).add_header(&mut trailers);
@@ -42,16 +51,16 @@ impl Access {
     }
 
     /// An answer that ends with its reader's right, whether it has something to send or not.
-    pub(super) fn watch_in_silence(self: Arc<Self>, body: Body, actor: Actor, ask: Ask) -> Body {
-        let frames = unfold(Some((self, body, actor, ask)), |watched| async move {
-            let (access, mut body, actor, ask) = watched?;
+    pub(super) fn watch_in_silence(self: Arc<Self>, body: Body, reader: Reader) -> Body {
+        let frames = unfold(Some((self, body, reader)), |watched| async move {
+            let (access, mut body, reader) = watched?;
             loop {
                 let next = timeout(LOOK_EVERY, body.frame()).await;
-                if let Some(last) = access.last_frame(&actor, &ask) {
+                if let Some(last) = access.last_frame(&reader) {
                     return Some((Ok(last), None));
                 }
                 if let Ok(frame) = next {
-                    return Some((frame?, Some((access, body, actor, ask))));
+                    return Some((frame?, Some((access, body, reader))));
                 }
             }
         });

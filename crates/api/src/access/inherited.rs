@@ -19,7 +19,7 @@ const WITHOUT_QUORUM: [&str; 2] = ["ClusterService/GetCluster", "OfflineService/
 /// Whether the region's own state judges a request, which therefore needs the latest heritage.
 pub(super) fn needs_heritage(need: Need, path: &str) -> bool {
     match need {
-        Need::May(Verb::Read | Verb::Audit) | Need::Recover => false,
+        Need::May(Verb::Read | Verb::Audit) | Need::Filtered | Need::Recover => false,
         Need::May(_) | Need::Change(..) | Need::On(..) => true,
         Need::Judged => {
             path.strip_prefix(PACKAGE).is_some_and(|method| !WITHOUT_QUORUM.contains(&method))

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use axum::{Extension, Json};
 use holdfast_core::View;
 use holdfast_core::alert::AlertRoute;
-use holdfast_core::resource::alert_rules;
+use holdfast_core::resource::alert_routes;
 use holdfast_core::resource::{Period, ResourceKind};
 use serde_json::{Value, json};
 
@@ -73,7 +73,7 @@ pub(super) async fn ready(State(calls): State<Arc<Calls>>) -> (StatusCode, &'sta
 fn config(view: &View) -> Value {
     let mut receivers = receivers_of(view);
     receivers.push(json!({ "name": NOBODY }));
-    let mut route = route(&alert_rules(&view.resources).route);
+    let mut route = route(&alert_routes(&view.resources));
     route["receiver"] = NOBODY.into();
     json!({ "route": route, "receivers": receivers })
 }

@@ -30,6 +30,8 @@ use crate::agreement::Consensus;
 
 /// The most alerts that one call acknowledges.
 const MOST_ALERTS: usize = 200;
+/// The digits of a key's digest in the title of an incident.
+const REFERENCE_DIGITS: usize = 12;
 /// The greatest age of a request from Slack.
 const OLDEST: Duration = Duration::from_secs(5 * 60);
 /// The clock of a program may be so much behind that of the group.
@@ -94,6 +96,17 @@ impl PagerDutyAgent {
 #[serde(default, expecting = "an incident, which is an object")]
 struct PagerDutyIncident {
     incident_key: Option<String>,
+    title: Option<String>,
+}
+
+impl PagerDutyIncident {
+    /// Returns the key of the incident, or else the reference that agents put into its title.
+    fn key(self) -> Option<String> {
+        self.incident_key.filter(|key| !key.is_empty()).or_else(|| {
+            let (_, reference) = self.title.as_deref()?.rsplit_once("[hf:")?;
+            Some(reference.split_once(']')?.0.to_owned())
+        })
+    }
 }
 
 /// What Slack sends when somebody presses a button.
@@ -172,7 +185,7 @@ impl Calls {
     /// already keeps it.
     async fn acknowledge(&self, program: &str, answered: &Answered) -> Result<(), Problem> {
         let withdraw = answered.deed == Deed::Unacknowledged;
-        let (group, label) = self.teller_of(&answered.key).await?;
+        let (group, label) = self.teller_of(program, &answered.key).await?;
         let view = Arc::clone(&group.view().borrow());
         let told = told_as(&view, &label, &answered.key);
         let waits = told.into_iter().filter(|key| {
@@ -188,7 +201,10 @@ impl Calls {
         let changes = waits.take(MOST_ALERTS).map(|key| {
             let (key, comment) = (key.clone(), comment.clone());
             let command = Command::AcknowledgeAlert { key, comment, withdraw };
-            agree(&*group, Proposal { request_id: None, actor: caller.0.clone(), command })
+            agree(
+                &*group,
+                Proposal { request_id: None, actor: caller.0.clone(), command, digest: None },
+            )
         });
         join_all(changes).await.into_iter().collect()
     }
@@ -196,7 +212,11 @@ impl Calls {
     /// Returns the group that has told of alerts under a key, and the name with which its keys begin.
     ///
     /// Errors: it is another region's, or lacks the latest rights.
-    async fn teller_of(&self, key: &str) -> Result<(Arc<dyn Consensus>, String), Problem> {
+    async fn teller_of(
+        &self,
+        program: &str,
+        key: &str,
+    ) -> Result<(Arc<dyn Consensus>, String), Problem> {
         let (global, cluster) = (self.latest(), self.deps.facts.identity().cluster);
         let is_global = !told_as(&global, &cluster, key).is_empty();
         for entry in global.region_groups.values().filter(|_| !is_global) {
@@ -209,6 +229,8 @@ impl Calls {
                         return Ok((guest.agreement, label));
                     }
                 }
+                // PagerDuty disables a subscription after refusals. That region's own gets the event too.
+                None if program == "pagerduty" => {}
                 None if key.starts_with(&format!("{label}/")) => {
                     return Err(Problem::not_found(format!(
                         "group {region} has this alert; call an agent there, or use `holdfast alert ack`"
@@ -226,7 +248,8 @@ fn told_as<'a>(view: &'a View, cluster: &str, key: &str) -> BTreeSet<&'a AlertKe
     let groups = view.groups.iter().filter(|(group, _)| {
         let told = format!("{cluster}/{group}");
         // PagerDuty takes no long key, and so gets its digest.
-        told == key || HEXLOWER_PERMISSIVE.encode(digest(&SHA256, told.as_bytes()).as_ref()) == key
+        let hash = HEXLOWER_PERMISSIVE.encode(digest(&SHA256, told.as_bytes()).as_ref());
+        told == key || key.len() >= REFERENCE_DIGITS && hash.starts_with(key)
     });
     let told = groups.flat_map(|(_, state)| state.told.values());
     told.flat_map(|told| told.firing.keys()).collect()
@@ -248,7 +271,7 @@ fn answer_in(event: PagerDutyEvent, now: Timestamp) -> Result<Option<Answered>, 
     let at = moment("occurred_at", event.occurred_at.as_deref())?.unwrap_or(now);
     let person = event.agent.and_then(|agent| agent.summary);
     let person = person.unwrap_or_else(|| "somebody".to_owned());
-    Ok(event.data.incident_key.map(|key| Answered { key, person, deed, at }))
+    Ok(event.data.key().map(|key| Answered { key, person, deed, at }))
 }
 
 pub(super) fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
@@ -299,7 +322,7 @@ mod tests {
     fn only_a_person_who_resolves_an_incident_answers_its_alerts() {
         let deed = |event_type: &str, kind: &str| {
             let agent = PagerDutyAgent { summary: None, kind: Some(kind.to_owned()) };
-            let data = PagerDutyIncident { incident_key: Some("k".to_owned()) };
+            let data = PagerDutyIncident { incident_key: Some("k".to_owned()), title: None };
             let event_type = event_type.to_owned();
             let event = PagerDutyEvent { event_type, occurred_at: None, agent: Some(agent), data };
             answer_in(event, Timestamp(1)).expect("it has no time").map(|answered| answered.deed)

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use axum::extract::{RawQuery, State};
 use axum::{Extension, Json};
 use holdfast_core::advice::advice;
-use holdfast_core::alert::{Alert, AlertKey, Comparison, Labels, Matcher, Matchers, groups};
+use holdfast_core::alert::{
+    Alert, AlertKey, Comparison, Labels, Matcher, Matchers, declared_groups,
+};
 use holdfast_core::hearing::Hearing;
 use holdfast_core::muting::PresentWindows;
 use holdfast_core::resource::{AlertRules, alert_rules};
@@ -141,7 +143,7 @@ impl Listing {
     fn groups(&self, wanted: &Wanted) -> Value {
         let view = &self.view;
         let mut all = Vec::new();
-        for (key, group) in groups(&view.alerts, &self.rules.route) {
+        for (key, group) in declared_groups(&view.alerts, &self.rules.route) {
             if !wanted.is_receiver(key.receiver.as_str()) {
                 continue;
             }

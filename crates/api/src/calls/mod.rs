@@ -214,12 +214,24 @@ async fn identify(State(calls): State<Arc<Calls>>, mut request: Request, next: N
 }
 
 impl Calls {
-    /// Returns the view of this agent. Errors: the caller may not read.
+    /// Returns the view of this agent. Errors: the caller may not read everything.
     fn view_for(&self, caller: &Caller) -> Result<Arc<View>, Problem> {
+        self.view_of(caller, None)
+    }
+
+    /// Likewise, for an answer about one service if it is given.
+    fn view_of(
+        &self,
+        caller: &Caller,
+        service: Option<&holdfast_core::ServiceId>,
+    ) -> Result<Arc<View>, Problem> {
         let view = self.latest();
-        let ask = Ask { verb: Verb::Read, on: String::new() };
+        let ask = match service {
+            Some(id) => Ask::new(Verb::Read, "service", id),
+            None => view.rights.to_read_all(&caller.0),
+        };
         let denied = |why| self.attester.refusal(&caller.0, "read (listen.calls)", why);
-        view.rights.check(&caller.0, &ask).map_err(denied)?;
+        view.rights.require(&caller.0, &ask).map_err(denied)?;
         Ok(view)
     }
 
@@ -239,7 +251,7 @@ impl Calls {
         request_id: Option<RequestId>,
         command: Command,
     ) -> Result<(), Problem> {
-        let proposal = Proposal { request_id, actor: caller.0.clone(), command };
+        let proposal = Proposal { request_id, actor: caller.0.clone(), command, digest: None };
         agree(&*self.deps.agreement, proposal).await
     }
 }

@@ -11,7 +11,7 @@ use axum::extract::rejection::BytesRejection;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use holdfast_core::alert::{Comparison, Matcher};
+use holdfast_core::alert::{Comparison, Matcher, Matchers};
 use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec, Silence};
 use holdfast_core::time::Moment;
 use holdfast_core::{Command, RequestId, ResourceName, Timestamp, View};
@@ -165,6 +165,7 @@ fn silence(posted: Posted, caller: &Caller, at: Timestamp) -> Result<Silence, St
         (author, "") => format!("by {author}"),
         (author, comment) => format!("{author}: {comment}"),
     };
-    let matchers = matchers.collect::<Result<_, _>>()?;
+    // One too many is enough for the refusal, so the rest is not compiled.
+    let matchers = matchers.take(Matchers::MOST + 1).collect::<Result<Vec<_>, _>>()?.into();
     Ok(Silence { matchers, comment, until: Moment(until), from })
 }

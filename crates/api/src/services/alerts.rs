@@ -118,6 +118,11 @@ fn shown(
         at_ms: one.at.0,
         comment: one.comment.clone(),
     };
+    let Hearing { rules, windows, at: now, .. } = hearing;
+    let muting = rules.silences.iter().filter(|(_, silence)| silence.has_begun(now));
+    let muting = muting.filter(|(_, silence)| silence.mutes(&view.alerts, key, alert));
+    let ways = rules.route.path(&alert.labels).ways;
+    let windows = windows.muting((key, &alert.labels), &ways).into_iter();
     let instead = hearing.told_instead(key, alert);
     let fires = |key: &&AlertKey| view.alerts.get(key).is_some_and(|cause| cause.is_firing());
     pb::Alert {
@@ -136,6 +141,8 @@ fn shown(
         runbook: advice.runbook,
         reason: advice.reason,
         unheard: hearing.is_unheard(key, alert),
+        silences: muting.map(|(name, _)| name.to_string()).collect(),
+        windows: windows.map(ToString::to_string).collect(),
     }
 }
 
@@ -164,17 +171,13 @@ fn described(
     manual: Option<&str>,
 ) -> Option<pb::GetAlertResponse> {
     let alert = view.alerts.get(key)?;
-    let Hearing { rules, windows, at: now, .. } = hearing;
-    let muting = rules.silences.iter().filter(|(_, silence)| silence.has_begun(now));
-    let muting = muting.filter(|(_, silence)| silence.mutes(&view.alerts, key, alert));
-    let ways = rules.route.path(&alert.labels).ways;
-    let windows = windows.muting((key, &alert.labels), &ways).into_iter();
+    let (rules, shown) = (hearing.rules, shown(view, hearing, (key, alert), manual));
     Some(pb::GetAlertResponse {
-        alert: Some(shown(view, hearing, (key, alert), manual)),
+        alert: Some(shown.clone()),
         told: told(view, key),
-        silences: muting.map(|(name, _)| name.to_string()).collect(),
+        silences: shown.silences,
         index: view.answers.index,
-        windows: windows.map(ToString::to_string).collect(),
+        windows: shown.windows,
         next_notification_ms: next_notice(view, &rules.route, (key, alert)).map(|at| at.0),
         group: view.answers.group.0,
     })
@@ -292,6 +295,7 @@ impl AlertService for Alerts {
     ) -> Result<Response<pb::ListAlertsResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let (asked, manual) = (call.body, self.0.deps.facts.manual());
         let alerts = with_hearing(&self.0, &view, move |view, hearing| {
             listed(view, hearing, &asked, manual.as_deref())
@@ -308,6 +312,7 @@ impl AlertService for Alerts {
         let call = self.0.call(request)?;
         let key = key_of(&call.body.key)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let manual = self.0.deps.facts.manual();
         let response = with_hearing(&self.0, &view, move |view, hearing| {
             described(view, hearing, &key, manual.as_deref())

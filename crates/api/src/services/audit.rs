@@ -53,7 +53,7 @@ impl AuditService for Audit {
         };
         let order =
             if call.body.newest_first { ScanOrder::Descending } else { ScanOrder::Ascending };
-        let filter = filter(call.body.filter.as_ref())?;
+        let filter = Filter { scope: call.caller.scope, ..filter(call.body.filter.as_ref())? };
         let query = Query {
             filter: Filter { whole_only: filter.kind.is_none(), ..filter },
             order,
@@ -82,7 +82,7 @@ impl AuditService for Audit {
         request: Request<pb::TailRecordsRequest>,
     ) -> Result<Response<Self::TailRecordsStream>, Status> {
         let call = Call::of(request)?;
-        let filter = filter(call.body.filter.as_ref())?;
+        let filter = Filter { scope: call.caller.scope, ..filter(call.body.filter.as_ref())? };
         let client = call.caller.client;
         let told = match call.body.after_sequence {
             Some(after) => after,
@@ -281,6 +281,7 @@ fn filter(proto: Option<&pb::AuditFilter>) -> Result<Filter, Refusal> {
         request_id: request,
         sequences,
         whole_only: false,
+        scope: None,
     })
 }
 

@@ -74,7 +74,11 @@ impl Asker {
             Some(held) if held.withdrawal.is_some() => (pb::GrantState::Withdrawn, held.epoch.0),
             Some(held) => (pb::GrantState::Active, held.epoch.0),
         };
-        pb::EndpointGrant { state: state.into(), generation: view.answers.generation, epoch }
+        pb::EndpointGrant {
+            state: state.into(),
+            generation: view.generation_of(Some(&self.service)),
+            epoch,
+        }
     }
 
     /// The length of its lease. Errors: the service gives this endpoint none.
@@ -155,9 +159,15 @@ impl AuthorizationService for Leases {
         let report = Ask::new(Verb::Report, "service", &asker.service);
         let denied = |rejection| self.0.attester.refusal(actor, "RenewAuthorization", rejection);
         for ask in [report, release.map_err(denied)?] {
-            view.rights.check(actor, &ask).map_err(denied)?;
+            view.rights.require(actor, &ask).map_err(denied)?;
         }
-        let (lease, grant) = (asker.lease(&view)?, asker.grant(&view));
+        let (lease, mut grant) = (asker.lease(&view)?, asker.grant(&view));
+        // A guard would acknowledge this withdrawal, which with a user's certificate names the writer.
+        let open =
+            view.authorizations.get(&asker.service).and_then(|held| held.withdrawal.as_ref());
+        if open.is_some_and(|open| open.restored) {
+            (grant.state, grant.epoch) = (pb::GrantState::None.into(), 0);
+        }
         let is_active = grant.state() == pb::GrantState::Active;
         let answer = pb::RenewAuthorizationResponse {
             grant: Some(grant),
@@ -173,6 +183,7 @@ impl AuthorizationService for Leases {
     ) -> Result<Response<Self::WatchAuthorizationStream>, Status> {
         let call = Call::of(request)?;
         let asker = Asker::named(&call.body.service, &call.body.endpoint)?;
+        call.caller.check_service(&asker.service)?;
         // An agent that is cut off would stay silent, so it sends the client on.
         let view = self.0.agreed(call.within).await?;
         asker.lease(&view)?;

@@ -30,7 +30,7 @@ pub(crate) struct Cluster(pub(crate) Context);
 
 impl Cluster {
     /// Has a change of membership agreed on and carried out. Errors: each with the request's id.
-    async fn change<T>(
+    async fn change<T: holdfast_wire::pb::Payload>(
         &self,
         call: &Call<T>,
         id: &str,

@@ -48,6 +48,12 @@ impl DnsService for Dns {
             "" => Client::anybody(call.body.turn),
             text => client_of(&self.0, text, call.body.turn)?,
         };
+        let service = answers.names.get(&name).and_then(|here| here.service.as_ref());
+        call.caller.check_scope(&format!("name/{name}"), &|scope| match service {
+            Some(id) => scope.has_service(id),
+            None => answer::zone_of(answers, &name)
+                .is_some_and(|it| scope.has(&format!("zone/{}", it.zone.name))),
+        })?;
         let mut answer = answer::answer(answers, &name, kind, &client);
         let zone = answer::zone_of(answers, &name).filter(|zone| !zone.signing.keys.is_empty());
         if let Some(zone) = zone {

@@ -26,7 +26,7 @@ pub(crate) struct Grants(pub(crate) Context);
 
 impl Grants {
     /// Has a change agreed on, and returns its log index with a view that includes it, if one comes.
-    async fn change<T>(
+    async fn change<T: holdfast_wire::pb::Payload>(
         &self,
         call: &Call<T>,
         id: &str,

@@ -56,7 +56,9 @@ impl ExplainService for Explain {
             "" => None,
             text => Some(client_of(&self.0, text, 0)?),
         };
+        call.caller.check_service(&id)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let now = self.0.deps.clock.now();
         let reason = explain(&view, &id, now);
         let mut reason = reason.ok_or_else(|| Refusal::not_found("service", &call.body.service))?;

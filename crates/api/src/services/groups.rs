@@ -42,6 +42,7 @@ to_group! {
     PlaceHoldRequest
     ReleaseHoldRequest
     ForgetStreamRequest
+    RewindStreamRequest
     ListRegionGroupsRequest
     ChangeRegionGroupRequest
     TransferZoneRequest
@@ -88,6 +89,7 @@ to_group! {
     SetPauseRequest
     EndPauseRequest
     ApproveMoveRequest
+    SwitchoverRequest
     EndPlacementRequest
     PreviewOverrideRequest
 }

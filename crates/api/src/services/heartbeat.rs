@@ -115,7 +115,7 @@ async fn take(
         let view = context.agreed(CONFIRM_WITHIN + context.deps.agreement.leeway()).await?;
         known = judge(&view, actor, &beat);
         let ask = target(&beat).map(|target| Ask::new(Verb::Report, "service", &target.service));
-        if let Ok(Err(denied)) = ask.map(|ask| view.rights.check(actor, &ask).map(drop)) {
+        if let Ok(Err(denied)) = ask.map(|ask| view.rights.require(actor, &ask).map(drop)) {
             context.attester.denied(actor, "Heartbeat", &denied.to_string());
         }
     }
@@ -145,7 +145,7 @@ fn judge(
 ) -> Result<(Target, Duration), String> {
     let target = target(beat)?;
     let ask = Ask::new(Verb::Report, "service", &target.service);
-    view.rights.check(actor, &ask).map_err(|denied| denied.to_string())?;
+    view.rights.require(actor, &ask).map_err(|denied| denied.to_string())?;
     let ttl = ttl_of(view, &target)?;
     Ok((target, ttl))
 }

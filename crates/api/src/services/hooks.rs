@@ -27,11 +27,13 @@ impl HookService for Hooks {
         let until = Instant::now() + call.within;
         let index = self.0.change(&call, &call.body.request_id, command(&call.body)).await?.index;
         let mut views = self.0.deps.agreement.view();
-        let waited = timeout_at(until, views.wait_for(|view| ended(view, index).is_some())).await;
+        let hook = call.body.hook.as_str();
+        let waited =
+            timeout_at(until, views.wait_for(|view| ended(view, hook, index).is_some())).await;
         let view = waited.ok().and_then(Result::ok).map(|view| Arc::clone(&view));
         let mut response = pb::TestHookResponse { index, ..Default::default() };
         if let Some(view) = &view
-            && let Some(test) = ended(view, index)
+            && let Some(test) = ended(view, hook, index)
         {
             let agent = test.agent.and_then(|id| view.agents.get(&id));
             response.agent = agent.map(|agent| agent.name.to_string()).unwrap_or_default();
@@ -52,6 +54,38 @@ fn command(request: &pb::TestHookRequest) -> Result<Command, Refusal> {
 }
 
 /// Returns the test that was requested at this log index, once it has ended.
-fn ended(view: &View, index: u64) -> Option<&EndedCall> {
-    view.calls.tests.iter().find(|test| test.epoch.0 == index)
+fn ended<'a>(view: &'a View, hook: &str, index: u64) -> Option<&'a EndedCall> {
+    // Epochs run ahead of the log in a group that has acquired a zone.
+    let epoch = index.saturating_add(view.ownership.lead);
+    view.calls.tests.iter().find(|test| test.epoch.0 == epoch && test.hook.as_str() == hook)
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::call::{CallId, CallOwner, CallResult};
+    use holdfast_core::{Epoch, Timestamp};
+
+    use super::*;
+
+    #[test]
+    fn a_test_is_found_in_a_group_that_has_acquired_a_zone() {
+        let test = |index: u64| EndedCall {
+            id: CallId(index),
+            owner: CallOwner::Test,
+            hook: "db".parse().expect("a name"),
+            action: PING.to_owned(),
+            service: None,
+            epoch: Epoch(index + 5),
+            opened_at: Timestamp(0),
+            attempts: 1,
+            agent: None,
+            result: CallResult::success(None),
+        };
+        let mut view = View::default();
+        Arc::make_mut(&mut view.ownership).lead = 5;
+        Arc::make_mut(&mut view.calls.tests).extend([test(10), test(15)]);
+        assert_eq!(ended(&view, "db", 15), Some(&test(15)));
+        assert_eq!(ended(&view, "db", 20), None);
+        assert_eq!(ended(&view, "other", 15), None);
+    }
 }

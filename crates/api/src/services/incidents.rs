@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status};
 
 use super::registry::inside;
 use super::service_id;
-use crate::caller::Client;
+use crate::caller::Caller;
 use crate::context::{Context, at};
 use crate::refusal::Refusal;
 
@@ -45,12 +45,18 @@ impl Incidents {
     /// It adds the pruned records of that time to `pruned`.
     async fn records(
         &self,
-        client: &Client,
+        caller: &Caller,
         (id, incident): (IncidentId, &Arc<Incident>),
         pruned: &mut Vec<PrunedClass>,
     ) -> Result<(Vec<Record>, bool), Refusal> {
         let (from, until) = incident.period();
-        let filter = Filter { from: Some(from), until, whole_only: true, ..Filter::default() };
+        let filter = Filter {
+            from: Some(from),
+            until,
+            whole_only: true,
+            scope: caller.scope.clone(),
+            ..Filter::default()
+        };
         let mut query = Query { filter, ..Query::default() };
         let mut found = Vec::new();
         for _ in 0..MOST_PAGES {
@@ -60,7 +66,7 @@ impl Incidents {
                 page.records.retain(|record| incident.concerns(id, &record.content));
                 Ok(page)
             };
-            let page = self.0.readers.read(client, read).await?;
+            let page = self.0.readers.read(&caller.client, read).await?;
             page.pruned.iter().for_each(|one| one.add_to(pruned));
             found.extend(page.records);
             if found.len() > MOST_RECORDS {
@@ -184,6 +190,7 @@ impl IncidentService for Incidents {
     ) -> Result<Response<pb::ListIncidentsResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let wanted = view.incidents.iter();
         let wanted = wanted.filter(|(_, incident)| incident.is_open() || call.body.closed);
         let without_notes = |one| pb::Incident { notes: Vec::new(), ..incident(one) };
@@ -200,11 +207,11 @@ impl IncidentService for Incidents {
         let call = self.0.call(request)?;
         let id = IncidentId(call.body.id);
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let stored = view.incidents.get(&id);
         let stored = stored.ok_or_else(|| Refusal::not_found("incident", &id.to_string()))?;
         let mut pruned = Vec::new();
-        let (records, shortened) =
-            self.records(&call.caller.client, (id, stored), &mut pruned).await?;
+        let (records, shortened) = self.records(&call.caller, (id, stored), &mut pruned).await?;
         let likely = likely_changes(&view.changes, &stored.services, stored.began_at);
         let index = view.answers.index;
         let times = stored.measured(&records);
@@ -250,6 +257,7 @@ impl IncidentService for Incidents {
     ) -> Result<Response<pb::ListOutsideChangesResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let changes = view.changes.iter().rev().map(outside_change).collect();
         let (index, group) = (view.answers.index, view.answers.group.0);
         Ok(at(index, pb::ListOutsideChangesResponse { changes, index, group }))

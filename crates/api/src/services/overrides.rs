@@ -52,6 +52,16 @@ fn approved(body: &pb::ApproveMoveRequest) -> Result<Command, Refusal> {
     })
 }
 
+fn switched(body: &pb::SwitchoverRequest) -> Result<Command, Refusal> {
+    let pool = super::named("pool", &body.pool)?;
+    Ok(Command::Steer {
+        service: service_id(&body.service)?,
+        request: SteerRequest::Switchover { pool, force: body.force },
+        reason: reasoned(&body.reason)?,
+        overriding: rule_names(&body.override_rules)?,
+    })
+}
+
 fn unplaced(body: &pb::EndPlacementRequest) -> Result<Command, Refusal> {
     let (service, reason) = (service_id(&body.service)?, reasoned(&body.reason)?);
     Ok(Command::Steer { service, request: SteerRequest::Unplace, reason, overriding: Vec::new() })
@@ -166,6 +176,7 @@ impl OverrideService for Overrides {
             service => Some(service_id(service)?),
         };
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let wanted = view
             .overrides
             .values()
@@ -176,7 +187,7 @@ impl OverrideService for Overrides {
             pause: view.pause.as_ref().map(holdfast_wire::Convert::to_proto),
             index,
             offline_orders: super::offline::orders(&self.0, |id| {
-                only.as_ref().is_none_or(|only| only == id)
+                only.as_ref().is_none_or(|only| only == id) && call.caller.reads(id)
             }),
             pauses: view.pauses.iter().map(part_pause).collect(),
         };
@@ -257,6 +268,15 @@ impl OverrideService for Overrides {
         Ok(at(changed.index, pb::ApproveMoveResponse { index: changed.index }))
     }
 
+    async fn switchover(
+        &self,
+        request: Request<pb::SwitchoverRequest>,
+    ) -> Result<Response<pb::SwitchoverResponse>, Status> {
+        let call = self.0.call(request)?;
+        let changed = self.0.change(&call, &call.body.request_id, switched(&call.body)).await?;
+        Ok(at(changed.index, pb::SwitchoverResponse { index: changed.index }))
+    }
+
     async fn end_placement(
         &self,
         request: Request<pb::EndPlacementRequest>,
@@ -277,6 +297,7 @@ impl OverrideService for Overrides {
         let (service, lasting) = (service_id(&call.body.service)?, lasting(call.body.lasting_ms)?);
         let view = self.0.view(call.body.consistency, call.within).await?;
         let (index, group) = (view.answers.index, view.answers.group.0);
+        call.caller.check_service(&service)?;
         let changes = self.0.deps.agreement.preview_order(&service, &order, lasting);
         let change = |one: AnswerChange| pb::AnswerChange {
             name: one.name.to_string(),

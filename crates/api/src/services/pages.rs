@@ -24,6 +24,10 @@ pub(super) fn check(resource: &Resource, view: &View) -> Result<(), Refusal> {
             let field = "receiver".to_owned();
             Err(Rejection::InvalidSpec(SpecError { field, problem }).into())
         }
+        Some(ResourceSpec::Receiver(receiver)) if !receiver.body.is_empty() => {
+            let problem = format!("{name} has a body template; name a webhook without one");
+            Err(Rejection::InvalidSpec(SpecError { field: "receiver".to_owned(), problem }).into())
+        }
         // The cluster refuses a missing receiver.
         _ => Ok(()),
     }

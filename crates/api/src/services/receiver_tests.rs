@@ -1,6 +1,7 @@
 //! Tests of receivers: a test notice takes the way of real ones, and the caller hears what came of it.
 
 use holdfast_core::alert::{Destination, Letter, OutboxChange};
+use holdfast_core::resource::{ReceiverType, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_core::{Command, ResourceName, View};
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::{Instant, timeout_at};
@@ -13,6 +14,12 @@ use crate::context::Context;
 /// The next step after a failure. The stored address and keys are sealed, so people look at theirs.
 const CORRECT: &str = "see that the leader's machine reaches the receiver; correct its address or \
                        key in your manifest, then holdfast apply -f FILE";
+/// The next step if a mail server or its token endpoint refuses the login.
+const LOG_IN: &str =
+    "correct user, password or oauth in your manifest, then holdfast apply -f FILE";
+/// The next step after Teams has accepted a test.
+const LOOK: &str = "Teams accepts a request before it runs the workflow; if the channel has no \
+                    card, read the workflow's run history";
 
 /// Sends a receiver a test notice, and waits for the result as long as the caller does.
 pub(super) async fn test_receiver(
@@ -30,6 +37,12 @@ pub(super) async fn test_receiver(
     let ended = timeout_at(until, ended).await.ok().and_then(Result::ok);
     let ended = ended.and_then(|view| result(&view, &to, index));
     let (result, reason, next_step) = match ended {
+        Some(Ok(())) if is_teams(&context.latest(), &receiver) => {
+            (pb::TestResult::Delivered, String::new(), LOOK.to_owned())
+        }
+        Some(Err(reason)) if reason.contains("authentication failed") => {
+            (pb::TestResult::Failed, reason, LOG_IN.to_owned())
+        }
         Some(Ok(())) => (pb::TestResult::Delivered, String::new(), String::new()),
         Some(Err(reason)) => (pb::TestResult::Failed, reason, CORRECT.to_owned()),
         None => {
@@ -38,6 +51,12 @@ pub(super) async fn test_receiver(
         }
     };
     Ok(pb::TestReceiverResponse { index, result: result as i32, reason, next_step })
+}
+
+fn is_teams(view: &View, name: &ResourceName) -> bool {
+    let key = ResourceKey { kind: ResourceKind::Receiver, name: name.clone() };
+    let spec = view.resources.get(&key).map(|state| &state.spec);
+    matches!(spec, Some(ResourceSpec::Receiver(it)) if it.program == ReceiverType::Teams)
 }
 
 /// Returns the result of a test that the group recorded at this log index; `None` if it has none.

@@ -126,7 +126,15 @@ impl RegionService for Regions {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
         let groups = view.region_groups.values().map(|group| self.group(&view, group)).collect();
-        let (zones, index) = (zones(&view, call.body.with_services), view.answers.index);
+        let (mut zones, index) = (zones(&view, call.body.with_services), view.answers.index);
+        if let Some(scope) = &call.caller.scope {
+            // Every client needs the owners of zones to address its requests.
+            for zone in &mut zones {
+                zone.services.retain(|id| scope.has(&format!("service/{id}")));
+                zone.tsig_keys.clear();
+                zone.declined.clear();
+            }
+        }
         let (answered_by, logic_version) = (view.answers.group.0, view.answers.logic_version);
         Ok(at(
             index,
@@ -218,7 +226,8 @@ mod tests {
         let key = Command::ApplyTsigKey { name: name("k1"), key, replace: false };
         for command in std::iter::once(key).chain(zone) {
             let at = Timestamp(1_800_000_000_000);
-            let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+            let entry =
+                Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
             state.apply(state.index() + 1, &entry).outcome.result.expect("it is taken");
         }
         state.view()

@@ -14,6 +14,7 @@ use holdfast_wire::{Convert as _, DecodeError};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::authorization::check_lease;
+use super::name_loops::loops_through;
 use super::{check_secrets, entry, in_namespace, named, page_size, recovery_time, service_id};
 use crate::attester::service_has_secret;
 use crate::caller::Call;
@@ -62,6 +63,7 @@ impl Registry {
             let index = view.answers.index;
             let command = Command::ApplyService { service: service.clone(), if_revision };
             let command = command.noted(call.note.clone());
+            self.0.await_freezes(&command, call.within).await?;
             let allowed = self.0.deps.agreement.may(&call.caller.actor, &command);
             let (attester, actor) = (&self.0.attester, &call.caller.actor);
             allowed.map_err(|why| attester.refusal(actor, "ApplyService (dry run)", why))?;
@@ -78,11 +80,13 @@ impl Registry {
                 blind_after: blind_after(&view, &service.quorum),
                 secrets_in_clear,
                 recovery_shortfall,
+                loops_through: loops_through(&view, &service),
             });
         }
         let rule = service.as_ref().map(|service| service.quorum).unwrap_or_default();
         let endpoints_gone =
             service.as_ref().map(|service| missing(service, &self.0.latest())).unwrap_or_default();
+        let named = service.as_ref().ok().filter(|it| it.host_names().next().is_some()).cloned();
         let command = service.map(|service| Command::ApplyService { service, if_revision });
         let changed = self.0.change(&call, &call.body.request_id, command).await?;
         let view = self.0.latest();
@@ -98,6 +102,7 @@ impl Registry {
             blind_after,
             secrets_in_clear,
             recovery_shortfall,
+            loops_through: named.map(|service| loops_through(&view, &service)).unwrap_or_default(),
         })
     }
 
@@ -115,7 +120,9 @@ impl Registry {
         let stored = view.services.get(&service.id).map(|status| status.spec.clone());
         let is_new = |endpoint: &&Endpoint| {
             let known = stored.as_ref().and_then(|stored| stored.endpoint(&endpoint.name));
-            known.is_none_or(|(_, known)| known.address != endpoint.address)
+            known.is_none_or(|(_, known)| {
+                known.address != endpoint.address || known.probe != endpoint.probe
+            })
         };
         let all: Vec<&Endpoint> = service.endpoints().map(|(_, endpoint)| endpoint).collect();
         let new: Vec<&Endpoint> = all.iter().copied().filter(is_new).collect();
@@ -167,7 +174,7 @@ impl Registry {
         let mut found = view
             .services
             .iter_from(after.as_ref())
-            .filter(|(id, _)| in_namespace(id, &call.body.namespace));
+            .filter(|(id, _)| in_namespace(id, &call.body.namespace) && call.caller.reads(id));
         let services: Vec<_> = found.by_ref().take(limit).collect();
         let more = found.next().is_some();
         let last = services.last().filter(|_| more).map(|(id, _)| id.to_string());
@@ -218,6 +225,7 @@ impl RegistryService for Registry {
         let call = Call::of(request)?;
         let id = service_id(&call.body.service)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        call.caller.check_service(&id)?;
         let status = view.services.get(&id);
         let status = status.ok_or_else(|| Refusal::not_found("service", &call.body.service))?;
         let index = view.answers.index;
@@ -386,6 +394,6 @@ impl RegistryService for Registry {
         request: Request<pb::WatchServicesRequest>,
     ) -> Result<Response<Self::WatchServicesStream>, Status> {
         let call = Call::of(request)?;
-        Ok(Response::new(super::watch::watch(&self.0, call.caller.actor, call.body)))
+        Ok(Response::new(super::watch::watch(&self.0, call.caller, call.body)))
     }
 }

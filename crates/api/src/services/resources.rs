@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_core::access::{Ask, shown_step};
-use holdfast_core::resource::{
-    Resource, ResourceKey, ResourceKind, ResourceState, Resources, Verb,
-};
+use holdfast_core::access::{Ask, TEAMS, shown_step};
+use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceState, Resources};
 use holdfast_core::revision::DeclarationKey;
 use holdfast_core::{Actor, ActorKind, Command, Rejection, Timestamp, View};
 use holdfast_wire::Convert as _;
@@ -32,6 +30,7 @@ pub(crate) struct Declarations(pub(crate) Context);
 fn declared(proto: Option<pb::Resource>) -> Result<Resource, Refusal> {
     let proto = proto.ok_or_else(|| Refusal::field("resource", "it is missing"))?;
     let resource = Resource::from_proto(proto).map_err(inside("resource"))?;
+    let resource = Resource { spec: resource.spec.with_normalized_matchers(), ..resource };
     resource.validate().map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))?;
     Ok(resource)
 }
@@ -55,6 +54,7 @@ fn entry(view: &View, key: &ResourceKey, state: &ResourceState) -> pb::ResourceE
         revision: state.revision,
         used_at_ms: uses.map_or(0, |(used_or_changed, _)| used_or_changed.0),
         last_used_ms: uses.map(|(_, used)| used.0),
+        usage: crate::quotas::usage(view, key),
     }
 }
 
@@ -92,8 +92,11 @@ impl Declarations {
             let (revision, changed) = (came_to.revision, came_to.changed);
             return Ok(pb::ApplyResourceResponse { index, revision, changed });
         }
+        let key = resource.as_ref().ok().map(Resource::key);
         let command = resource.map(|resource| Command::ApplyResource { resource, if_revision });
         let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        let scheduled = self.0.await_scheduled(key, changed.index, call.within).await;
+        scheduled.map_err(|why| why.with("request_id", call.body.request_id.as_str()))?;
         let (revision, new) = changed.stored();
         Ok(pb::ApplyResourceResponse { index: changed.index, revision, changed: new })
     }
@@ -113,6 +116,7 @@ impl Declarations {
         let view = self.0.latest();
         pages::check(&resource, &view)?;
         slos::check_queries(&resource)?;
+        super::templates::check(&resource)?;
         own_calls::check(&resource, &self.0.deps.facts.identity().addresses)?;
         let kept = Kept::of(&view, &resource.key());
         seal_resource(resource, &kept, &self.0.deps.sealer)
@@ -132,6 +136,7 @@ impl Declarations {
             }
         };
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.resources_in(view, kind, None).await;
         let start = after.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
         let mut found = view.resources.iter_from(start).filter(|(key, _)| is_of(kind, key));
         let page: Vec<_> = found.by_ref().take(page_size(call.body.page_size)).collect();
@@ -167,16 +172,20 @@ impl Declarations {
         let index = view.answers.index;
         if actor != call.caller.actor {
             // Others' rights are read like everything else.
-            let read = Ask { verb: Verb::Read, on: String::new() };
+            let read = view.rights.to_read_all(&call.caller.actor);
             let denied = |why| self.0.attester.refusal(&call.caller.actor, "CheckAccess", why);
-            view.rights.check(&call.caller.actor, &read).map_err(denied)?;
+            view.rights.require(&call.caller.actor, &read).map_err(denied)?;
         }
         let ask = Ask::meant_by(verb, &body.on);
         let ask = ask.map_err(|problem| Refusal::field("on", problem))?;
         let name = actor.name.clone();
         let answer = pb::CheckAccessResponse { index, name, ..Default::default() };
-        let second = ask.also().map_or(Ok(None), |also| view.rights.check(&actor, &also));
-        let first = view.rights.check(&actor, &ask);
+        let check = |ask: &Ask| match view.answers.logic_version < TEAMS {
+            true => view.rights.check(&actor, ask),
+            false => view.rights.require_declared(&actor, ask, (&view.resources, None)),
+        };
+        let second = ask.also().map_or(Ok(None), |also| check(&also));
+        let first = check(&ask);
         Ok(match first.and_then(|binding| second.map(|_| binding)) {
             Ok(binding) => {
                 let binding = binding.map(ToString::to_string).unwrap_or_default();
@@ -269,6 +278,7 @@ impl ResourceService for Declarations {
         let call = self.0.call(request)?;
         let key = key_of(call.body.key)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.resources_in(view, Some(key.kind), Some(key.name.clone())).await;
         let missing = || Refusal::not_found(key.kind.noun(), key.name.as_str());
         let state = view.resources.get(&key).ok_or_else(missing)?;
         if resource_has_secret(&state.spec) {
@@ -364,7 +374,8 @@ mod tests {
         let key = ResourceKey { kind: ResourceKind::Binding, name: "people".parse().expect("one") };
         let apply = |state: &mut State, actor, command| {
             let index = state.index() + 1;
-            let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+            let entry =
+                Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
             state.apply(index, &entry).outcome.result.expect("possible");
         };
         for (version, after_use) in [(7, (1, 0)), (8, (2, 2))] {

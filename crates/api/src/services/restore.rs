@@ -88,10 +88,17 @@ impl Restores {
             let problem = format!("it needs logic version {needed}, and {in_force} is in force");
             return Err(newer(problem).into());
         }
-        if state.group != view.answers.group {
-            let problem = format!("the backup is of group {}", state.group);
-            let next = "restore it into its own group: `holdfast region list` has the numbers, and `--in REGION` chooses one";
-            return Err(unfit("FOREIGN_BACKUP", problem, next).into());
+        // A region that is added again gets another id, so its name decides.
+        let (own, name) = (view.answers.group, state.group_name());
+        let fits = match own.is_regional() {
+            true => name == self.0.deps.facts.identity().region,
+            false => state.group == own,
+        };
+        if !fits {
+            let problem = format!("the backup is of group {name:.64}");
+            let next =
+                format!("restore it with --in {name:.64}; `holdfast region list` shows the groups");
+            return Err(unfit("FOREIGN_BACKUP", problem, &next).into());
         }
         Ok(state)
     }

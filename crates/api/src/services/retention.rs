@@ -20,7 +20,7 @@ use crate::refusal::Refusal;
 pub(crate) struct Keeper(pub(crate) Context);
 
 impl Keeper {
-    async fn change<T>(
+    async fn change<T: holdfast_wire::pb::Payload>(
         &self,
         call: &Call<T>,
         (id, reason): (&str, &str),
@@ -93,6 +93,11 @@ impl RetentionService for Keeper {
         let (mut retention, now) =
             (Retention::clone(&view.retention), self.0.deps.agreement.time());
         retention.adopt(&rules);
+        if let Some(heir) = &self.0.heir {
+            heir.listen(call.within).await;
+            let global = heir.global.view().borrow().clone();
+            retention.holds.extend_from_slice(&global.retention.holds);
+        }
         let read = move |audit: &AuditLog| due(audit, &retention, now);
         let classes = self.0.readers.read(&call.caller.client, read).await?;
         Ok(at(view.answers.index, pb::PreviewRetentionResponse { classes }))
@@ -139,5 +144,24 @@ impl RetentionService for Keeper {
         let change = Change::ForgetStream(name.clone());
         let index = self.change(&call, (request_id, reason), Some(change)).await?.index;
         Ok(at(index, pb::ForgetStreamResponse { index }))
+    }
+
+    async fn rewind_stream(
+        &self,
+        request: Request<pb::RewindStreamRequest>,
+    ) -> Result<Response<pb::RewindStreamResponse>, Status> {
+        let call = self.0.call(request)?;
+        let pb::RewindStreamRequest { request_id, name, from_sequence, reason, .. } = &call.body;
+        // A stream would wait for ever at a record that a restore left out.
+        let first = |audit: &AuditLog| Ok::<_, StoreError>(audit.first_sequence());
+        let first = self.0.readers.read(&call.caller.client, first).await?;
+        if *from_sequence < first {
+            let problem = format!("the audit log begins at record {first}");
+            return Err(Refusal::field("from_sequence", problem).into());
+        }
+        let rewind = pb::StreamRewind { name: name.clone(), from_sequence: *from_sequence };
+        let change = Change::RewindStream(rewind);
+        let index = self.change(&call, (request_id, reason), Some(change)).await?.index;
+        Ok(at(index, pb::RewindStreamResponse { index }))
     }
 }

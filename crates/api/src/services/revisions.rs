@@ -157,6 +157,7 @@ impl Declarations {
         let pb::ListRevisionsRequest { kind, name, at_ms, consistency, group: _ } = call.body;
         let key = if kind.is_empty() { None } else { Some(key_of(&kind, &name)?) };
         let view = self.0.view(consistency, call.within).await?;
+        let view = call.caller.declarations_in(view).await;
         // Only endpoints of services register.
         let may_register = key.as_ref().is_none_or(|key| key.service().is_some());
         let all = match key {
@@ -225,6 +226,7 @@ impl Declarations {
         call: Call<pb::ListPendingChangesRequest>,
     ) -> Result<pb::ListPendingChangesResponse, Status> {
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.declarations_in(view).await;
         let (changes, index) = (waiting(&view), view.answers.index);
         Ok(pb::ListPendingChangesResponse { changes, index })
     }
@@ -245,6 +247,7 @@ impl Declarations {
         call: Call<pb::ListOwnedRequest>,
     ) -> Result<pb::ListOwnedResponse, Status> {
         let view = self.0.agreed(call.within).await?;
+        let view = call.caller.declarations_in(view).await;
         let owned = view.owners.iter().filter(|(_, owner)| **owner == call.body.owner);
         let names = owned.map(|(name, _)| name.clone()).collect();
         Ok(pb::ListOwnedResponse { names, index: view.answers.index })
@@ -373,7 +376,7 @@ mod tests {
         ];
         for (index, (command, expected)) in (1..).zip(steps) {
             let (at, actor) = (Timestamp(index), Actor::system());
-            let entry = Entry { at, actor, request_id: None, command };
+            let entry = Entry { at, actor, request_id: None, command, digest: None };
             state.apply(index, &entry).outcome.result.expect("possible");
             let runs = waiting(&state.view()).into_iter();
             let names: Vec<String> = runs.flat_map(|run| run.names).collect();

@@ -5,6 +5,7 @@
 mod shown;
 
 use holdfast_core::id::RunId;
+use holdfast_core::resource::RecoveryPlan;
 use holdfast_core::run::{Headroom, RunChange, RunOf, RunRequest};
 use holdfast_core::time::millis;
 use holdfast_core::{Command, ResourceName};
@@ -93,6 +94,12 @@ impl PlanService for Runs {
         let call = self.0.call(request)?;
         let asked = request_of(call.body.terms.as_ref(), "dry run".to_owned())?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
+        let is_visible = match &asked.of {
+            RunOf::Plan(name) => RecoveryPlan::named(&view.resources, name).is_some(),
+            RunOf::Region { .. } => false,
+        };
+        call.caller.check_scope("this plan", &|_| is_visible)?;
         let agreement = self.0.deps.agreement.clone();
         let dry = computed(move || agreement.dry_run(&asked).map_err(Refusal::from)).await?;
         Ok(at(view.answers.index, shown::preview(&view, dry)))
@@ -104,6 +111,7 @@ impl PlanService for Runs {
     ) -> Result<Response<pb::GetRunResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let missing = || Refusal::not_found("run", &call.body.id.to_string());
         let run = view.runs.get(&RunId(call.body.id)).ok_or_else(missing)?;
         let now = self.0.deps.agreement.time();
@@ -117,6 +125,7 @@ impl PlanService for Runs {
         let call = self.0.call(request)?;
         let plan = name_if_any("plan", &call.body.plan)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         Ok(at(view.answers.index, super::readiness::checks(&view, plan.as_ref())?))
     }
 
@@ -127,6 +136,7 @@ impl PlanService for Runs {
         let call = self.0.call(request)?;
         let plan = name_if_any("plan", &call.body.plan)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let runs = list(&view, self.0.deps.agreement.time(), |run| {
             (call.body.ended || run.is_open()) && plan.as_ref().is_none_or(|plan| run.plan == *plan)
         });

@@ -317,6 +317,29 @@ mod tests {
         }
     }
 
+    #[test]
+    fn sealed_headers_and_oauth_secrets_go_to_no_other_server() {
+        let sealer = sealer(&SealingKeys::new([[7; 32]]));
+        let seal = |written: &Value, stored: Option<&ResourceSpec>| {
+            let spec = ResourceSpec::read(ResourceKind::Receiver, written.clone()).expect("valid");
+            let resource = Resource { name: "to".parse().expect("a name"), spec };
+            seal_resource(resource, &Kept { stored, past: None, binds: true }, &sealer).ok()
+        };
+        let url = "https://a.example";
+        let hook = json!({ "type": "webhook", "url": url, "headers": { "Key": "hunter2" } });
+        let oauth = json!({ "token_url": url, "client_id": "a", "client_secret": "hunter2" });
+        let mail = json!({ "type": "smtp", "host": "mail.example", "oauth": oauth });
+        for (written, server) in [(&hook, "/url"), (&mail, "/oauth/token_url"), (&mail, "/host")] {
+            let stored = seal(written, None).expect("it has a key");
+            let mut shown = stored.spec.write(serde_json::value::Serializer).expect("plain data");
+            assert!(!shown.to_string().contains("hunter2"), "{shown}");
+            assert_eq!(seal(written, Some(&stored.spec)).as_ref(), Some(&stored));
+            assert_eq!(seal(&shown, None).as_ref(), Some(&stored));
+            *shown.pointer_mut(server).expect(server) = json!("https://other.example");
+            assert_eq!(seal(&shown, Some(&stored.spec)), None, "{server}");
+        }
+    }
+
     /// A receiver and an objective with the secret `hunter2`, each with the places of its server and its secret.
     fn senders() -> [(ResourceKind, Value, [&'static str; 2]); 3] {
         let mail = json!({

@@ -178,6 +178,7 @@ impl SloService for Slos {
     ) -> Result<Response<pb::ListSlosResponse>, Status> {
         let call = self.0.call(request)?;
         let (view, now) = self.present(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let asked = call.body;
         let mut response = computed(move || list(&view, &asked, now)).await?;
         response.slos.iter_mut().for_each(|slo| self.add_problem(slo));
@@ -190,6 +191,7 @@ impl SloService for Slos {
     ) -> Result<Response<pb::GetSloResponse>, Status> {
         let call = self.0.call(request)?;
         let (view, now) = self.present(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let asked = call.body;
         let mut response = computed(move || get(&view, &asked, now)).await?;
         response.slo.iter_mut().for_each(|slo| self.add_problem(slo));
@@ -218,6 +220,7 @@ impl SloService for Slos {
             by: call.caller.actor.clone(),
         };
         let (view, now) = self.present(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let agreement = &*self.0.deps.agreement;
         let response = question.answer((&view, now), agreement, call.within).await?;
         Ok(at(response.index, response))

@@ -7,6 +7,7 @@ use holdfast_core::explain::{Troubled, Unjudged, forced_by, troubled, unjudged};
 use holdfast_core::overrides::Override;
 use holdfast_core::quorum::Verdict;
 use holdfast_core::run::PlanRun;
+use holdfast_core::sample::EndpointRole;
 use holdfast_core::spec::Tier;
 use holdfast_core::steering_windows::SteeringWindows;
 use holdfast_core::view::{EndpointStatus, ServiceStatus};
@@ -34,6 +35,7 @@ impl StatusService for Overview {
     ) -> Result<Response<pb::GetStatusResponse>, Status> {
         let call = Call::of(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
         let AlertSummary { unanswered, unheard, mut acknowledged } =
             alerts::summary(&self.0, &view).await;
         let overview = self.0.deps.agreement.overview();
@@ -50,7 +52,7 @@ impl StatusService for Overview {
                 acknowledged: acknowledged.remove(id).unwrap_or_default(),
                 windows: windows.covering(&status.spec).iter().map(ToString::to_string).collect(),
                 details: call.body.details.then(|| details(&view, status, &orders_on(id))),
-                ..line(status, &orders_on(id))
+                ..line(&view, status, &orders_on(id))
             });
         let index = view.answers.index;
         let response = pb::GetStatusResponse {
@@ -73,7 +75,7 @@ impl StatusService for Overview {
             changes_refused: self.0.deps.facts.changes_refused().unwrap_or_default(),
             journeys: journeys::lines(&view, &call.body.namespace),
             offline_orders: super::offline::orders(&self.0, |id| {
-                in_namespace(id, &call.body.namespace)
+                in_namespace(id, &call.body.namespace) && call.caller.reads(id)
             }),
             unheard_alerts: unheard,
             runs: runs::list(&view, self.0.deps.agreement.time(), PlanRun::is_open),
@@ -99,12 +101,26 @@ fn name_of(view: &View, overview: &GroupOverview, id: AgentId) -> String {
         .unwrap_or_else(|| id.to_string())
 }
 
-fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
+fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
     let spec = &status.spec;
     let with = |verdict| status.endpoints.iter().filter(|e| e.verdict == verdict).count();
     let policy = spec.policy.label();
     let grant = status.authorization.as_deref();
     let blocked = status.blocked.as_ref().map(|blocked| blocked.reason.to_proto());
+    let forced = forced_by(orders.iter().copied(), status);
+    let standbys = || status.endpoints.iter().filter(|one| status.excludes_by_role(one));
+    let failing = status.selection.failing_family(spec, &status.hosts, |name| {
+        let judged =
+            || status.endpoints.iter().find(|one| one.endpoint == *name).map(|one| one.verdict);
+        forced.get(name).copied().or_else(judged) == Some(Verdict::Down)
+            || standbys().any(|one| one.endpoint == *name)
+    });
+    let primaries = status.endpoints.iter().filter(|one| one.role == Some(EndpointRole::Primary));
+    let lagging = standbys().filter(|one| one.role == Some(EndpointRole::Lagging));
+    let unresolved = spec.host_names().filter(|name| {
+        view.answers.logic_version >= holdfast_core::hosts::FLATTENS
+            && status.hosts.0.get(name).is_none_or(|host| host.agent.is_none())
+    });
     pb::ServiceLine {
         id: spec.id.to_string(),
         dns_name: spec.dns.name.to_string(),
@@ -112,6 +128,7 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
         active: status.selection.active.as_ref().map(ToString::to_string),
         basis: status.selection.basis.to_proto(),
         refused: status.selection.refused || grant.is_some_and(|grant| grant.active().is_none()),
+        writer: status.writer.as_deref().map(holdfast_wire::convert::writer_status),
         authorization: grant.map(|grant| grant.to_proto()),
         served: count(status.selection.served.len()),
         up: count(with(Verdict::Up)),
@@ -131,10 +148,17 @@ fn line(status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
                 .filter(|one| one.verdict == Verdict::Down && is_served(status, one))
                 .count(),
         ),
+        several_primaries: primaries.count() > 1,
+        no_primary: status.lacks_primary(),
+        served_standbys: count(standbys().filter(|one| is_served(status, one)).count()),
+        lagging: lagging.map(|one| one.endpoint.to_string()).collect(),
         counted: Some(counted(status, orders)),
         placement: status.guidance.placement.as_ref().map(holdfast_wire::Convert::to_proto),
         fault: status.guidance.fault.as_ref().map(holdfast_wire::Convert::to_proto),
         rerouted: status.rerouting.routes.keys().map(ToString::to_string).collect(),
+        family: status.selection.family.as_deref().map(holdfast_wire::Convert::to_proto),
+        failing_family: failing.map(|family| family.to_proto()),
+        unresolved: unresolved.map(ToString::to_string).collect(),
         ..Default::default()
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_core::{Actor, ServiceId, View};
+use holdfast_core::{ServiceId, View};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::WatchKind;
 use tokio::sync::watch;
@@ -18,6 +18,7 @@ use tonic::Status;
 use super::heartbeat::Counted;
 use super::{entry, in_namespace};
 use crate::attester::service_has_secret;
+use crate::caller::Caller;
 use crate::context::{Context, closing};
 use crate::feed::{Change, Since, What};
 
@@ -27,7 +28,7 @@ const BATCH: usize = 64;
 /// A watcher at work.
 struct Watcher {
     context: Context,
-    actor: Actor,
+    caller: Caller,
     request: pb::WatchServicesRequest,
     latest: watch::Receiver<u64>,
     /// Everything up to this index was sent.
@@ -50,7 +51,7 @@ enum Pending {
 /// Tells what happens to services.
 pub(super) fn watch(
     context: &Context,
-    actor: Actor,
+    caller: Caller,
     request: pb::WatchServicesRequest,
 ) -> BoxStream<'static, Result<pb::WatchServicesResponse, Status>> {
     let watcher = Watcher {
@@ -58,7 +59,7 @@ pub(super) fn watch(
         latest: context.feed.latest(),
         sent: request.resume_index,
         context: context.clone(),
-        actor,
+        caller,
         request,
         pending: VecDeque::new(),
         ready: VecDeque::new(),
@@ -151,7 +152,7 @@ impl Watcher {
 
     /// Puts a change into a message, if the request asks for it.
     fn add(&mut self, change: Change) {
-        if !in_namespace(&change.id, &self.request.namespace) {
+        if !in_namespace(&change.id, &self.request.namespace) || !self.caller.reads(&change.id) {
             return;
         }
         let id = change.id.to_string();
@@ -162,7 +163,7 @@ impl Watcher {
             What::Deleted => (WatchKind::Deleted, None),
         };
         if status.as_ref().is_some_and(|status| service_has_secret(&status.spec)) {
-            self.context.note_secret_read(&self.actor, "service/*");
+            self.context.note_secret_read(&self.caller.actor, "service/*");
         }
         let entry = status.map(|status| entry(&self.context, &status));
         self.say(kind, id, entry);

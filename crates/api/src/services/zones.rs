@@ -39,7 +39,7 @@ impl Registry {
         &self,
         call: Call<Streaming<pb::ApplyLargeZoneRequest>>,
     ) -> Result<(Call<pb::ApplyZoneRequest>, Turn), Status> {
-        let Call { caller, within, note, mut body } = call;
+        let Call { caller, within, note, intent, mut body } = call;
         let begun = Instant::now();
         let late = |_| -> Status {
             let why = "the zone did not arrive in time, or others declare large zones";
@@ -64,7 +64,7 @@ impl Registry {
         };
         let (body, place) = timeout(within.min(GATHERING), gathered).await.map_err(late)??;
         let within = within.saturating_sub(begun.elapsed());
-        Ok((Call { caller, within, note, body }, place))
+        Ok((Call { caller, within, note, intent, body }, place))
     }
 
     pub(super) async fn write_zone(
@@ -85,7 +85,11 @@ impl Registry {
             let ask = Ask::new(Verb::Declare, "zone", &zone.name);
             let actor = &call.caller.actor;
             let denied = |why| self.0.attester.refusal(actor, "ApplyZone (dry run)", why);
-            view.rights.check(actor, &ask).map_err(denied)?;
+            view.rights.require(actor, &ask).map_err(denied)?;
+            let command = Command::ApplyZone { zone: zone.clone(), if_revision };
+            let command = command.noted(call.note.clone());
+            self.0.await_freezes(&command, call.within).await?;
+            at_length(|| self.0.deps.agreement.may(actor, &command)).map_err(denied)?;
             let came_to = at_length(|| self.0.deps.agreement.check_zone(&zone, if_revision));
             let Declared { revision, changed } = came_to.map_err(Refusal::from)?;
             (view.answers.index, revision, changed)
@@ -119,10 +123,13 @@ impl Registry {
     ) -> Result<Changed, Refusal> {
         let until = Instant::now() + call.within;
         let (id, if_revision) = (call.body.request_id.clone(), call.body.if_revision);
+        let message = at_length(|| {
+            holdfast_core::stored::hash(&(zone, if_revision), holdfast_core::State::LOGIC_VERSION)
+        });
         for _ in 0..MAX_COMPARISONS {
             let Some(patch) = at_length(|| patch(&self.0.latest(), zone)) else { break };
             let command = Command::PatchZone { patch, if_revision };
-            match self.0.try_change(&call, &id, Ok(command)).await {
+            match self.0.try_hashed(&call, &id, message, Ok(command)).await {
                 Err(refusal) if refusal.is_superseded() => {
                     self.0.read(until - Instant::now()).await?;
                     call.within = until - Instant::now();
@@ -131,7 +138,7 @@ impl Registry {
             }
         }
         let command = at_length(|| Command::ApplyZone { zone: zone.clone(), if_revision });
-        self.0.try_change(&call, &id, Ok(command)).await
+        self.0.try_hashed(&call, &id, message, Ok(command)).await
     }
 
     pub(super) async fn read_zone(
@@ -140,6 +147,7 @@ impl Registry {
     ) -> Result<pb::GetZoneResponse, Status> {
         let name = named("zone", &call.body.zone)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.declarations_in(view).await;
         let found = view.zones.get(&name);
         let (zone, revision) = found.ok_or_else(|| Refusal::not_found("zone", &call.body.zone))?;
         let index = view.answers.index;
@@ -161,6 +169,7 @@ impl Registry {
         call: Call<pb::ListZonesRequest>,
     ) -> Result<pb::ListZonesResponse, Status> {
         let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.declarations_in(view).await;
         let zones = view.zones.iter().map(|(name, (zone, revision))| {
             let copy = view.copies.get(name);
             let copied = copy.and_then(|status| status.copied.as_ref());

@@ -29,7 +29,7 @@ use super::trust::{authority, material, secured};
 /// How long a stream may say nothing: it was let through then.
 const QUIET: Duration = Duration::from_millis(300);
 
-fn methods() -> Vec<String> {
+pub(super) fn methods() -> Vec<String> {
     let files = FileDescriptorSet::decode(pb::DESCRIPTORS).expect("our own description");
     let ours = files.file.iter().filter(|file| file.package() == "holdfast.v1");
     let services = ours.flat_map(|file| &file.service);
@@ -40,7 +40,7 @@ fn methods() -> Vec<String> {
 }
 
 /// Calls a method with an empty message.
-async fn call(channel: &Channel, method: &str) -> Result<(), Status> {
+pub(super) async fn call(channel: &Channel, method: &str) -> Result<(), Status> {
     let mut client = tonic::client::Grpc::new(channel.clone());
     client.ready().await.expect("the node serves");
     let path = PathAndQuery::try_from(format!("/holdfast.v1.{method}")).expect("a path");
@@ -55,8 +55,12 @@ async fn call(channel: &Channel, method: &str) -> Result<(), Status> {
 /// The group decides by the newest rules, as a new one does.
 pub(super) fn begin(node: &Node) {
     let command = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };
-    let outcome =
-        node.replica.apply(Proposal { request_id: None, actor: Actor::system(), command });
+    let outcome = node.replica.apply(Proposal {
+        request_id: None,
+        actor: Actor::system(),
+        command,
+        digest: None,
+    });
     outcome.result.expect("it is newer");
 }
 
@@ -176,6 +180,7 @@ OverrideService/SetPause            .      .         .        x        x        
 OverrideService/EndPause            .      .         .        x        x          .       x       x     .        x
 OverrideService/PreviewOverride     x      x         x        x        x          x       x       x     x        x
 OverrideService/ApproveMove         .      .         .        x        x          .       x       x     .        x
+OverrideService/Switchover          .      .         .        x        x          .       x       x     .        x
 OverrideService/EndPlacement        .      .         .        x        x          .       x       x     .        x
 PlanService/StartRun                .      .         .        x        x          .       x       x     .        x
 PlanService/PreviewRun              x      x         x        x        x          x       x       x     x        x
@@ -227,6 +232,7 @@ RetentionService/SetRetention       .      .         .        .        .        
 RetentionService/PlaceHold          .      .         .        .        .          x       x       x     .        .
 RetentionService/ReleaseHold        .      .         .        .        .          x       x       x     .        .
 RetentionService/ForgetStream       .      .         .        .        .          .       .       x     .        .
+RetentionService/RewindStream       .      .         .        .        .          .       .       x     .        .
 SloService/ListSlos                 x      x         x        x        x          x       x       x     x        x
 SloService/GetSlo                   x      x         x        x        x          x       x       x     x        x
 SloService/ReportEvents             .      x         x        .        x          .       x       x     .        .
@@ -601,7 +607,7 @@ async fn revisions_have_digests_and_say_which_endpoints_came_later() {
 
     node.replica.pass(Duration::from_secs(60));
     let address = Some(api::endpoint::Address::Ip("192.0.2.9".to_owned()));
-    let late = api::Endpoint { name: "late".into(), address, port: 8080, weight: 1 };
+    let late = api::Endpoint { name: "late".into(), address, port: 8080, weight: 1, probe: None };
     let register = api::RegisterEndpointRequest {
         request_id: id(),
         service: "shop".into(),

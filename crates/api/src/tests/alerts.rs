@@ -24,7 +24,7 @@ use crate::agreement::Consensus as _;
 const DISK: &str = "DiskFull/eu-1";
 
 pub(super) fn apply(node: &Node, command: Command) {
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     node.replica.apply(proposal).result.expect("it is possible");
 }
 
@@ -199,4 +199,17 @@ async fn whoever_tests_a_receiver_hears_what_came_of_it() {
 
     let status = client.test_receiver(test("ghost")).await.expect_err("there is none");
     check(&status, Code::NotFound, "NOT_FOUND", "holdfast list receiver");
+}
+
+#[tokio::test]
+async fn a_list_names_the_silences_of_an_alert() {
+    let (node, mut client) = started().await;
+    report(&node, 1, true);
+    for (name, matcher) in [("known", "alertname=DiskFull"), ("other", "service=shop")] {
+        let until = (super::fixture::NOW + Duration::from_secs(3600)).to_string();
+        let spec = serde_json::json!({ "matchers": [matcher], "comment": "c", "until": until });
+        super::calls::declare(&node, holdfast_core::resource::ResourceKind::Silence, name, spec);
+    }
+    let answer = client.list_alerts(pb::ListAlertsRequest::default()).await.expect("it is served");
+    assert_eq!(answer.into_inner().alerts[0].silences, ["known"]);
 }

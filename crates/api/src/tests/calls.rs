@@ -6,6 +6,7 @@ use std::time::Duration;
 use data_encoding::HEXLOWER;
 use holdfast_core::alert::Span;
 use holdfast_core::plan::Plan;
+use holdfast_core::regions::RegionChange;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_core::{Actor, Command, ResourceName};
 use holdfast_wire::command::Proposal;
@@ -32,7 +33,7 @@ pub(super) struct Called {
 }
 
 fn apply(node: &Node, command: Command) {
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     node.replica.apply(proposal).result.expect("it is possible");
 }
 
@@ -417,10 +418,32 @@ async fn whoever_takes_an_incident_in_pagerduty_acknowledges_its_alerts() {
     let body = event("incident.unacknowledged", "2026-01-01T00:00:50Z");
     assert_eq!(called.ask(path, &sign("secret", &body), &body).await.0, 200);
     assert_eq!(answered(), None);
+    // Without a key, the reference in the title names the alerts.
     let body = event("incident.resolved", "2026-01-01T00:00:55Z");
+    let mut body: Value = serde_json::from_str(&body).expect("JSON");
+    let hash = digest(&SHA256, format!("demo/{group}").as_bytes());
+    let title = format!("slow [hf:{:.12}]", HEXLOWER.encode(hash.as_ref()));
+    body["event"]["data"] = json!({ "incident_key": null, "title": title });
+    let body = body.to_string();
     assert_eq!(called.ask(path, &sign("secret", &body), &body).await.0, 200);
     let comment = "resolved in PagerDuty by Ann".to_owned();
     assert_eq!(answered(), Some(("pagerduty".to_owned(), comment)), "nobody is called again");
     let (status, why) = called.ask("POST /acknowledge/slack", "X-None: 1", "").await;
     assert!(status == 404 && why.to_string().contains("has no secrets.slack"), "{status} {why}");
+}
+
+#[tokio::test]
+async fn pagerduty_gets_no_refusal_for_an_incident_of_another_region() {
+    let called = Called::start().await;
+    let region = "eu".parse().expect("a name");
+    apply(&called.node, Command::ChangeRegion(RegionChange::Add { region }));
+    let entries = || called.node.replica.commands.lock().expect("not poisoned").len();
+    let before = entries();
+    let data = json!({ "incident_key": "demo/eu/{}:{}" });
+    let body =
+        json!({ "event": { "event_type": "incident.acknowledged", "data": data } }).to_string();
+    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, b"secret"), body.as_bytes());
+    let signature = format!("X-PagerDuty-Signature: v1={}", HEXLOWER.encode(tag.as_ref()));
+    let (status, why) = called.ask("POST /acknowledge/pagerduty", &signature, &body).await;
+    assert_eq!((status, entries()), (200, before), "{why}");
 }

@@ -73,3 +73,19 @@ async fn a_dry_run_says_whether_anything_would_change_and_changes_nothing() {
     let zone = client.apply_zone(zone).await.expect("possible").into_inner();
     assert!(!zone.changed && zone.revision > 0, "{zone:?}");
 }
+
+#[tokio::test]
+async fn the_service_that_closes_a_loop_of_host_names_is_reported() {
+    let node = Node::start().await;
+    let mut client = registry(&node).await;
+    for (name, next, through) in [("a", "b", ""), ("b", "c", ""), ("c", "a", "b"), ("d", "a", "")] {
+        let mut declared = service(name);
+        declared.pools[0].endpoints[0].address =
+            Some(pb::endpoint::Address::HostName(format!("{next}.example.test")));
+        for validate_only in [true, false] {
+            let request = pb::ApplyServiceRequest { validate_only, ..apply(declared.clone()) };
+            let answer = client.apply_service(request).await.expect("it is accepted");
+            assert_eq!(answer.into_inner().loops_through, through, "{name}");
+        }
+    }
+}

@@ -140,9 +140,9 @@ impl Replica {
     }
 
     pub(super) fn apply(&self, proposal: Proposal) -> Outcome {
-        let Proposal { request_id, actor, command } = proposal;
+        let Proposal { request_id, actor, command, digest } = proposal;
         let at = Timestamp(self.at.fetch_add(1, Ordering::Relaxed));
-        let written = entry::encode(&Entry { at, request_id, actor, command });
+        let written = entry::encode(&Entry { at, request_id, actor, command, digest });
         let entry = entry::decode(&written).expect("our own bytes");
         let mut state = self.state.lock().expect("not poisoned");
         let index = state.index() + 1;

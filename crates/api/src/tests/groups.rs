@@ -49,7 +49,7 @@ struct Pair {
 }
 
 fn decide(replica: &Replica, actor: Actor, command: Command) -> u64 {
-    let outcome = replica.apply(Proposal { request_id: None, actor, command });
+    let outcome = replica.apply(Proposal { request_id: None, actor, command, digest: None });
     outcome.result.expect("it is possible");
     outcome.index
 }

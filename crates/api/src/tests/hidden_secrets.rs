@@ -36,7 +36,7 @@ impl Entropy for Unused {
 
 /// Has the group agree to a command that did not come through the API.
 fn agreed(node: &Node, command: Command) {
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     node.replica.apply(proposal).result.expect("it is possible");
 }
 

@@ -8,7 +8,7 @@ use tonic_types::StatusExt as _;
 use super::fixture::{Node, apply_zone, id, registry};
 use super::refusals::check;
 
-fn key(replace: bool) -> pb::ApplyTsigKeyRequest {
+pub(super) fn key(replace: bool) -> pb::ApplyTsigKeyRequest {
     pb::ApplyTsigKeyRequest {
         request_id: id(),
         name: "xfr.test".to_owned(),

@@ -15,7 +15,7 @@ fn db(lease_ms: u64) -> pb::Service {
     let mut db = service("db");
     let rules = db.failover.as_mut().expect("it has rules");
     rules.failback = pb::Failback::Manual.into();
-    rules.exclusive = Some(pb::Exclusive { lease_ms, guarded: true, fence: None });
+    rules.exclusive = Some(pb::Exclusive { lease_ms, guarded: true, ..Default::default() });
     db
 }
 

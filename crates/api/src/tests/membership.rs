@@ -170,7 +170,7 @@ async fn what_is_not_possible_names_the_next_command() {
 async fn a_removal_that_only_votes_forbid_is_possible_once_the_agent_is_silent() {
     let node = Node::start().await;
     let apply = |command| {
-        let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+        let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
         node.replica.apply(proposal).result.expect("it is possible");
     };
     let agent = AgentId(3);
@@ -220,6 +220,7 @@ async fn a_member_that_moves_is_told_by_its_new_addresses() {
         request_id: None,
         actor: Actor::system(),
         command: Command::RaiseLogicVersion { version: 2 },
+        digest: None,
     });
     client.update_member(update(Some("192.0.2.9:7443"))).await.expect("it is possible");
     let (peer_address, api_address) = (Some("192.0.2.9:7443".to_owned()), None);

@@ -10,7 +10,7 @@ use holdfast_wire::pb::v1 as pb;
 use super::fixture::{Node, apply_zone, head, registry, zone};
 
 /// The zone with an address for each number, at a name of its own.
-fn holding(numbers: impl IntoIterator<Item = u8>) -> pb::ApplyZoneRequest {
+pub(super) fn holding(numbers: impl IntoIterator<Item = u8>) -> pb::ApplyZoneRequest {
     let address = |number| pb::RecordData {
         data: Some(pb::record_data::Data::A(format!("192.0.2.{number}"))),
     };
@@ -24,10 +24,14 @@ fn holding(numbers: impl IntoIterator<Item = u8>) -> pb::ApplyZoneRequest {
 }
 
 /// Has the group decide by the newest rules.
-fn upgrade(node: &Node) {
+pub(super) fn upgrade(node: &Node) {
     let command = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };
-    let outcome =
-        node.replica.apply(Proposal { request_id: None, actor: Actor::system(), command });
+    let outcome = node.replica.apply(Proposal {
+        request_id: None,
+        actor: Actor::system(),
+        command,
+        digest: None,
+    });
     outcome.result.expect("the version is known");
 }
 

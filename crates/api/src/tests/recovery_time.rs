@@ -48,7 +48,7 @@ async fn a_stored_service_that_misses_it_takes_changes_that_are_no_worse() {
     let mut client = registry(&node).await;
     let service = Service::from_proto(hasty(0, 300)).expect("it decodes");
     let command = Command::ApplyService { service, if_revision: None };
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     let stored = node.replica.propose(proposal, Duration::from_secs(5)).await.expect("a quorum");
     assert!(stored.result.is_ok(), "{stored:?}");
     client.apply_service(apply(hasty(0, 200))).await.expect("it is better");

@@ -161,6 +161,7 @@ async fn endpoints_come_and_go() {
         address: Some(pb::endpoint::Address::Ip("192.0.2.9".to_owned())),
         port: 8080,
         weight: 1,
+        probe: None,
     };
     let registration = pb::RegisterEndpointRequest {
         request_id: id(),
@@ -373,6 +374,7 @@ async fn a_check_that_no_endpoint_could_pass_is_refused_unless_it_is_stored_alre
         request_id: None,
         actor: Actor::system(),
         command: Command::ApplyService { service, if_revision: None },
+        digest: None,
     };
     let stored = node.replica.propose(proposal, Duration::from_secs(5)).await.expect("a quorum");
     assert!(stored.result.is_ok(), "{stored:?}");
@@ -391,6 +393,7 @@ async fn an_endpoint_that_could_pass_no_check_is_refused_however_it_comes_unless
         address: Some(pb::endpoint::Address::Ip("192.0.2.9".to_owned())),
         port: port.into(),
         weight: 1,
+        probe: None,
     };
     let register = |port| pb::RegisterEndpointRequest {
         request_id: id(),
@@ -409,7 +412,7 @@ async fn an_endpoint_that_could_pass_no_check_is_refused_however_it_comes_unless
     // An earlier release accepted it.
     let stored = Service::from_proto(with_it.clone()).expect("it decodes");
     let command = Command::ApplyService { service: stored, if_revision: None };
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     let stored = node.replica.propose(proposal, Duration::from_secs(5)).await.expect("a quorum");
     assert!(stored.result.is_ok(), "{stored:?}");
     client.register_endpoint(register(UNASKABLE)).await.expect("as it is stored");

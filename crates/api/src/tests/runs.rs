@@ -23,7 +23,7 @@ fn declare(node: &Node, name: &str, spec: Value) {
     let spec = ResourceSpec::read(ResourceKind::Plan, spec).expect("it can be read");
     let resource = Resource { name: name.parse().expect("valid"), spec };
     let command = Command::ApplyResource { resource, if_revision: None };
-    let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
     node.replica.apply(proposal).result.expect("it is possible");
 }
 

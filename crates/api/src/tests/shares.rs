@@ -91,8 +91,12 @@ async fn streams_of_one_client_leave_places_to_others_and_to_heartbeats() {
 fn record_reasons(node: &Node, count: u128, length: usize) {
     let command = |number: u128, command| {
         let actor = Actor::system();
-        let outcome =
-            node.replica.apply(Proposal { request_id: Some(RequestId(number)), actor, command });
+        let outcome = node.replica.apply(Proposal {
+            request_id: Some(RequestId(number)),
+            actor,
+            command,
+            digest: None,
+        });
         outcome.result.expect("it is possible");
     };
     for number in 1..=count {

@@ -244,3 +244,21 @@ async fn an_objective_comes_with_the_problem_that_the_node_knows() {
     let shown = slos.get_slo(get("unanswered")).await.expect("it exists").into_inner();
     assert_eq!(shown.slo.expect("a summary").indicator_problem, "it answered 503");
 }
+
+#[tokio::test]
+async fn an_objective_whose_burn_alert_fires_is_not_healthy() {
+    let (called, mut slos) = start().await;
+    objective(&called, "up", "shop");
+    let busy = pb::ReportEventsRequest { total: 10_000_000, ..events("up", 0) };
+    slos.report_events(busy).await.expect("they are counted");
+    called.node.replica.pass(Duration::from_secs(7200));
+    // This spends 15 % of the budget.
+    for _ in 0..15 {
+        called.node.replica.pass(Duration::from_secs(60));
+        slos.report_events(events("up", 1000)).await.expect("they are counted");
+    }
+    let slo =
+        slos.get_slo(get("up")).await.expect("it exists").into_inner().slo.expect("a summary");
+    assert_eq!(slo.condition(), pb::SloCondition::Burning, "{slo:?}");
+    assert!(slo.windows.iter().all(|window| window.condition == slo.condition), "{slo:?}");
+}

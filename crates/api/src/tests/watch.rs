@@ -10,7 +10,7 @@ use holdfast_wire::pb::v1::WatchKind;
 use tonic::{Code, Streaming};
 
 use super::fixture::{Node, apply, id, registry, service, zone};
-use crate::feed::{Feed, MAX_CHANGES, Since};
+use crate::feed::{Feed, MAX_CHANGES, MAX_ENDPOINTS, Since};
 
 /// What is told until the next BOOKMARK, and where that is.
 async fn batch(
@@ -108,6 +108,7 @@ async fn a_watcher_of_a_forgotten_place_begins_anew() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
     let mut state = State::new(GroupId(1));
     let propose = |state: &mut State, command| {
@@ -117,6 +118,7 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
             request_id: Some(RequestId(u128::from(index))),
             actor: Actor::system(),
             command,
+            digest: None,
         };
         state.apply(index, &entry).outcome.result.expect("it is possible");
     };
@@ -144,6 +146,34 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
         Since::Changes(changes, _) => assert_eq!(changes, []),
         Since::Everything(_) => panic!("nothing is missing"),
     }
+}
+
+#[test]
+fn fewer_changes_of_large_services_are_remembered() {
+    let mut state = State::new(GroupId(1));
+    let zone = holdfast_core::spec::Zone::from_proto(zone()).expect("valid");
+    let service = holdfast_core::spec::Service::from_proto(service("shop")).expect("valid");
+    let id = service.id.clone();
+    let commands = [
+        Command::ApplyZone { zone, if_revision: None },
+        Command::ApplyService { service, if_revision: None },
+    ];
+    for (index, command) in (1..).zip(commands) {
+        let (at, actor) = (super::fixture::NOW, Actor::system());
+        let entry = holdfast_core::Entry { at, request_id: None, actor, command, digest: None };
+        state.apply(index, &entry).outcome.result.expect("possible");
+    }
+    let (feed, mut view) = (Feed::new(state.view()), (*state.view()).clone());
+    let mut status = (**view.services.get(&id).expect("declared")).clone();
+    status.endpoints = vec![status.endpoints[0].clone(); MAX_ENDPOINTS / 4];
+    for index in 3..=7 {
+        status.revision = index;
+        Arc::make_mut(&mut view.answers).index = index;
+        view.services.insert(id.clone(), status.clone().into());
+        feed.record(view.clone().into());
+    }
+    assert!(matches!(feed.since(2), Since::Everything(_)));
+    assert!(matches!(feed.since(3), Since::Changes(changes, 7) if changes.len() == 4));
 }
 
 #[tokio::test]
@@ -201,7 +231,12 @@ async fn what_is_proposed_below_is_heard_above() {
     batch(&mut stream).await;
     let service = holdfast_core::spec::Service::from_proto(service("shop")).expect("possible");
     let command = Command::ApplyService { service, if_revision: None };
-    node.replica.apply(Proposal { request_id: None, actor: Actor::system(), command });
+    node.replica.apply(Proposal {
+        request_id: None,
+        actor: Actor::system(),
+        command,
+        digest: None,
+    });
     let (told, _) = batch(&mut stream).await;
     assert_eq!(told, [(WatchKind::Added, "shop".to_owned())]);
 }

@@ -4,7 +4,10 @@
 //! [`MemoryStore`], which can crash and fail on demand.
 
 mod caught;
+mod compaction;
+mod database;
 mod memory;
+mod segments;
 mod sled;
 
 use std::collections::BTreeMap;
@@ -56,6 +59,15 @@ pub trait AuditStore: fmt::Debug + Send + Sync + 'static {
 
     /// Makes all writes durable.
     fn sync(&self) -> Result<(), StoreError>;
+
+    /// Lets the store put new records into segments, which older releases cannot read.
+    fn allow_segments(&self) {}
+
+    /// Tries to compact the next segment above the sequence number `after` that has overwritten
+    /// records. Returns the `after` of the next call, or `None` if there is no such segment.
+    fn compact(&self, _after: u64) -> Option<u64> {
+        None
+    }
 
     /// Opens the store again after a write that failed on a full disk. It may be repeated after an
     /// error.

@@ -39,6 +39,7 @@ fn selection() -> Selection {
         ],
         refused: false,
         basis: Basis::Healthy,
+        family: None,
     }
 }
 

@@ -9,6 +9,7 @@ mod mend;
 mod open;
 mod prune;
 mod query;
+mod segments;
 mod siem;
 mod tree;
 mod verify;

@@ -187,7 +187,7 @@ async fn old_records_are_chosen_but_for_the_standing_the_held_and_the_unsent() {
     let mut retention = Retention { holds, ..old_up_to(12) };
     assert_eq!(chosen(&log, &retention), [1, 2, 3, 7, 9, 11]);
     let name = "siem".parse().expect("valid");
-    retention.streams.push(StreamCursor { name, sent: 3, problem: String::new() });
+    retention.streams.push(StreamCursor { name, sent: 3, problem: String::new(), rewinds: 0 });
     assert_eq!(chosen(&log, &retention), [1, 2, 3]);
     let count = log.count_due(CLASS, &retention, now()).expect("reads");
     assert_eq!(count, DueCount { pruned: 3, held: 3, unsent: 3, standing: 3 });

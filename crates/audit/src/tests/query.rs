@@ -96,6 +96,7 @@ async fn a_page_ends_after_so_many_bytes() {
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_search_looks_at_a_bounded_number_of_records() {
     let count = u64::try_from(SCAN_RECORDS).expect("small") + 10;
     let (_, log) = filled(count).await;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_notify::program::check_program;
-use rusty_s3::{Bucket, UrlStyle};
 use url::Url;
 
 use super::credentials::CredentialSource;
@@ -26,6 +26,8 @@ pub enum StoreConfig {
 /// A bucket of a server that speaks S3.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct S3Config {
+    /// `s3`, or `gs` for Google Cloud Storage; for messages only.
+    pub scheme: &'static str,
     /// Name of the bucket.
     pub bucket: String,
     /// What the keys of all files begin with: nothing, or a path that ends with `/`.
@@ -70,8 +72,8 @@ impl fmt::Display for StoreConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Directory(path) => path.display().fmt(f),
-            Self::S3(S3Config { bucket, prefix, .. }) => {
-                f.write_str(format!("s3://{bucket}/{prefix}").trim_end_matches('/'))
+            Self::S3(S3Config { scheme, bucket, prefix, .. }) => {
+                f.write_str(format!("{scheme}://{bucket}/{prefix}").trim_end_matches('/'))
             }
             Self::Command(command) => {
                 write!(f, "command {}", command.argv.first().map_or("", String::as_str))
@@ -96,11 +98,21 @@ impl StoreConfig {
         part
     }
 
+    /// Returns the address of the node's credential service, if the configuration selects one.
+    pub fn credential_service(&self) -> Option<IpAddr> {
+        match self {
+            Self::S3(S3Config { credentials: CredentialSource::Role(role), .. }) => {
+                role.local_service()
+            }
+            _ => None,
+        }
+    }
+
     /// Checks what this machine can tell without a request or a write. Errors: what to mend.
     pub fn check(&self) -> Result<(), String> {
         match self {
             Self::Directory(path) => directory::check(path),
-            Self::S3(config) => config.credentials.read().and(config.authorities()).map(drop),
+            Self::S3(config) => config.credentials.builder().and(config.authorities()).map(drop),
             Self::Command(command) => {
                 let programs = [Some(&command.argv), command.fetch.as_ref()];
                 let mut programs = programs.into_iter().flatten().filter_map(|argv| argv.first());
@@ -116,18 +128,23 @@ impl S3Config {
         self.address().map(drop)
     }
 
-    pub(super) fn address(&self) -> Result<Bucket, String> {
+    /// Returns the URL of the bucket.
+    pub(super) fn address(&self) -> Result<Url, String> {
         let example = "write it like \"https://s3.example.net:9000\"";
-        let url = Url::parse(&self.endpoint).map_err(|error| format!("{error}; {example}"))?;
-        if !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
-            return Err(format!("it has a user, a password or a query; {example}"));
+        let mut url = server_url(&self.endpoint).map_err(|why| format!("{why}; {example}"))?;
+        if self.path_style {
+            let path = format!("{}/{}", url.path().trim_end_matches('/'), self.bucket);
+            url.set_path(&path);
+            return Ok(url);
         }
-        let (style, hint) = match self.path_style {
-            true => (UrlStyle::Path, example),
-            false => (UrlStyle::VirtualHost, "name a server of HTTP, or set path_style = true"),
-        };
-        let bucket = Bucket::new(url, style, self.bucket.clone(), self.region.clone());
-        bucket.map_err(|error| format!("{error}; {hint}"))
+        match url.domain().map(|domain| format!("{}.{domain}", self.bucket)) {
+            Some(host)
+                if url.set_host(Some(&host)).is_ok() && url.domain() == Some(host.as_str()) =>
+            {
+                Ok(url)
+            }
+            _ => Err("the bucket and the server give no host name; set path_style = true".into()),
+        }
     }
 
     pub(super) fn authorities(&self) -> Result<Option<String>, String> {
@@ -139,4 +156,17 @@ impl S3Config {
         };
         self.ca.as_ref().map(read).transpose()
     }
+}
+
+/// Parses the base URL of a server. Errors: what is wrong, without the text.
+pub(super) fn server_url(text: &str) -> Result<Url, String> {
+    let mut url = Url::parse(text).map_err(|error| error.to_string())?;
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err("it is not an HTTP URL".into());
+    }
+    if !url.username().is_empty() || url.password().is_some() || url.query().is_some() {
+        return Err("it has a user, a password or a query".into());
+    }
+    url.set_fragment(None);
+    Ok(url)
 }

@@ -1,10 +1,14 @@
-//! Credentials for S3: from a file or from variables that the configuration names, and no others.
+//! Credentials for S3: from the file, variables or role that the configuration names, and no others.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::PathBuf;
+use std::sync::Arc;
 
-use rusty_s3::Credentials;
+use object_store::StaticCredentialProvider;
+use object_store::aws::{AmazonS3Builder, AwsCredential};
+
+use super::IamRole;
 
 /// The ends of the names of the three values.
 const PARTS: [&str; 3] = ["ACCESS_KEY_ID", "SECRET_ACCESS_KEY", "SESSION_TOKEN"];
@@ -16,12 +20,15 @@ pub enum CredentialSource {
     File(PathBuf),
     /// Variables whose names begin with this word: `AWS` for `AWS_ACCESS_KEY_ID` and so on.
     Variables(String),
+    /// An IAM role.
+    Role(IamRole),
 }
 
 impl CredentialSource {
-    /// Reads the credentials. Errors: what is missing, without any value.
-    pub(super) fn read(&self) -> Result<Credentials, String> {
-        match self {
+    /// Returns a builder with this source only. Errors: what is missing, without any value.
+    pub(super) fn builder(&self) -> Result<AmazonS3Builder, String> {
+        let keys = match self {
+            Self::Role(role) => return role.builder(),
             Self::File(path) => {
                 let shown = path.display();
                 let text = std::fs::read_to_string(path).map_err(|error| {
@@ -40,12 +47,13 @@ impl CredentialSource {
                     format!("{word}_{part} is not set; set it in the environment of the agent")
                 })
             }
-        }
+        };
+        Ok(AmazonS3Builder::new().with_credentials(Arc::new(StaticCredentialProvider::new(keys?))))
     }
 }
 
 /// Reads the profile `default` of a file, or its only one.
-pub(super) fn in_text(text: &str) -> Result<Credentials, String> {
+pub(super) fn in_text(text: &str) -> Result<AwsCredential, String> {
     let mut profiles: BTreeMap<&str, BTreeMap<String, &str>> = BTreeMap::new();
     let mut profile = "default";
     for line in text.trim_start_matches('\u{feff}').lines().map(str::trim) {
@@ -90,11 +98,7 @@ fn value_in(text: &str) -> &str {
 }
 
 /// Errors: the part that is missing.
-fn complete(values: [Option<String>; 3]) -> Result<Credentials, &'static str> {
+fn complete(values: [Option<String>; 3]) -> Result<AwsCredential, &'static str> {
     let [key, secret, token] = values.map(|value| value.filter(|text| !text.is_empty()));
-    let (key, secret) = (key.ok_or(PARTS[0])?, secret.ok_or(PARTS[1])?);
-    Ok(match token {
-        Some(token) => Credentials::new_with_token(key, secret, token),
-        None => Credentials::new(key, secret),
-    })
+    Ok(AwsCredential { key_id: key.ok_or(PARTS[0])?, secret_key: secret.ok_or(PARTS[1])?, token })
 }

@@ -7,16 +7,19 @@
 //! Names are flat. Every operation has a time limit, and may be dropped at any moment.
 //!
 //! What must never become true: half a file under its name; a `put` that succeeds before the store
-//! has the file for good; a secret or a signed URL in an error; an operation that holds up the stop
+//! has the file for good; a secret or a signature in an error; an operation that holds up the stop
 //! of the process; credentials from a source that the configuration does not name.
 
 mod command;
 mod config;
 mod credentials;
 mod directory;
+mod role;
 mod s3;
-mod s3_begin;
 mod s3_errors;
+#[cfg(test)]
+mod s3_tests;
+mod s3_transport;
 #[cfg(test)]
 mod tests;
 
@@ -28,6 +31,7 @@ use tokio::sync::Semaphore;
 
 pub use config::{CommandConfig, REGION_FOLDER, S3Config, StoreConfig};
 pub use credentials::CredentialSource;
+pub use role::IamRole;
 
 /// The most bytes of a file.
 pub const MOST_BYTES: usize = 2 << 30;

@@ -1,5 +1,7 @@
 //! What an S3 server refuses, in words that name the cause and the next step.
 
+use std::error::Error;
+
 use holdfast_notify::{Delivery, FileAnswer, Secret};
 use url::{Position, Url};
 
@@ -10,15 +12,47 @@ const RIGHTS: &str = "let the credentials put, get, list and delete under this p
 const CREDENTIALS: &str = "check the credentials";
 const REGION: &str = "check `region` and `endpoint`";
 const CLOCK: &str = "set the clock of this machine";
-/// How servers deny a signed URL for its time: they have no code for that.
+/// How some servers deny a request for its time, without a code for that.
 const UNTIMELY: [&str; 3] = ["Request has expired", "not yet valid", "not valid yet"];
 const ROOM: &str = "make room there, or keep fewer files";
+const ROLE: &str = "check the role, its trust policy and `credentials`";
+
+/// The server that a request goes to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Peer {
+    Bucket,
+    /// The service that issues the credentials of a role.
+    Issuer,
+}
+
+/// Returns the transport's failure behind an error of the library, if there is one.
+pub(super) fn cause(error: &(dyn Error + 'static)) -> Option<StoreFailure> {
+    error.downcast_ref::<StoreFailure>().cloned().or_else(|| cause(error.source()?))
+}
+
+/// Converts an error of a request to the bucket.
+pub(super) fn failure(error: object_store::Error) -> StoreFailure {
+    match error {
+        object_store::Error::InvalidPath { .. } => Lasting.because(
+            "a key has a control character or an empty segment; remove it from this prefix",
+        ),
+        error => cause(&error).unwrap_or_else(not_s3),
+    }
+}
+
+/// Converts an error of a credential provider, whose own text could quote the credentials.
+pub(super) fn no_credentials(error: object_store::Error) -> StoreFailure {
+    let invalid = || Lasting.because(format!("its URL, token or response is invalid; {ROLE}"));
+    let StoreFailure { kind, why } = cause(&error).unwrap_or_else(invalid);
+    kind.because(format!("the credential service failed: {why}"))
+}
 
 /// Returns the error that an answer is, if it is one.
 ///
 /// A server that completes an upload says 200 first, and may name an error later. So the body
 /// counts too if `is_xml`.
 pub(super) fn refusal(
+    peer: Peer,
     answer: &FileAnswer,
     is_xml: bool,
     hidden: &[Secret],
@@ -36,6 +70,15 @@ pub(super) fn refusal(
     let (kind, next) = match code {
         "AccessDenied" if UNTIMELY.iter().any(|words| message.contains(words)) => (Lasting, CLOCK),
         _ => judged(answer.status, code),
+    };
+    let (kind, next) = match peer {
+        Peer::Bucket => (kind, next),
+        Peer::Issuer
+            if kind == Passing || matches!(code, "Throttling" | "IDPCommunicationError") =>
+        {
+            (Passing, ROLE)
+        }
+        Peer::Issuer => (Lasting, ROLE),
     };
     let said = match code {
         "" => String::new(),
@@ -59,7 +102,7 @@ fn judged(status: u16, code: &str) -> (StoreFailureKind, &'static str) {
         }
         (_, "QuotaExceeded" | "XMinioStorageFull" | "XMinioAdminBucketQuotaExceeded")
         | (507, _) => (Lasting, ROOM),
-        (_, "AuthorizationQueryParametersError") | (300..=399, _) => (Lasting, REGION),
+        (_, "AuthorizationHeaderMalformed") | (300..=399, _) => (Lasting, REGION),
         (_, "BadDigest" | "IncompleteBody" | "RequestTimeout") => {
             (Passing, "check the network and the proxies on the way")
         }
@@ -80,7 +123,12 @@ pub(super) fn is_denied(error: &StoreFailure) -> bool {
 }
 
 /// Returns the error for a request without an answer.
-pub(super) fn unanswered(failed: Delivery, server: &Url, hidden: &[Secret]) -> StoreFailure {
+pub(super) fn unanswered(
+    peer: Peer,
+    failed: Delivery,
+    server: &Url,
+    hidden: &[Secret],
+) -> StoreFailure {
     let (kind, why) = match failed {
         Delivery::Later { reason, .. } | Delivery::Incomplete { reason, .. } => (Passing, reason),
         Delivery::Refused(why) | Delivery::Broken(why) | Delivery::Partly(why) => (Lasting, why),
@@ -88,7 +136,8 @@ pub(super) fn unanswered(failed: Delivery, server: &Url, hidden: &[Secret]) -> S
     };
     let server = &server[Position::BeforeHost..Position::AfterPort];
     let why = Secret::all_hidden_in(hidden, &why);
-    kind.because(format!("{server}: {why}; check `endpoint` and the network"))
+    let key = if peer == Peer::Bucket { "endpoint" } else { "credentials" };
+    kind.because(format!("{server}: {why}; check `{key}` and the network"))
 }
 
 /// Returns the error for a success that no S3 server gives.

@@ -102,7 +102,7 @@ fn credentials_are_read_as_people_save_them_and_never_quoted() {
         "export AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY='se=cret'".to_owned(),
     ] {
         let read = credentials::in_text(&text).expect(&text);
-        assert_eq!((read.key(), read.secret(), read.token()), ("id", "se=cret", None));
+        assert_eq!((&*read.key_id, &*read.secret_key, read.token), ("id", "se=cret", None));
     }
     for (text, said) in [
         ("id:se=cret".to_owned(), "has no aws_access_key_id"),

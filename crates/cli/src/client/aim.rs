@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 use super::{Client, cluster};
 use crate::failure::Failure;
 use crate::groups::Told;
+use crate::output::note;
 
 /// The header that names the group that is to answer.
 const GROUP_HEADER: &str = "holdfast-group";
@@ -69,6 +70,11 @@ impl Client {
     pub(crate) fn one_of_all(mut self) -> Self {
         self.aim.is_one_of_all = true;
         self
+    }
+
+    /// Returns `true` if it asks a region group, and the global group is asked the same.
+    pub(crate) fn is_beside_global(&self) -> bool {
+        self.aim.is_one_of_all && self.group().is_some_and(|group| group != GLOBAL_NAME)
     }
 
     /// Asks the owner of an object, such as `service/shop`, unless a group is named.
@@ -158,10 +164,14 @@ impl Client {
             if self.group().is_none() {
                 self.aim.told.others.get_or_init(|| groups.clone());
             }
+            self.aim.told.several.get_or_init(|| ());
             self.aim.heard.send_replace(groups);
         }
         if let Some(group) = text(GROUP_HEADER) {
             self.aim.told.group.get_or_init(|| group.to_owned());
+        }
+        if let Some(warning) = self.aim.told.left_out() {
+            note(&warning);
         }
     }
 

@@ -235,6 +235,25 @@ impl Member for Busy {
     }
 }
 
+/// A member that throttles its first request.
+#[derive(Debug, Default)]
+struct Throttling(AtomicBool);
+
+impl Member for Throttling {
+    fn status(&self, _: Request<pb::GetStatusRequest>) -> Told {
+        match self.0.swap(true, Ordering::Relaxed) {
+            true => Ok(Response::new(pb::GetStatusResponse::default())),
+            false => Err(refusal(Code::ResourceExhausted, "QUOTA_RATE_LIMITED")),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_change_that_a_quota_throttles_is_retried() {
+    let members = vec![serve(Throttling::default()).await];
+    settle(members, Duration::from_secs(20)).await.expect("the second attempt passes");
+}
+
 /// Asks these members until the outcome is known or the time is over.
 async fn settle(members: Vec<String>, timeout: Duration) -> Result<(), Failure> {
     let connection = Connection { members, security: Security::Plaintext, group: None };
@@ -312,7 +331,13 @@ fn parts_of_a_request_have_numbers_of_their_own() {
     let client =
         Client::new(connection, RequestId(u128::MAX), Duration::from_secs(1)).expect("usable");
     assert_eq!(client.request_id_of_part(0), client.request_id());
-    assert_eq!(client.request_id_of_part(2), "00000000-0000-0000-0000-000000000001");
+    let ids = |id| {
+        let client = client.apart().numbered(RequestId(id));
+        (0..3).map(move |part| client.request_id_of_part(part))
+    };
+    assert!(ids(812).eq(ids(812)));
+    let distinct: std::collections::BTreeSet<_> = (812..815).flat_map(ids).collect();
+    assert_eq!(distinct.len(), 9, "consecutive ids share no part");
 }
 
 #[tokio::test]

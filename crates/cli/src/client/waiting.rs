@@ -72,6 +72,13 @@ impl Client {
         loop {
             let failure = match self.ask_each(what, &attempt, open.is_some()).await {
                 Err(failure) if failure.exit() == Exit::Unavailable => failure,
+                Err(failure)
+                    if failure.reason() == Some("QUOTA_RATE_LIMITED")
+                        && self.remaining() > 5 * ROUND_PAUSE =>
+                {
+                    wait_for_quota(&failure).await;
+                    continue;
+                }
                 settled => return settled,
             };
             if failure.is_open() {
@@ -104,6 +111,14 @@ impl Client {
         })
         .await
     }
+}
+
+/// Pauses a throttled change. Its note replaces the one that would blame the members.
+async fn wait_for_quota(refusal: &Failure) {
+    if SLOW_CHANGES.is_due(Instant::now()) {
+        note(&format!("{}; retrying until --timeout", refusal.message()));
+    }
+    tokio::time::sleep(ROUND_PAUSE).await;
 }
 
 async fn repeat<T>(

@@ -183,6 +183,7 @@ fn page(entries: &[pb::ResourceEntry], unused_for: Duration, now: u64) -> Result
         let ResourceSpec::Binding(binding) = &resource.spec else { continue };
         let places = match binding.on.as_slice() {
             [] => "everything".to_owned(),
+            on if binding.limit_reads => format!("{} (reads too)", on.join(", ")),
             on => on.join(", "),
         };
         let until = binding.until.map_or_else(|| "-".to_owned(), |until| until.0.to_string());
@@ -199,6 +200,7 @@ fn page(entries: &[pb::ResourceEntry], unused_for: Duration, now: u64) -> Result
             "role": binding.role.as_str(),
             "subjects": binding.subjects,
             "on": binding.on,
+            "limit_reads": binding.limit_reads,
             "until": binding.until.map(|until| until.0.to_string()),
             "used_at_ms": entry.used_at_ms,
             "last_used_ms": entry.last_used_ms,

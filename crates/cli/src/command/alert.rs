@@ -124,11 +124,20 @@ fn list_page(answer: &pb::ListAlertsResponse, now: u64) -> Page {
 }
 
 fn state(alert: &pb::Alert, now: u64) -> String {
-    match &alert.acknowledged {
-        _ if alert.ended_at_ms.is_some() => "ended".to_owned(),
-        Some(one) => words::acknowledged(one, now),
-        None if alert.told_instead.is_empty() => "fires".to_owned(),
-        None => format!("follows from {}", alert.told_instead),
+    if alert.ended_at_ms.is_some() {
+        return "ended".to_owned();
+    }
+    let mut states =
+        Vec::from_iter(alert.acknowledged.iter().map(|it| words::acknowledged(it, now)));
+    for (state, names) in [("silenced by", &alert.silences), ("muted by window", &alert.windows)] {
+        if !names.is_empty() {
+            states.push(format!("{state} {}", words::first(names, 2)));
+        }
+    }
+    match alert.told_instead.as_str() {
+        _ if !states.is_empty() => states.join("; "),
+        "" => "fires".to_owned(),
+        cause => format!("inhibited by {cause}"),
     }
 }
 
@@ -259,7 +268,7 @@ mod tests {
         let expected = [
             ["critical", "ServiceDown/shop", "1m00s", "fires"],
             ["error", "AllDown/shop", "1m00s", "acknowledged by ann 20.0s ago"],
-            ["warning", "EndpointDown/shop:e1", "1m00s", "follows from ServiceDown/shop"],
+            ["warning", "EndpointDown/shop:e1", "1m00s", "inhibited by ServiceDown/shop"],
             ["info", "DiskFull/a1", "2.0s", "ended"],
         ];
         assert_eq!(rows.collect::<Vec<_>>(), expected);
@@ -303,6 +312,13 @@ mod tests {
             "next:     holdfast service explain shop",
         ];
         assert_eq!(described(&answer, 61_000).lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_list_says_what_mutes_an_alert() {
+        let (silences, windows) = (vec!["known".into()], vec!["racks".into()]);
+        let muted = pb::Alert { silences, windows, ..alert("ServiceDown/shop", "critical") };
+        assert_eq!(state(&muted, 0), "silenced by known; muted by window racks");
     }
 
     #[test]

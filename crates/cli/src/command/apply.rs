@@ -13,6 +13,7 @@ mod aim;
 mod batch;
 mod bindings;
 mod doubts;
+mod exported;
 mod files;
 mod prune;
 mod report;
@@ -35,7 +36,7 @@ use crate::words;
 use batch::Sent;
 use prune::Surplus;
 
-pub(crate) use aim::client_for;
+pub(crate) use aim::{client_for, region_with};
 pub(crate) use bindings::{Outdone, outdone};
 pub(crate) use doubts::{MAX_ASKED, missing_key, too_slow, without_target};
 pub(crate) use files::{Values, documents, name_of, sorted};
@@ -112,6 +113,13 @@ struct Applied {
     dead: Vec<pb::DeadAlias>,
     /// Of a service: the name that it answers.
     answers: Option<String>,
+}
+
+impl Applied {
+    /// Whether the document has ended, and nothing is stored under its name.
+    fn is_skipped(&self) -> bool {
+        !self.changed && self.revision == 0
+    }
 }
 
 /// What came of a run.
@@ -196,6 +204,17 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
     let reuses =
         |check: &Check| matches!(&check.kind, CheckKind::Http(http) if http.reuse_connection);
     let is_reusing = |document: &Manifest| matches!(document, Manifest::Service(service) if service.checks.iter().any(reuses));
+    let has_hosts = |document: &Manifest| {
+        matches!(document, Manifest::Service(service)
+            if service.switchover().is_some() || service.dns.flatten || service.endpoints().any(|(_, one)| one.probe.is_some()))
+    };
+    // A read name is valid only beside a check with roles.
+    if documents.iter().any(|one| matches!(one, Manifest::Service(it) if it.has_roles())) {
+        return knowing(&client, holdfast_core::spec::CHECK_ROLES).await;
+    }
+    if documents.iter().any(has_hosts) {
+        return knowing(&client, holdfast_core::hosts::FLATTENS).await;
+    }
     if documents.iter().any(is_reusing) {
         return knowing(&client, HttpCheck::REUSE_FROM).await;
     }

@@ -203,6 +203,9 @@ fn text(
         endpoint.name,
         check.kind.label()
     );
+    if let Some(role) = report.sample.role {
+        text = format!("{text}  {}", role.label());
+    }
     if let Some(why) = why {
         text = format!("{text}  {why}");
     }
@@ -233,6 +236,7 @@ fn data(endpoint: &Endpoint, report: &ProbeReport) -> Value {
         "address": report.address.map(|address| address.to_string()),
         "finding": word,
         "why": why,
+        "role": report.sample.role.map(|role| role.label()),
         "latency_ms": millis(report.sample.latency),
         "phases": phases,
         "notes": report.notes,
@@ -295,7 +299,11 @@ mod tests {
             chosen(&service, &args("holdfast check run shop tcp")).expect("declared");
         let failure = ProbeFailure::new(Phase::Connect, FailureKind::Refused, "no listener");
         let report = ProbeReport {
-            sample: Sample { finding: Finding::Fail(failure), latency: Duration::from_millis(4) },
+            sample: Sample {
+                finding: Finding::Fail(failure),
+                latency: Duration::from_millis(4),
+                role: None,
+            },
             address: None,
             timings: vec![
                 (Phase::Resolve, Duration::from_micros(100)),

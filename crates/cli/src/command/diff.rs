@@ -79,8 +79,9 @@ pub(crate) async fn compared(
     for document in documents {
         client.renew();
         let (kind, name) = apply::name_of(document);
-        let found =
-            against_stored(&apply::client_for(client, document, documents), document).await?;
+        let region = apply::region_with(client, document).await;
+        let owner = region.unwrap_or_else(|| apply::client_for(client, document, documents));
+        let found = against_stored(&owner, document).await?;
         let is_new = found.is_none();
         let changes = found.unwrap_or_default();
         let what = match is_new {

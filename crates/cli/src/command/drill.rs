@@ -207,7 +207,7 @@ async fn start(args: RunArgs, session: &Session) -> Outcome {
     let text =
         format!("run {run} of drill {name} has started; to revert it: holdfast drill abort {run}");
     if args.wait {
-        note(&text);
+        note(&client.told().aim(&text));
         return wait(&client, run, session).await;
     }
     let text = format!("{text}\nits outcome: holdfast drill report {run} --wait");
@@ -260,21 +260,24 @@ async fn show(args: &ReportArgs, session: &Session) -> Outcome {
 
 async fn abort(args: AbortArgs, session: &Session) -> Outcome {
     let client = session.client()?;
-    let (_, run) = get(&client, &args.run, false).await?;
+    let (id, drill) = match (get(&client, &args.run, false).await, args.run.parse::<u64>()) {
+        (Ok((_, run)), _) => (run.id, format!("drill {}", run.drill)),
+        // A team with limited reads may abort its drill, although it cannot read it.
+        (Err(failure), Ok(id)) if failure.is_denied() => (id, "the drill".to_owned()),
+        (Err(failure), _) => return Err(failure),
+    };
     let message = pb::AbortDrillRequest {
         request_id: client.request_id(),
-        run: run.id,
+        run: id,
         reason: args.reason.unwrap_or_default(),
         ..Default::default()
     };
     client.begin_again();
-    let answer = client.settle(format!("abort drill {}", run.drill), async |channel| {
+    let answer = client.settle(format!("abort {drill}"), async |channel| {
         drills(channel).abort_drill(client.request(message.clone())).await
     });
     let answer = answer.await?.value;
-    let (id, drill) = (run.id, &run.drill);
-    let text =
-        format!("run {id} of drill {drill} reverts\nits end: holdfast drill report {id} --wait");
+    let text = format!("run {id} of {drill} reverts\nits end: holdfast drill report {id} --wait");
     session.out.page(&Page::line(json::of(&answer), text))?;
     Ok(Exit::Success)
 }

@@ -6,7 +6,7 @@ pub(crate) mod release;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use holdfast_core::spec::{Address, Endpoint};
+use holdfast_core::spec::{Address, Endpoint, ProbeAddress};
 use holdfast_core::{DnsName, EndpointName, PoolName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -45,6 +45,9 @@ pub(crate) struct RegisterArgs {
     /// Weight of the endpoint within its pool, for weighted answers.
     #[arg(long, default_value_t = 1)]
     weight: u16,
+    /// Address at which checks probe the endpoint, if not the answered one.
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    probe_address: Option<AddressArg>,
 }
 
 /// Arguments of `endpoint deregister`.
@@ -89,9 +92,14 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 }
 
 async fn register(args: RegisterArgs, session: &Session) -> Outcome {
-    let client = session.client()?;
+    let mut client = session.client()?;
+    let probe =
+        args.probe_address.map(|it| Box::new(ProbeAddress { address: it.address, port: it.port }));
+    if probe.is_some() {
+        client = crate::survey::knowing(&client, holdfast_core::hosts::FLATTENS).await?;
+    }
     let AddressArg { address, port } = args.address;
-    let endpoint = Endpoint { name: args.name, address, port, weight: args.weight };
+    let endpoint = Endpoint { name: args.name, address, port, weight: args.weight, probe };
     let message = pb::RegisterEndpointRequest {
         request_id: client.request_id(),
         service: args.service.to_string(),

@@ -104,14 +104,14 @@ async fn add(args: AddArgs, session: &Session) -> Outcome {
     let until = args.until.or(args.lasting.map(|lasting| args.from + lasting));
     let exclusion = Exclusion {
         kind: args.kind,
-        matchers: args.matchers,
+        matchers: args.matchers.into(),
         from: Moment(args.from),
         until: Moment(until.unwrap_or_else(clock::now)),
         reason: args.reason,
         author,
         approved_by: None,
     };
-    let (what, matchers) = (described(&exclusion), read(&exclusion.matchers));
+    let (what, matchers) = (described(&exclusion), read(exclusion.matchers.iter()));
     let resource = Resource { name: name.clone(), spec: ResourceSpec::Exclusion(exclusion) };
     resource.validate().map_err(|error| planned::refused(&resource, error))?;
     let doubts = doubts(&client, &matchers).await;

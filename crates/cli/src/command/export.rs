@@ -2,6 +2,8 @@
 //!
 //! They are documents in YAML, or with `-o json` a list in JSON.
 
+mod stale;
+
 use std::collections::BTreeSet;
 
 use holdfast_core::Timestamp;
@@ -66,6 +68,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if is_joined || args.at.is_some() {
         manifests = apply::sorted(manifests);
     }
+    for warning in stale::remove(&mut manifests) {
+        note(&format!("! {warning}"));
+    }
     let printed = print_all(session, &manifests)?;
     if !silent.is_empty() {
         let message = format!("the export is not whole: {}", silent.join("; "));
@@ -85,7 +90,7 @@ fn is_own(document: &Manifest, group: &str, global: &BTreeSet<(&str, String)>) -
         Descent::Own => true,
         Descent::Shared if !global.contains(&apply::name_of(document)) => {
             note(&format!(
-                "! {} is of group {group} alone: apply it with --in {group}",
+                "! {} is of group {group} alone: edit or restore it with --in {group}",
                 resource.key()
             ));
             true

@@ -125,12 +125,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             let (dry_run, resource) = (args.dry_run, declared(args, clock::now()));
             planned::add(&resource, dry_run, session).await
         }
-        Args::List(args) => {
-            let kind = ResourceKind::Freeze;
-            let freezes = planned::all(&mut session.client()?, kind, args.stale).await?;
-            session.out.page(&page(&freezes, clock::now()))?;
-            Ok(Exit::Success)
-        }
+        Args::List(args) => planned::list(ResourceKind::Freeze, args.stale, session, page).await,
         Args::End(args) => planned::end(&key(args.name), session).await,
         Args::Waive(args) => waive(args, session).await,
     }
@@ -138,7 +133,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 
 fn declared(args: AddArgs, now: Timestamp) -> Resource {
     let spec = ResourceSpec::Freeze(Freeze {
-        matchers: args.matchers,
+        matchers: args.matchers.into(),
         risk: args.risk.into(),
         reason: args.reason,
         ask: args.ask,
@@ -216,7 +211,7 @@ async fn waive(args: WaiveArgs, session: &Session) -> Outcome {
         "until_ms": until.0,
         "matchers": args.matchers,
     });
-    let waiver = Waiver { approved_by, until: Moment(until), matchers: args.matchers };
+    let waiver = Waiver { approved_by, until: Moment(until), matchers: args.matchers.into() };
     freeze.waivers.retain(|waiver| waiver.until.0 > now);
     freeze.waivers.push(waiver);
     let declared = planned::declare(&client, &resource, entry.revision, client.request_id());

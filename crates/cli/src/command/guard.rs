@@ -11,6 +11,7 @@
 //!
 //! What must never become true: a writer that runs past its lease; an acknowledgement while a process of the writer exists.
 
+mod health;
 pub(crate) mod keeper;
 mod lease;
 mod program;
@@ -29,9 +30,9 @@ use holdfast_core::{CheckName, EndpointName, ServiceId};
 use holdfast_host::SystemClock;
 use rustix::io::{FdFlags, fcntl_setfd};
 
+use self::health::Health;
 use self::keeper::StopSignal;
 use self::lease::Lease;
-use crate::command::endpoint::heartbeat;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::note;
@@ -51,7 +52,7 @@ pub(crate) struct Args {
     /// Also run the program while it may not write, with `HOLDFAST_ROLE=standby`, and start it again when it ends.
     #[arg(long)]
     standby: bool,
-    /// Send the heartbeats of this check as long as the guard runs.
+    /// Send the heartbeats of this check as long as the guard runs, unless the program keeps failing.
     #[arg(long, value_name = "CHECK")]
     heartbeat: Option<CheckName>,
     /// Signal that asks the program to stop.
@@ -82,18 +83,13 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     tree::adopt_orphans()?;
     let _lock = lock(args)?;
     let lease = Lease::default();
-    let beats = async {
-        match &args.heartbeat {
-            Some(check) => heartbeat::quietly(&args.service, &args.name, check, session).await,
-            None => std::future::pending().await,
-        }
-    };
+    let health = Health::default();
     let outcome = tokio::select! {
         biased;
-        outcome = program::supervise(args, &lease) => outcome,
+        outcome = program::supervise(args, &lease, &health) => outcome,
         failure = lease.renew(args, client.apart()) => Err(failure),
         never = lease.watch(args, client.apart()) => match never {},
-        outcome = beats => outcome,
+        outcome = health.report(args, &lease, session) => outcome,
     };
     tree::kill_all().await;
     outcome

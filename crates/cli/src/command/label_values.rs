@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::alert::{AlertFamily, Labels, Matcher, Matchers, Severity};
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::resource::{DeclaredRoute, ResourceSpec};
 use holdfast_core::spec::{Service, Tier};
 
@@ -50,7 +51,12 @@ impl Known {
     /// Adds what the cluster has. Errors: it does not say it.
     pub(crate) async fn ask(&mut self, client: &mut Client) -> Result<(), Failure> {
         self.ask_group(client).await?;
-        for group in client.other_groups() {
+        // Region groups inherit the matchers of the global group, also when that is named.
+        let regions = match client.group() {
+            Some(GLOBAL_NAME) => client.apart().of_all_groups().other_groups(),
+            _ => client.other_groups(),
+        };
+        for group in regions {
             // A group without an answer costs a needless warning at most.
             if let Ok(mut group) = crate::groups::present(client, &group).await {
                 let _ = self.ask_group(&mut group).await;
@@ -139,11 +145,11 @@ pub(crate) fn matchers_of(spec: &ResourceSpec) -> Vec<Matcher> {
         ResourceSpec::Drill(drill) => written.extend([&drill.blocked_by[..], &drill.abort_on[..]]),
         ResourceSpec::Freeze(freeze) => {
             written.push(&freeze.matchers);
-            written.extend(freeze.waivers.iter().map(|waiver| waiver.matchers.as_slice()));
+            written.extend(freeze.waivers.iter().map(|waiver| &*waiver.matchers));
         }
         ResourceSpec::StatusPage(page) => {
             let components = page.groups.iter().flat_map(|group| &group.components);
-            written.extend(components.map(|component| component.matchers.as_slice()));
+            written.extend(components.map(|component| &*component.matchers));
         }
         _ => {}
     }

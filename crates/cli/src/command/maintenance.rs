@@ -100,10 +100,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             planned::add(&resource, dry_run, session).await
         }
         Args::List(args) => {
-            let kind = ResourceKind::Maintenance;
-            let windows = planned::all(&mut session.client()?, kind, args.stale).await?;
-            session.out.page(&page(&windows, clock::now()))?;
-            Ok(Exit::Success)
+            planned::list(ResourceKind::Maintenance, args.stale, session, page).await
         }
         Args::Show(args) => show(&args.key(), session).await,
         Args::End(args) => planned::end(&args.key(), session).await,
@@ -115,7 +112,7 @@ fn declared(args: AddArgs, now: Timestamp) -> Resource {
     let text = args.public_text.unwrap_or_default();
     let public = args.public_title.map(|title| Announcement { title, text });
     let spec = ResourceSpec::Maintenance(Maintenance {
-        matchers: args.matchers,
+        matchers: args.matchers.into(),
         effects: args.effects,
         reason: args.reason,
         start: args.times.start(now),

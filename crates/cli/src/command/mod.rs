@@ -42,6 +42,7 @@ pub(crate) mod pause;
 pub(crate) mod plan;
 mod planned;
 pub(crate) mod policy;
+mod quotas;
 mod records;
 pub(crate) mod region;
 pub(crate) mod report;
@@ -55,6 +56,7 @@ pub(crate) mod settings;
 pub(crate) mod silence;
 pub(crate) mod slo;
 pub(crate) mod status;
+pub(crate) mod switchover;
 pub(crate) mod tsig;
 pub mod ui;
 pub(crate) mod upgrade;
@@ -111,6 +113,7 @@ pub(crate) async fn run(command: Command, session: &Session) -> Outcome {
         Command::Change(args) => change::run(args, session).await,
         Command::Page(args) => page::run(args, session).await,
         Command::Pause(args) => pause::pause(args, session).await,
+        Command::Switchover(args) => switchover::run(args, session).await,
         Command::Resume(args) => pause::resume(args, session).await,
         Command::Cluster(args) => cluster::run(args, session).await,
         Command::Backup(args) => backup::run(args, session).await,

@@ -1,6 +1,7 @@
 //! `holdfast override …`: orders that outrank the automatic decision, each with an owner, a reason and an expiry.
 
 mod afterwards;
+mod dead_pool;
 mod deliver;
 pub(crate) mod held;
 mod offline;
@@ -73,7 +74,7 @@ pub(crate) struct SetArgs {
 #[derive(Debug, clap::Args)]
 #[group(required = true, multiple = false)]
 struct OrderArgs {
-    /// Answer with this pool, whatever its verdict.
+    /// Answer with this pool, whatever its verdict; asks first on a terminal if it is down.
     #[arg(long, value_name = "POOL")]
     pin: Option<PoolName>,
     /// Treat endpoint/NAME or pool/NAME as up, whatever observers report.
@@ -208,6 +209,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         return Ok(Exit::Success);
     }
     preview::lines(&changes).iter().for_each(|line| note(line));
+    dead_pool::confirm(&args, session).await?;
     if args.order.overrules_observers() {
         session.confirm(&format!("order {told} for service {}", args.service))?;
     }

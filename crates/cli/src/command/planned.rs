@@ -2,11 +2,14 @@
 
 mod preview;
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::time::Duration;
 
 use holdfast_calendar::{Window, check_declared, window_of};
 use holdfast_core::Timestamp;
+use holdfast_core::heritage::Descent;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::resource::{
     Period, Resource, ResourceKey, ResourceKind, ResourceSpec, Timetable,
 };
@@ -23,7 +26,7 @@ use crate::client::{Client, resources};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Page, Table, shown};
+use crate::output::{AsOf, Page, Table, shown};
 use crate::session::{Outcome, Session};
 use crate::words::{self, parse_duration};
 
@@ -98,12 +101,13 @@ pub(super) async fn create(
     session: &Session,
 ) -> Outcome {
     let mut client = session.client()?;
-    let covered = covered(&mut client, &resource.spec).await?;
+    let covered = covered(&client, &resource.spec).await?;
     client.renew();
     let mut warnings = doubts(&client, &matchers_of(&resource.spec)).await;
     if warnings.is_empty() {
         warnings.extend(covered.warning());
     }
+    warnings.extend_from_slice(&covered.gaps);
     client.renew();
     let key = resource.key();
     let mut data = json!({
@@ -163,13 +167,43 @@ pub(super) async fn declare(
 }
 
 /// All declarations of a kind, each with its revision.
+///
+/// In a list of all groups, a region leaves out what it has inherited.
 pub(super) async fn all(
     client: &mut Client,
     kind: ResourceKind,
     stale: bool,
 ) -> Result<Vec<(Resource, u64)>, Failure> {
     let entries = declared::all(client, Some(kind), stale).await?;
-    entries.iter().map(|entry| Ok((declared::resource(entry)?, entry.revision))).collect()
+    let all = entries.iter().map(|entry| Ok((declared::resource(entry)?, entry.revision)));
+    let mut all = all.collect::<Result<Vec<_>, Failure>>()?;
+    if client.is_beside_global() && Descent::of(kind) == Descent::Shared && !all.is_empty() {
+        let mut global = client.in_group(GLOBAL_NAME).with_as_of(AsOf::default());
+        // If the global group does not answer, the copies are all that can be shown.
+        let inherited = declared::all(&mut global, Some(kind), stale).await.unwrap_or_default();
+        let inherited: BTreeSet<_> =
+            inherited.iter().flat_map(declared::resource).map(|one| one.name).collect();
+        all.retain(|(one, _)| !inherited.contains(&one.name));
+    }
+    Ok(all)
+}
+
+/// Prints the declarations of a kind that region groups inherit.
+pub(super) async fn list(
+    kind: ResourceKind,
+    stale: bool,
+    session: &Session,
+    page_of: fn(&[(Resource, u64)], Timestamp) -> Page,
+) -> Outcome {
+    let mut client = session.client()?;
+    let found = all(&mut client, kind, stale).await?;
+    let page = match found.is_empty() && client.is_beside_global() {
+        true => Page::new(json!({ "kind": kind.label(), "entries": [] }))
+            .text("none of its own; it inherits those of the global group"),
+        false => page_of(&found, clock::now()),
+    };
+    session.out.page(&page)?;
+    Ok(Exit::Success)
 }
 
 /// A declaration for programs.

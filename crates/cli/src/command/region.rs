@@ -1,6 +1,7 @@
 //! `holdfast region …`: the groups of regions, and evacuations without a declared plan.
 
 mod groups;
+mod open_alerts;
 mod rebuild;
 mod register;
 

@@ -194,6 +194,9 @@ fn data(entry: &pb::ResourceEntry) -> Result<Value, Failure> {
         "revision": entry.revision,
         "spec": spec_to_json(&resource.spec),
     });
+    for one in &entry.usage {
+        data["usage"][one.item.as_str()] = one.used.into();
+    }
     if entry.used_at_ms > 0 {
         data["used_at_ms"] = entry.used_at_ms.into();
     }
@@ -263,6 +266,9 @@ fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failu
         let cells = titles.iter().map(|title| shown(fields.get(title)));
         let name = one["name"].as_str().unwrap_or_default().to_owned();
         table.row([name].into_iter().chain(cells).map(Cell::new));
+    }
+    if kind == ResourceKind::Quota {
+        table = super::quotas::table(&data);
     }
     let page = Page::new(json!({ "kind": kind.label(), "entries": data }));
     Ok(match table.is_empty() {

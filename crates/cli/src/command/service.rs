@@ -388,8 +388,18 @@ fn endpoint_table(spec: &pb::Service, status: &pb::ServiceStatus) -> Table {
                 pool.name.as_str().into(),
                 endpoint.name.as_str().into(),
                 address(endpoint).into(),
-                Cell::state(&verdict),
-                if served { "yes" } else { "-" }.into(),
+                match stands.and_then(|one| one.role) {
+                    Some(role) => format!("{verdict} ({})", words::endpoint_role(role)).into(),
+                    None => Cell::state(&verdict),
+                },
+                if served {
+                    "yes"
+                } else if stands.is_some_and(|one| one.serves_reads) {
+                    "reads"
+                } else {
+                    "-"
+                }
+                .into(),
                 Cell::new(pool.priority),
                 Cell::new(endpoint.weight),
                 stands.map_or_else(|| "-".to_owned(), |one| words::moment(one.since_ms)).into(),
@@ -443,6 +453,12 @@ pub(super) fn kind(check: &pb::Check) -> &'static str {
         Some(Kind::Grpc(_)) => "grpc",
         Some(Kind::Dns(_)) => "dns",
         Some(Kind::Tls(_)) => "tls",
+        Some(Kind::Database(check)) => match check.engine() {
+            pb::DatabaseEngine::Postgres => "postgres",
+            pb::DatabaseEngine::Mysql => "mysql",
+            pb::DatabaseEngine::Redis => "redis",
+            pb::DatabaseEngine::Unspecified => "-",
+        },
         Some(Kind::Heartbeat(_)) => "heartbeat",
         None => "-",
     }
@@ -458,6 +474,7 @@ mod tests {
             address: Some(pb::endpoint::Address::Ip(ip.into())),
             port: 80,
             weight: 1,
+            probe: None,
         };
         let pool = |name: &str, endpoint| pb::Pool {
             name: name.into(),

@@ -11,7 +11,6 @@ use serde_json::json;
 
 use super::planned;
 use crate::clock;
-use crate::exit::Exit;
 use crate::output::{Column, Page, Table};
 use crate::session::{Outcome, Session};
 use crate::words::parse_duration;
@@ -74,11 +73,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let kind = ResourceKind::Silence;
     match args {
         Args::Add(args) => add(args, session).await,
-        Args::List(args) => {
-            let silences = planned::all(&mut session.client()?, kind, args.stale).await?;
-            session.out.page(&page(&silences, clock::now()))?;
-            Ok(Exit::Success)
-        }
+        Args::List(args) => planned::list(kind, args.stale, session, page).await,
         Args::End(args) => planned::end(&ResourceKey { kind, name: args.name }, session).await,
     }
 }
@@ -86,7 +81,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 async fn add(args: AddArgs, session: &Session) -> Outcome {
     let now = clock::now();
     let silence = Silence {
-        matchers: args.matchers,
+        matchers: args.matchers.into(),
         comment: args.comment,
         until: Moment(args.start.unwrap_or(now) + args.lasting),
         from: args.start.map(Moment),

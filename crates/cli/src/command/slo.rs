@@ -63,6 +63,7 @@ pub(crate) struct ListArgs {
 #[value(rename_all = "snake_case")]
 enum Condition {
     Healthy,
+    Burning,
     AtRisk,
     Exhausted,
     NoData,
@@ -72,6 +73,7 @@ impl From<Condition> for pb::SloCondition {
     fn from(condition: Condition) -> Self {
         match condition {
             Condition::Healthy => Self::Healthy,
+            Condition::Burning => Self::Burning,
             Condition::AtRisk => Self::AtRisk,
             Condition::Exhausted => Self::Exhausted,
             Condition::NoData => Self::NoData,

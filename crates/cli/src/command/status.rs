@@ -349,12 +349,18 @@ pub(crate) fn state(line: &pb::ServiceLine) -> &'static str {
     let counted = counted(line);
     match line.basis() {
         _ if line.refused => "refused",
+        _ if line.writer.as_ref().is_some_and(|writer| !writer.outage.is_empty()) => "down",
         // Whatever else is up: clients are sent to nothing that lives, as an override may want it.
-        _ if line.served > 0 && counted.served_down == line.served => "down",
+        _ if line.served > 0 && counted.served_down + line.served_standbys >= line.served => "down",
+        _ if line.failing_family() == pb::AddressFamily::Ipv4 => "down",
         // A brake, such as observe mode, keeps the answer of an outage after something is up again.
         pb::Basis::AllDown if counted.up == 0 => "down",
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
-        _ if counted.down > 0 || line.stale || line.partial => "degraded",
+        _ if line.several_primaries => "degraded",
+        _ if counted.down > 0 || line.stale || line.partial || !line.unresolved.is_empty() => {
+            "degraded"
+        }
+        _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
         pb::Basis::Healthy | pb::Basis::Ordered | pb::Basis::AllDown | pb::Basis::Split => "up",
     }
 }
@@ -371,7 +377,32 @@ fn notes(line: &pb::ServiceLine, now: u64) -> String {
     if line.blocked() != pb::BlockReason::Unspecified {
         notes.push(format!("blocked by {}", words::block(line.blocked)));
     }
+    notes.extend(
+        line.failing_family.map(|it| format!("{} clients are not served", words::family(it))),
+    );
+    notes.extend(line.family.as_ref().and_then(words::family_pool));
+    notes.extend(words::roles(line));
+    if !line.unresolved.is_empty() {
+        notes.push(format!("cannot resolve {}", words::first(&line.unresolved, 2)));
+    }
     notes.extend(line.authorization.as_ref().map(words::writer));
+    if let Some(writer) = &line.writer {
+        let is_refused =
+            line.blocked() == pb::BlockReason::Switchover && !writer.refusal.is_empty();
+        notes.extend(is_refused.then(|| writer.refusal.clone()));
+        let lasted = words::duration(now.saturating_sub(writer.outage_since_ms));
+        notes.extend(
+            (!writer.outage.is_empty())
+                .then(|| format!("no writes for {lasted}: {}", writer.outage)),
+        );
+        notes.extend(
+            writer
+                .behind
+                .iter()
+                .filter(|_| !is_refused)
+                .map(|name| format!("{name} has not rejoined")),
+        );
+    }
     if line.overrides > 0 {
         notes.push(words::count(line.overrides as usize, "override"));
     }

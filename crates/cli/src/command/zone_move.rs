@@ -15,9 +15,10 @@ use holdfast_wire::pb::v1 as pb;
 
 pub(crate) use self::owners::{OwnersArgs, owners};
 use crate::client::{Client, regions};
+use crate::command::audit::retention::glance;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Page, json};
+use crate::output::{Page, json, note};
 use crate::polling::Polling;
 use crate::session::Session;
 use crate::words;
@@ -70,7 +71,10 @@ pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failur
     }
     let (arrived, has_moved) = mover.carry().await?;
     let mut text = match (args.dry_run && has_moved, has_moved || args.reclaim) {
-        (true, _) => format!("zone {zone} can move to group {to}; nothing was changed"),
+        (true, _) => format!(
+            "zone {zone} can move to group {to}; nothing was changed\n\
+             the quotas of group {to} are checked only by the move itself"
+        ),
         (_, true) => format!("zone {zone} moved to group {to} (owner epoch {})", arrived.epoch),
         (_, false) => format!("zone {zone} belongs to group {to} already"),
     };
@@ -123,6 +127,7 @@ impl Mover<'_> {
             if next != to {
                 self.check_receiver(next, sender, &there).await?;
             }
+            self.warn_of_holds(&owner, &there).await;
             self.confirm(&owner, &there)?;
             let epoch = self.release(&owner, next, part).await?;
             if self.args.dry_run {
@@ -137,6 +142,23 @@ impl Mover<'_> {
         }
         let problem = format!("somebody else moves zone {zone} too");
         Err(Failure::new(Exit::Blocked, problem).next("holdfast zone owners"))
+    }
+
+    /// Warns of legal holds that only the region has, and that cover the leaving services.
+    async fn warn_of_holds(&self, owner: &str, zone: &pb::ZoneOwnership) {
+        if owner == GLOBAL_NAME {
+            return;
+        }
+        let next = "place it for all groups: holdfast audit hold place";
+        for hold in glance(&self.client.in_group(owner)).await.retention.unwrap_or_default().holds {
+            let service = hold.scope.and_then(|scope| scope.service);
+            if service.is_none_or(|id| zone.services.contains(&id)) {
+                note(&format!(
+                    "! legal hold {} keeps records only in group {owner}; {next}",
+                    hold.id
+                ));
+            }
+        }
     }
 
     /// Checks that the name does not lie inside a zone.

@@ -56,6 +56,9 @@ pub(super) fn changed(event: &pb::RetentionChanged) -> String {
         Some(News::StreamForgotten(cursor)) => {
             format!("{}, sent up to record {}", cursor.name, cursor.sent)
         }
+        Some(News::StreamRewound(cursor)) => {
+            format!("{}, continues after record {}", cursor.name, cursor.sent)
+        }
         None => String::new(),
     }
 }

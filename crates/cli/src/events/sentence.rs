@@ -120,7 +120,11 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
     let names: Vec<&str> = selection.served.iter().map(|one| one.endpoint.as_str()).collect();
     match (&selection.active, names.is_empty()) {
         (Some(pool), true) => Some(pool.clone()),
-        (Some(pool), false) => Some(format!("{pool} ({})", names.join(", "))),
+        (Some(pool), false) => {
+            let family = selection.family.as_ref().and_then(words::family_pool);
+            let family = family.map(|text| format!("; {text}")).unwrap_or_default();
+            Some(format!("{pool} ({}{family})", names.join(", ")))
+        }
         (None, false) => Some(names.join(", ")),
         (None, true) => None,
     }
@@ -145,6 +149,7 @@ fn brake(reason: pb::BlockReason) -> &'static str {
         B::Maintenance => "a maintenance window holds returns back",
         B::Approval => "the move waits for an approval",
         B::ManualMode => "only people move it",
+        B::Switchover => "its writer has to be switched over first",
         B::AwaitsPlan => "only its plan moves it",
         B::SafetyRule => "a safety rule refuses the move",
         B::CrossRegion => "a move to another region waits for an approval",

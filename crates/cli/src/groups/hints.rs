@@ -1,32 +1,16 @@
 //! Tells people where `--in` matters: what a command has left out, and which group its advice means.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::reach::is_of;
+use holdfast_core::regions::GLOBAL_NAME;
+
+use super::scope::Scope;
 use crate::exit::Exit;
 use crate::failure::Failure;
 
-/// Commands that cover one group, and whose output looks as if it covered the cluster.
-const PARTIAL: [&str; 16] = [
-    "audit export",
-    "audit search",
-    "audit tail",
-    "audit verify",
-    "backup create",
-    "backup list",
-    "backup status",
-    "change list",
-    "dns dump",
-    "drill list",
-    "drill overdue",
-    "events",
-    "incident list",
-    "region evacuate",
-    "report",
-    "tsig list",
-];
-/// Commands that advice names, and that ask the global group unless they are told otherwise.
-const UNAIMED: [&str; 5] = ["audit ", "backup ", "coverage", "incident ", "tsig "];
+/// The start of a command in advice.
+const PROGRAM: &str = "holdfast ";
 /// Commands that also find deleted declarations, which have no owner any more.
 const OF_THE_PAST: [&str; 3] = ["diff", "history", "rollback"];
 
@@ -37,6 +21,10 @@ pub(crate) struct Told {
     pub group: OnceLock<String>,
     /// The region groups, if there are any and the command named no group.
     pub others: OnceLock<Vec<String>>,
+    /// Set if the cluster has region groups.
+    pub several: OnceLock<()>,
+    /// Whether the command leaves out region groups, and has not said so yet.
+    pub owes_warning: AtomicBool,
 }
 
 impl Told {
@@ -47,17 +35,36 @@ impl Told {
 
     /// Advice whose commands reach the group that answered.
     pub(crate) fn aim(&self, advice: &str) -> String {
-        let Some(group) = self.group.get().filter(|_| !advice.contains("--in ")) else {
-            return advice.to_owned();
-        };
-        UNAIMED.iter().fold(advice.to_owned(), |text, words| {
-            text.replace(&format!("holdfast {words}"), &format!("holdfast --in {group} {words}"))
-        })
+        let mut pieces = advice.split(PROGRAM);
+        let mut text = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            text.push_str(PROGRAM);
+            if let Some(group) = piece.lines().next().and_then(|line| self.group_for(line)) {
+                text.extend(["--in ", group, " "]);
+            }
+            text.push_str(piece);
+        }
+        text
     }
 
-    /// Says that a command has left out the region groups.
-    pub(super) fn left_out(&self, command: &str) -> Option<String> {
-        let others = self.unasked().filter(|_| PARTIAL.iter().any(|one| is_of(command, one)))?;
+    /// Returns the group that a command must name, if it would not find the one that answered.
+    fn group_for(&self, command: &str) -> Option<&str> {
+        let (scope, rest) = Scope::read(command).filter(|(_, rest)| !rest.contains("--in "))?;
+        let region = self.group.get().map(String::as_str);
+        match scope {
+            Scope::Partial | Scope::Log | Scope::Chosen => region,
+            Scope::ById(_) if rest.starts_with(' ') => {
+                region.or(self.several.get().map(|()| GLOBAL_NAME))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns, once, the warning that a command leaves out the region groups.
+    ///
+    /// It is due at the first answer: the command may prompt, fail or never end.
+    pub(crate) fn left_out(&self) -> Option<String> {
+        let others = self.unasked().filter(|_| self.owes_warning.swap(false, Ordering::Relaxed))?;
         Some(format!(
             "! this covers the global group alone; for a region group ({others}), add --in GROUP"
         ))
@@ -91,7 +98,12 @@ mod tests {
 
     fn told(group: Option<&str>) -> Told {
         let group = group.map_or_else(OnceLock::new, |name| OnceLock::from(name.to_owned()));
-        Told { group, others: OnceLock::from(vec!["eu".to_owned(), "us".to_owned()]) }
+        Told {
+            group,
+            several: OnceLock::from(()),
+            owes_warning: AtomicBool::new(true),
+            others: OnceLock::from(vec!["eu".to_owned(), "us".to_owned()]),
+        }
     }
 
     #[test]
@@ -107,15 +119,25 @@ mod tests {
 
     #[test]
     fn a_command_that_covers_one_group_names_the_others() {
-        assert!(told(None).left_out("report").is_some_and(|text| text.contains("(eu, us)")));
-        assert_eq!(told(Some("eu")).left_out("report"), None);
-        assert_eq!(told(None).left_out("cluster members"), None);
-        assert_eq!(Told::default().left_out("report"), None);
-        let program = Cli::command();
-        for line in PARTIAL {
-            let found = line.split(' ').try_fold(&program, |at, word| at.find_subcommand(word));
-            assert!(found.is_some(), "{line} is no command");
+        let global = told(None);
+        assert!(global.left_out().is_some_and(|text| text.contains("(eu, us)")));
+        assert_eq!(global.left_out(), None, "it warns once");
+        assert_eq!(told(Some("eu")).left_out(), None);
+        assert_eq!(Told::default().left_out(), None);
+    }
+
+    #[test]
+    fn advice_with_an_id_names_its_group_once() {
+        let advice = "holdfast plan approve 1 (holdfast plan status)";
+        for (region, name) in [(Some("eu"), "eu"), (None, "global")] {
+            let aimed = told(region).aim(advice);
+            assert_eq!(
+                aimed,
+                format!("holdfast --in {name} plan approve 1 (holdfast plan status)")
+            );
+            assert_eq!(told(Some("us")).aim(&aimed), aimed);
         }
+        assert_eq!(Told::default().aim(advice), advice);
     }
 
     #[test]

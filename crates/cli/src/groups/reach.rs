@@ -1,18 +1,29 @@
 //! Reads from a command line which groups it concerns.
 //!
-//! An argument of the type of a service or a DNS name is enough, so new commands need no line here.
+//! The command's [`Scope`] decides. An argument of the type of a service or a DNS name names an owner.
 
 use clap::ArgMatches;
 use holdfast_core::alert::AlertKey;
 use holdfast_core::heritage::Descent;
+use holdfast_core::resource::{ResourceKey, ResourceKind};
 use holdfast_core::{DnsName, ResourceName, ServiceId};
 
+use super::locate::BareId;
+use super::scope::{IdKind, Scope};
 use crate::command::resources::Kind;
 
 /// Which groups a command concerns, unless `--in` names one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Reach {
     Global,
+    /// The global group, although the region groups have such data too.
+    Partial,
+    /// The group that has an id.
+    Holder {
+        id: BareId,
+        /// Whether every group must say if it has the id.
+        is_strict: bool,
+    },
     /// The owner of an object, such as `service/shop`.
     Owner(String),
     All {
@@ -21,24 +32,20 @@ pub(super) enum Reach {
     },
 }
 
-/// Commands whose names of zones or keys do not choose the group.
-const UNAIMED: [&str; 5] = ["tsig", "region", "zone move", "zone owners", "wait-applied"];
-/// Commands that show all groups, unless they name an object.
-const LISTS: [&str; 9] = [
-    "status",
-    "doctor",
-    "service list",
-    "service owners",
-    "zone list",
-    "alert list",
-    "override list",
-    "slo list",
-    "secret status",
+/// Commands that take a bare id while a group is unreachable. They read, or acknowledge its alert.
+const LENIENT: [&str; 7] = [
+    "alert",
+    "drill evidence",
+    "drill report",
+    "incident export",
+    "incident show",
+    "maintenance show",
+    "plan status",
 ];
-/// Commands that change all groups, unless they name an object.
-const CHANGES: [&str; 3] = ["pause", "resume", "confirm"];
 /// Commands with the argument that names a resource, and its kind.
-const NAMED: [(&str, &str, &str); 5] = [
+const NAMED: [(&str, &str, &str); 7] = [
+    ("exclusion approve", "name", "exclusion"),
+    ("exclusion remove", "name", "exclusion"),
     ("slo", "name", "slo"),
     ("gate", "name", "slo"),
     ("plan", "plan", "plan"),
@@ -56,21 +63,74 @@ pub(super) fn leaf(line: &ArgMatches) -> (String, &ArgMatches) {
     (words.join(" "), args)
 }
 
-pub(super) fn reach_of(line: &ArgMatches) -> Reach {
+pub(super) fn reach_of(line: &ArgMatches, is_for_people: bool) -> Reach {
     let (command, args) = leaf(line);
-    if UNAIMED.iter().any(|family| is_of(&command, family)) {
-        return Reach::Global;
-    }
-    if let Some(object) = object_of(&command, args) {
-        return Reach::Owner(object);
-    }
-    let is_listed = match one::<Kind>(args, "kind") {
-        Some(Kind::Plain(kind)) => command == "list" && Descent::of(*kind) == Descent::Own,
-        Some(Kind::Service | Kind::Zone) => command == "list",
-        None => LISTS.contains(&command.as_str()),
+    let holder = |id| {
+        let is_strict = !LENIENT.iter().any(|family| is_of(&command, family));
+        Reach::Holder { id, is_strict }
     };
-    let changes = CHANGES.contains(&command.as_str());
-    if is_listed || changes { Reach::All { changes } } else { Reach::Global }
+    match (Scope::of(&command), object_of(&command, args)) {
+        (Scope::Local | Scope::Global | Scope::Cluster | Scope::Chosen, _)
+        | (Scope::Owner, None) => Reach::Global,
+        (_, Some(object)) => Reach::Owner(object),
+        (Scope::Log, None) if is_for_people && one::<bool>(args, "follow") != Some(&true) => {
+            Reach::All { changes: false }
+        }
+        (Scope::Partial | Scope::Log, None) => Reach::Partial,
+        (Scope::Change, None) => Reach::All { changes: true },
+        (Scope::List, None) => of_list(args),
+        (Scope::ById(kind), None) => {
+            bare_id(kind, args).map_or_else(|| without_id(kind, args), holder)
+        }
+        (Scope::Shared(kind), None) => {
+            let key =
+                one::<ResourceName>(args, "name").cloned().map(|name| ResourceKey { kind, name });
+            key.map(BareId::Shared).map_or(Reach::Global, holder)
+        }
+    }
+}
+
+fn of_list(args: &ArgMatches) -> Reach {
+    match one::<Kind>(args, "kind") {
+        // Each group counts its own usage.
+        Some(Kind::Plain(ResourceKind::Quota)) => Reach::All { changes: false },
+        Some(Kind::Plain(kind)) if Descent::of(*kind) == Descent::Global => Reach::Global,
+        Some(Kind::Plain(kind)) if Descent::of(*kind) == Descent::Shared => Reach::Partial,
+        // Diagrams cannot be joined.
+        _ if written(args, "diagram").is_some() => Reach::Partial,
+        _ => Reach::All { changes: written(args, "retry").is_some() },
+    }
+}
+
+fn bare_id(kind: IdKind, args: &ArgMatches) -> Option<BareId> {
+    let number = |id: &str| written(args, id)?.parse::<u64>().ok();
+    match kind {
+        IdKind::Alert => any::<AlertKey>(args).cloned().map(BareId::Alert),
+        IdKind::Change => number("id").map(BareId::Change),
+        IdKind::Drill => number("run").map(BareId::Drill),
+        IdKind::Hold => number("id").map(BareId::Hold),
+        IdKind::Incident => number("id").map(BareId::Incident),
+        IdKind::Run => number("run").map(BareId::Run),
+        // It moves with its zone, so agents find its owner.
+        IdKind::Override => None,
+    }
+}
+
+/// The reach of a command that has a name, labels or nothing in place of an id.
+fn without_id(kind: IdKind, args: &ArgMatches) -> Reach {
+    let name = written(args, "run").and_then(|text| text.parse::<ResourceName>().ok());
+    match (kind, name) {
+        (IdKind::Run, Some(name)) => Reach::Owner(format!("plan/{name}")),
+        (IdKind::Drill, Some(name)) => Reach::Owner(format!("drill/{name}")),
+        (IdKind::Run, None) => Reach::All { changes: false },
+        (IdKind::Alert, _) => Reach::All { changes: true },
+        _ => Reach::Global,
+    }
+}
+
+/// An argument as it was written, whatever its type.
+fn written<'a>(args: &'a ArgMatches, id: &str) -> Option<&'a str> {
+    args.try_get_raw(id).ok()??.next()?.to_str()
 }
 
 pub(super) fn is_of(command: &str, family: &str) -> bool {
@@ -105,6 +165,10 @@ fn object_of(command: &str, args: &ArgMatches) -> Option<String> {
         let id = text.parse().ok().as_ref().map(service);
         return id.or_else(|| text.parse().ok().as_ref().map(name));
     }
+    // Every group has the built-in plans.
+    if command == "plan history" && matches!(written(args, "plan"), Some("evacuate" | "return")) {
+        return None;
+    }
     let order = one::<u64>(args, "id").filter(|_| command == "override clear");
     let resource = NAMED.iter().filter(|(family, ..)| is_of(command, family));
     let mut resource = resource
@@ -128,6 +192,8 @@ mod tests {
     fn a_line_says_which_groups_it_concerns() {
         let mut parser = Cli::command();
         let owner = |object: &str| Reach::Owner(object.to_owned());
+        let holder = |id, is_strict| Reach::Holder { id, is_strict };
+        let silence = BareId::Shared("silence/racks".parse().expect("a key"));
         for (line, expected) in [
             ("explain eu/shop", owner("service/eu/shop")),
             ("override set shop --pin eu --for 30m --reason r", owner("service/shop")),
@@ -144,6 +210,27 @@ mod tests {
             ("dns ttl restore shop", owner("service/shop")),
             ("plan run db-away --dry-run", owner("plan/db-away")),
             ("slo show fast", owner("slo/fast")),
+            ("plan approve db-away", owner("plan/db-away")),
+            ("drill report lose-eu", owner("drill/lose-eu")),
+            ("exclusion approve storm", owner("exclusion/storm")),
+            ("plan approve 1", holder(BareId::Run(1), true)),
+            ("plan status 1", holder(BareId::Run(1), false)),
+            ("drill abort 2", holder(BareId::Drill(2), true)),
+            ("incident followup done 3 4", holder(BareId::Incident(3), true)),
+            ("incident postmortem 3", holder(BareId::Incident(3), true)),
+            ("change end 5", holder(BareId::Change(5), true)),
+            ("audit hold release 6 --reason r", holder(BareId::Hold(6), true)),
+            ("alert show RunWaits/1", holder(BareId::Alert(AlertKey::new("RunWaits", "1")), false)),
+            ("silence end racks", holder(silence, true)),
+            ("plan status", Reach::All { changes: false }),
+            ("alert ack --label a=b --comment c", Reach::All { changes: true }),
+            ("service impact --diagram mermaid", Reach::Partial),
+            ("audit verify", Reach::Partial),
+            ("events", Reach::All { changes: false }),
+            ("events --follow", Reach::Partial),
+            ("plan history evacuate", Reach::All { changes: false }),
+            ("list quotas", Reach::All { changes: false }),
+            ("audit hold place --service shop --reason r", Reach::Global),
             ("status", Reach::All { changes: false }),
             ("list zones", Reach::All { changes: false }),
             ("pause --region eu --for 1h --reason r", Reach::All { changes: true }),
@@ -155,7 +242,7 @@ mod tests {
         ] {
             let words = ["holdfast"].into_iter().chain(line.split(' '));
             let parsed = parser.try_get_matches_from_mut(words).expect(line);
-            assert_eq!(reach_of(&parsed), expected, "{line}");
+            assert_eq!(reach_of(&parsed, true), expected, "{line}");
         }
     }
 }

@@ -19,10 +19,12 @@ pub(super) struct BindingForm {
     on: Vec<String>,
     #[serde(default, deserialize_with = "guards::until")]
     until: Option<Moment>,
+    #[serde(default, deserialize_with = "guards::limit_reads")]
+    limit_reads: bool,
 }
 
 impl From<BindingForm> for RoleBinding {
-    fn from(BindingForm { role, subjects, on, until }: BindingForm) -> Self {
-        Self { role, subjects, on, until }
+    fn from(BindingForm { role, subjects, on, until, limit_reads }: BindingForm) -> Self {
+        Self { role, subjects, on, until, limit_reads }
     }
 }

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_core::spec::{
-    BodyExpectation, Check, CheckKind, DnsCheck, GrpcCheck, HeartbeatCheck, HttpCheck, HttpVersion,
-    SpecError, TcpCheck, TlsCheck, TlsOptions,
+    BodyExpectation, Check, CheckKind, DatabaseCheck, DatabaseEngine, DnsCheck, GrpcCheck,
+    HeartbeatCheck, HttpCheck, HttpVersion, SpecError, TcpCheck, TlsCheck, TlsOptions,
 };
 use holdfast_core::{CheckName, DnsName, pem};
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,9 @@ enum Type {
     Dns,
     Tls,
     Heartbeat,
+    Postgres,
+    Mysql,
+    Redis,
 }
 
 /// A check as it is written.
@@ -94,6 +97,18 @@ struct Flat {
     record_type: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl: Option<Span>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    password: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    database: Option<String>,
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "guards::max_lag"
+    )]
+    max_lag: Option<Span>,
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "guards::expect")]
     expect: Option<Expect>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -141,6 +156,12 @@ struct Expect {
     rcode: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "guards::data")]
     data: Vec<String>,
+    #[serde(
+        default,
+        skip_serializing_if = "Vec::is_empty",
+        deserialize_with = "guards::standby_status"
+    )]
+    standby_status: Vec<Codes>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,11 +204,16 @@ impl TryFrom<Flat> for CheckForm {
     type Error = String;
 
     fn try_from(flat: Flat) -> Result<Self, String> {
-        use Type::{Dns, Grpc, Heartbeat, Http, Https, Tcp, Tls};
+        use Type::{Dns, Grpc, Heartbeat, Http, Https, Mysql, Postgres, Redis, Tcp, Tls};
+        let databases: &[Type] = &[Postgres, Mysql, Redis];
         let web: &[Type] = &[Http, Https];
         let expect = flat.expect.clone().unwrap_or_default();
         let rules: [(&str, bool, &[Type]); 19] = [
-            ("port", flat.port.is_some(), &[Http, Https, Tcp, Grpc, Dns, Tls]),
+            (
+                "port",
+                flat.port.is_some(),
+                &[Http, Https, Tcp, Grpc, Dns, Tls, Postgres, Mysql, Redis],
+            ),
             ("http_version", flat.http_version.is_some(), web),
             ("method", flat.method.is_some(), web),
             ("path", flat.path.is_some(), web),
@@ -207,10 +233,15 @@ impl TryFrom<Flat> for CheckForm {
             ("expect.rcode", expect.rcode.is_some(), &[Dns]),
             ("expect.data", !expect.data.is_empty(), &[Dns]),
         ];
-        let further: [(&str, bool, &[Type]); 3] = [
+        let further: [(&str, bool, &[Type]); 8] = [
             ("reuse_connection", flat.reuse_connection.is_some(), web),
             ("ttl", flat.ttl.is_some(), &[Heartbeat]),
-            ("tls", flat.tls.is_some(), &[Https, Grpc, Tls]),
+            ("tls", flat.tls.is_some(), &[Https, Grpc, Tls, Postgres, Mysql, Redis]),
+            ("expect.standby_status", !expect.standby_status.is_empty(), web),
+            ("user", flat.user.is_some(), databases),
+            ("password", flat.password.is_some(), databases),
+            ("database", flat.database.is_some(), &[Postgres, Mysql]),
+            ("max_lag", flat.max_lag.is_some(), databases),
         ];
         for (key, given, types) in rules.into_iter().chain(further) {
             if given && !types.contains(&flat.kind) {
@@ -248,6 +279,9 @@ impl Type {
             Self::Dns => "dns",
             Self::Tls => "tls",
             Self::Heartbeat => "heartbeat",
+            Self::Postgres => "postgres",
+            Self::Mysql => "mysql",
+            Self::Redis => "redis",
         }
     }
 }
@@ -351,11 +385,20 @@ impl Flat {
             Type::Tls => {
                 CheckKind::Tls(TlsCheck { port: self.port, options: tls.unwrap_or(trusting) })
             }
+            Type::Postgres => self.into_database(DatabaseEngine::Postgres, tls),
+            Type::Mysql => self.into_database(DatabaseEngine::Mysql, tls),
+            Type::Redis => self.into_database(DatabaseEngine::Redis, tls),
             Type::Heartbeat => {
                 let missing = "how long silence may last is missing, such as 30s".to_owned();
                 CheckKind::Heartbeat(HeartbeatCheck { ttl: self.ttl.ok_or(("ttl", missing))?.0 })
             }
         })
+    }
+
+    fn into_database(self, engine: DatabaseEngine, tls: Option<TlsOptions>) -> CheckKind {
+        let Self { port, user, password, database, max_lag, .. } = self;
+        let max_lag = max_lag.map(|span| span.0);
+        CheckKind::Database(DatabaseCheck { engine, port, user, password, database, tls, max_lag })
     }
 
     fn into_http(self, tls: Option<TlsOptions>, expect: Expect) -> HttpCheck {
@@ -379,6 +422,7 @@ impl Flat {
             max_latency: self.max_latency.map(|span| span.0),
             follow_redirects: self.follow_redirects.unwrap_or(0),
             reuse_connection: self.reuse_connection.unwrap_or(false),
+            standby_status: expect.standby_status.into_iter().map(|codes| codes.0).collect(),
         }
     }
 }

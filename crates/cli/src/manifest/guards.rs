@@ -97,6 +97,8 @@ lenient! {
     rcode: "expect.rcode";
     data: "expect.data";
     max_latency: "max_latency";
+    max_lag: "max_lag";
+    standby_status: "expect.standby_status";
     ca_file: "tls.ca_file";
     ca_pem: "tls.ca_pem";
     min_days_left: "tls.min_days_left";
@@ -107,6 +109,7 @@ strict! {
     names: "updates[].names", "the names that the key may change, or leave `names` out for the whole zone";
     types: "updates[].types", "the types that the key may change, or leave `types` out for all that clients may change";
     // Of a binding.
+    limit_reads: "limit_reads", "true, or leave the key out for a binding that reads everything";
     on: "on", "where the binding holds, or leave the key out for everywhere";
     until: "until", "when the binding ends, or leave the key out for a binding without an end";
 }

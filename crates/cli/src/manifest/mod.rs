@@ -20,6 +20,7 @@ mod kinds;
 mod names;
 mod other;
 mod places;
+mod plain;
 mod policy;
 mod primaries;
 mod resilience;
@@ -53,10 +54,10 @@ use serde_json::Value;
 use serde_saphyr::NonFiniteFloatPolicy;
 use thiserror::Error;
 
-use self::binding::BindingForm;
 pub(crate) use self::check::idle_keys;
 pub(crate) use self::guards::with_empty_keys;
 pub(crate) use self::other::{is_empty, is_foreign, manifest_command};
+use self::plain::PlainReader;
 use self::service::ServiceForm;
 pub(crate) use self::variables::{keys_in, with_variables};
 use self::zone::{PlainRecords, ZoneForm};
@@ -522,23 +523,6 @@ struct PlainForm(ResourceSpec);
 impl Serialize for PlainForm {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         spec_to_json(&self.0).serialize(serializer)
-    }
-}
-
-/// Reads `spec` of a plain kind.
-struct PlainReader(ResourceKind);
-
-impl<'de> de::DeserializeSeed<'de> for PlainReader {
-    type Value = ResourceSpec;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<ResourceSpec, D::Error> {
-        match self.0 {
-            ResourceKind::Binding => {
-                let form = BindingForm::deserialize(deserializer)?;
-                Ok(ResourceSpec::Binding(form.into()))
-            }
-            kind => ResourceSpec::read(kind, deserializer),
-        }
     }
 }
 

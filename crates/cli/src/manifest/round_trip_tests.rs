@@ -161,7 +161,7 @@ fn pools() -> impl Strategy<Value = Vec<Pool>> {
         };
         let endpoint = |at: usize, place: usize, (number, port, weight)| {
             let name = named(&format!("e{at}-{place}"));
-            Endpoint { name, address: address(number), port, weight }
+            Endpoint { name, address: address(number), port, weight, probe: None }
         };
         let pool = |(at, parts): (usize, PoolParts)| {
             let (region, (priority, weight, min_up), endpoints) = parts;
@@ -283,6 +283,7 @@ fn http() -> impl Strategy<Value = HttpCheck> {
             max_latency,
             follow_redirects,
             reuse_connection: reuses && version == HttpVersion::Http11,
+            standby_status: Vec::new(),
         }
     })
 }
@@ -452,6 +453,12 @@ fn binding() -> impl Strategy<Value = ResourceSpec> {
     // Up to the year 2096.
     let until = of((0..=4_000_000_000_000u64).prop_map(|at| Moment(Timestamp(at))));
     (subjects, on, until).prop_map(|(subjects, on, until)| {
-        ResourceSpec::Binding(RoleBinding { role: named("viewer"), subjects, on, until })
+        ResourceSpec::Binding(RoleBinding {
+            role: named("viewer"),
+            subjects,
+            on,
+            until,
+            limit_reads: false,
+        })
     })
 }

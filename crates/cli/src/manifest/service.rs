@@ -3,8 +3,9 @@
 use std::path::Path;
 
 use holdfast_core::spec::{
-    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, Quorum, RegionRule, Reroute,
-    Service, ServiceBinding, ServiceContext, ServiceDns, SpecError, Tier, default_ttl,
+    AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, ProbeAddress, Quorum,
+    RegionRule, Reroute, Service, ServiceBinding, ServiceContext, ServiceDns, SpecError,
+    SwitchoverRules, Tier, default_ttl,
 };
 use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
 use serde::{Deserialize, Serialize};
@@ -61,6 +62,10 @@ struct DnsForm {
     /// The parameters of an HTTPS record, such as `alpn=h2,h3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     https: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    flatten: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    read_name: Option<DnsName>,
 }
 
 impl DnsForm {
@@ -73,7 +78,15 @@ impl DnsForm {
         let https = https.map(|params| ServiceBinding { params });
         let ttl = self.ttl.map_or(default_ttl(tier), |span| span.0);
         let ttl_min = self.ttl_min.map(|span| span.0);
-        Ok(ServiceDns { txt: self.txt, https, ttl_min, tier, ..ServiceDns::new(self.name, ttl) })
+        Ok(ServiceDns {
+            txt: self.txt,
+            flatten: self.flatten,
+            read_name: self.read_name,
+            https,
+            ttl_min,
+            tier,
+            ..ServiceDns::new(self.name, ttl)
+        })
     }
 }
 
@@ -98,6 +111,8 @@ struct PoolForm {
 struct EndpointForm {
     name: EndpointName,
     address: EndpointAddress,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    probe_address: Option<EndpointAddress>,
     #[serde(default = "one")]
     weight: u16,
 }
@@ -189,17 +204,38 @@ struct ExclusiveForm {
     guarded: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     fence: Option<ResourceName>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "SwitchoverForm::given")]
+    switchover: Option<SwitchoverForm>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SwitchoverForm {
+    hook: ResourceName,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_lag: Option<Span>,
+}
+
+impl SwitchoverForm {
+    /// Refuses the key without a value, which would move the lease and promote nobody.
+    fn given<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<Option<Self>, D::Error> {
+        Self::deserialize(deserializer).map(Some)
+    }
 }
 
 impl From<Exclusive> for ExclusiveForm {
-    fn from(Exclusive { lease, guarded, fence }: Exclusive) -> Self {
-        Self { lease: Span(lease), guarded, fence }
+    fn from(Exclusive { lease, guarded, fence, switchover }: Exclusive) -> Self {
+        let switchover =
+            switchover.map(|it| SwitchoverForm { hook: it.hook, max_lag: it.max_lag.map(Span) });
+        Self { lease: Span(lease), guarded, fence, switchover }
     }
 }
 
 impl From<ExclusiveForm> for Exclusive {
-    fn from(ExclusiveForm { lease, guarded, fence }: ExclusiveForm) -> Self {
-        Self { lease: lease.0, guarded, fence }
+    fn from(ExclusiveForm { lease, guarded, fence, switchover }: ExclusiveForm) -> Self {
+        let switchover = switchover
+            .map(|it| SwitchoverRules { hook: it.hook, max_lag: it.max_lag.map(|lag| lag.0) });
+        Self { lease: lease.0, guarded, fence, switchover }
     }
 }
 
@@ -298,6 +334,9 @@ impl PoolForm {
             address: form.address.address,
             port: form.address.port,
             weight: form.weight,
+            probe: form
+                .probe_address
+                .map(|it| Box::new(ProbeAddress { address: it.address, port: it.port })),
         };
         Pool {
             name: self.name,
@@ -366,6 +405,8 @@ impl From<&Service> for ServiceForm {
                 ttl: Some(Span(service.dns.ttl)),
                 ttl_min: service.dns.ttl_min.map(Span),
                 txt: service.dns.txt.clone(),
+                flatten: service.dns.flatten,
+                read_name: service.dns.read_name.clone(),
                 https: service.dns.https.as_ref().map(|https| https.params.to_string()),
             },
             policy: PolicyForm::from(&service.policy),
@@ -387,6 +428,10 @@ impl From<&Pool> for PoolForm {
         let endpoint = |endpoint: &Endpoint| EndpointForm {
             name: endpoint.name.clone(),
             address: EndpointAddress { address: endpoint.address.clone(), port: endpoint.port },
+            probe_address: endpoint
+                .probe
+                .clone()
+                .map(|it| EndpointAddress { address: it.address, port: it.port }),
             weight: endpoint.weight,
         };
         Self {

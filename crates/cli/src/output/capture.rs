@@ -17,6 +17,11 @@ pub(crate) async fn captured<T>(work: impl Future<Output = T>) -> (T, Printed) {
     PRINTED.scope(RefCell::default(), kept).await
 }
 
+/// Returns `true` if the console takes what is printed.
+pub(crate) fn is_captured() -> bool {
+    PRINTED.try_with(|_| ()).is_ok()
+}
+
 /// Keeps a page; returns whether anybody captures it.
 pub(super) fn keep_page(page: &Page) -> bool {
     let block = |block: &Block| match block {

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use serde_json::Value;
 
-pub(crate) use capture::captured;
+pub(crate) use capture::{captured, is_captured};
 pub(crate) use joined::GroupPart;
 pub(crate) use shown::{SECRET, fact, shown, turns};
 pub(crate) use table::{Cell, Column, Table, Tone};
@@ -137,7 +137,7 @@ impl Page {
             let text = match block {
                 Block::Text(text) => shown_lines(text).into_owned(),
                 Block::Warning(text) => {
-                    table::paint(&format!("! {}", shown_lines(text)), Tone::Warn, colour)
+                    table::paint(&format!("! {}", shown(text)), Tone::Warn, colour)
                 }
                 Block::Table(table) if terminal => table.for_terminal(wide).render(wide, colour),
                 Block::Table(table) => table.render(wide, colour),
@@ -209,6 +209,8 @@ pub struct Output {
     pub(crate) told: Arc<Told>,
     /// Whether the agent chooses the group, so that programs must be told whose log an index is of.
     pub names_group: bool,
+    /// Whether commands in its pages get the `--in` that they need.
+    pub(crate) aims_advice: bool,
     /// Takes its pages, where they are not printed at once.
     held: Option<joined::Held>,
 }
@@ -220,11 +222,14 @@ impl Output {
         let terminal = io::stdout().is_terminal();
         let screen = Screen { colour: wanted && terminal, terminal };
         let (as_of, told) = (AsOf::default(), Arc::default());
-        Self { format, screen, as_of, told, names_group: false, held: None }
+        Self { format, screen, as_of, told, names_group: false, aims_advice: false, held: None }
     }
 
     /// Prints a page.
     pub fn page(&self, page: &Page) -> Result<(), Failure> {
+        let needs_aim = self.aims_advice && self.told.several.get().is_some();
+        let aimed = needs_aim.then(|| page.aimed(&self.told));
+        let page = aimed.as_ref().unwrap_or(page);
         if self.hold(page) || capture::keep_page(page) {
             return Ok(());
         }

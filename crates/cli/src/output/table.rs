@@ -158,6 +158,11 @@ impl Table {
         Some(Self { columns, rows })
     }
 
+    /// The title of the first column, which says what a row is.
+    pub(super) fn subject(&self) -> &str {
+        self.columns.first().map_or("", |column| &*column.title)
+    }
+
     /// Whether there are no rows.
     pub(crate) fn is_empty(&self) -> bool {
         self.rows.is_empty()

@@ -185,7 +185,7 @@ impl Group {
         actor: Actor,
         command: Command,
     ) -> Result<Outcome, ProposeError> {
-        let proposal = Proposal { request_id, actor, command };
+        let proposal = Proposal { request_id, actor, command, digest: None };
         self.propose_within(proposal, self.0.config.patience).await
     }
 

@@ -71,6 +71,7 @@ impl Proposer {
             let entry = Entry {
                 at: self.stamp(),
                 request_id: proposal.request_id,
+                digest: proposal.digest,
                 actor: proposal.actor.clone(),
                 command: proposal.command.clone(),
             };

@@ -106,7 +106,7 @@ impl Group {
         let left_out = left_out.iter().map(|one| one.id).collect();
         let learners: BTreeMap<_, _> = kept.into_iter().map(|one| (one.id.0, one.node)).collect();
         let command = Command::RecoverGroup { generation, survivor, left_out, reason };
-        let entry = Entry { at, request_id, actor, command };
+        let entry = Entry { at, request_id, actor, command, digest: None };
         let recovery = Recovery::new(survivor, node, learners, entry);
         self.0.link.generation.order(recovery).map_err(RecoverError::Storage)?;
         tracing::warn!(generation, "this agent goes on as the only voter, as was ordered");

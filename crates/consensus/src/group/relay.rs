@@ -12,6 +12,9 @@
 //! A copy that is far behind takes the [present state](super::present) of one member. So an agent
 //! that replays a long log at its start does not replay it twice.
 //!
+//! A copy that panics is discarded. The entry is not tried again: only the state of a member that
+//! could apply it, such as one with a fixed version, takes the copy past it.
+//!
 //! Invariant: the copy holds only committed entries, never becomes the replica's state, and
 //! acknowledges nothing. So it equals the state that the replica will have once it hears the leader
 //! again.
@@ -19,9 +22,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use holdfast_core::{Command, State, View};
+use holdfast_core::{State, View};
 use holdfast_wire::peer::{MessageKind, PeerAddress};
-use openraft::EntryPayload;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -32,7 +34,7 @@ use crate::codec::rpc::{EntriesCall, EntriesReply};
 use crate::codec::{decode, decode_entry, encode};
 use crate::network::{Link, READ_ENTRIES, READ_SNAPSHOT, READ_STATE};
 use crate::rt;
-use crate::state_machine::{StateMachine, take_membership};
+use crate::state_machine::{Panic, Stage, StateMachine, contain, replay};
 use crate::types::RaftEntry;
 
 /// The time between two requests to another member, while the leader is silent.
@@ -78,6 +80,8 @@ struct Copy {
     /// True if the replica's own state may be used. False after a stop, whose reason may be that
     /// state.
     follows_own: bool,
+    /// The index at which an earlier copy panicked.
+    panicked_at: Option<u64>,
 }
 
 /// The result of asking another member for new entries.
@@ -137,12 +141,12 @@ impl Relay {
 
     fn copy(&self) -> Copy {
         let (state, index) = self.machine.copy();
-        Copy { state, next: index + 1, follows_own: true }
+        Copy { state, next: index + 1, follows_own: true, panicked_at: None }
     }
 
     fn nothing(&self) -> Copy {
         // Entry 0 names the first members.
-        Copy { state: State::new(self.link.group), next: 0, follows_own: false }
+        Copy { state: State::new(self.link.group), next: 0, follows_own: false, panicked_at: None }
     }
 
     fn others(&self) -> Vec<PeerAddress> {
@@ -174,7 +178,7 @@ impl Relay {
         copy: &Mutex<Copy>,
         demand: &Demand,
     ) -> Option<CopyProgress> {
-        let next = self.lock(copy).next;
+        let Copy { next, panicked_at, .. } = *self.lock(copy);
         let call = encode(&EntriesCall { from: next, to: u64::MAX });
         // One that is cut off is asked again as soon as one that has nothing new.
         let patience = PATIENCE + self.link.leeway;
@@ -184,6 +188,11 @@ impl Relay {
         let reply: EntriesReply = decode("entries", &answer).ok()?;
         if reply.committed < next {
             return Some(CopyProgress::Nothing);
+        }
+        if let Some(index) = panicked_at.filter(|index| *index >= next)
+            && let Some(present) = self.state_of(peer, READ_STATE, index).await
+        {
+            return self.extend(copy, Some(present), &[], reply.committed);
         }
         if reply.committed - next > FAR_BEHIND {
             let fetch = self.state_of(peer, READ_STATE, reply.committed - FAR_BEHIND);
@@ -213,21 +222,35 @@ impl Relay {
     ) -> Option<CopyProgress> {
         let mut copy = self.lock(copy);
         if let Some(restored) = restored.filter(|restored| restored.next > copy.next) {
-            *copy = Copy { follows_own: copy.follows_own, ..restored };
+            *copy =
+                Copy { follows_own: copy.follows_own, panicked_at: copy.panicked_at, ..restored };
         }
-        let taken = agreed.iter().try_for_each(|entry| copy.take(entry));
-        // What it was on the way there is no answer.
-        if copy.follows_own || copy.next > committed {
-            self.views.send_replace(copy.state.view());
-        }
-        taken.map(|()| CopyProgress::More)
+        let mut advance = || -> Result<bool, Panic> {
+            let took_all = copy.take(agreed)?;
+            // What it was on the way there is no answer.
+            if copy.follows_own || copy.next > committed {
+                self.views.send_replace(contain(Stage::View, copy.next - 1, || copy.state.view())?);
+            }
+            Ok(took_all)
+        };
+        let took_all = advance().inspect_err(|panic| {
+            self.report(panic);
+            let fresh = if copy.follows_own { self.copy() } else { self.nothing() };
+            *copy = Copy { panicked_at: Some(panic.index), ..fresh };
+        });
+        took_all.ok()?.then_some(CopyProgress::More)
+    }
+
+    fn report(&self, panic: &Panic) {
+        panic.count(self.link.group);
+        tracing::error!(%panic, "DNS cannot follow the other members and keeps its last answers");
     }
 
     /// Locks the copy, and first brings it up to the replica's state.
     fn lock<'a>(&self, copy: &'a Mutex<Copy>) -> MutexGuard<'a, Copy> {
         let mut copy = copy.lock().unwrap_or_else(PoisonError::into_inner);
         if copy.follows_own && copy.next <= self.machine.progress().borrow().applied {
-            *copy = self.copy();
+            *copy = Copy { panicked_at: copy.panicked_at, ..self.copy() };
         }
         copy
     }
@@ -236,39 +259,33 @@ impl Relay {
     async fn state_of(&self, peer: &PeerAddress, kind: MessageKind, reach: u64) -> Option<Copy> {
         let peer = (peer, self.link.generation.number());
         let (meta, body) = ask_in_parts(&self.link, peer, kind, reach).await?;
-        let snapshot = rt::at_length(|| holdfast_wire::snapshot::decode(&body)).ok()?;
-        if snapshot.logic_version > State::LOGIC_VERSION {
-            return None;
-        }
         let index = meta.last_log_id?.index;
-        let state = rt::at_length(|| State::restore(snapshot));
-        Some(Copy { state, next: index + 1, follows_own: false })
+        let restore = || {
+            let snapshot = holdfast_wire::snapshot::decode(&body).ok()?;
+            (snapshot.logic_version <= State::LOGIC_VERSION).then(|| State::restore(snapshot))
+        };
+        let restored = contain(Stage::Restore, index, || rt::at_length(restore));
+        let state = restored.inspect_err(|panic| self.report(panic)).ok()??;
+        Some(Copy { state, next: index + 1, follows_own: false, panicked_at: None })
     }
 }
 
 impl Copy {
-    /// Applies an entry that the copy lacks. `None` if this program does not know its logic
-    /// version.
-    fn take(&mut self, entry: &RaftEntry) -> Option<()> {
-        let index = entry.log_id.index;
-        if index != self.next {
-            return Some(());
-        }
-        match &entry.payload {
-            EntryPayload::Blank => {}
-            EntryPayload::Membership(members) => take_membership(&mut self.state, index, members),
-            EntryPayload::Normal(blob) => {
-                let entry = holdfast_wire::entry::decode(&blob.0).ok()?;
-                if let Command::RaiseLogicVersion { version } = entry.command
-                    && version > State::LOGIC_VERSION
-                {
-                    return None;
-                }
-                rt::at_length(|| self.state.apply(index, &entry));
+    /// Applies the entries that the copy lacks. False if this program cannot apply one of them.
+    fn take(&mut self, entries: &[RaftEntry]) -> Result<bool, Panic> {
+        for entry in entries {
+            let index = entry.log_id.index;
+            if index != self.next {
+                continue;
             }
+            if self.panicked_at == Some(index)
+                || contain(Stage::Apply, index, || replay(&mut self.state, entry))?.is_none()
+            {
+                return Ok(false);
+            }
+            self.next = index + 1;
         }
-        self.next = index + 1;
-        Some(())
+        Ok(true)
     }
 }
 

@@ -111,6 +111,9 @@ fn check_forwarded(
         Command::ReportConditions { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports conditions of agent {agent}; every agent reports its own"
         ))),
+        Command::RecordAddresses { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} reports lookups of agent {agent}; every agent reports its own"
+        ))),
         Command::DeclareRoles { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} declares the roles of agent {agent}; every agent declares its own"
         ))),
@@ -137,6 +140,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::RecordAddresses { .. }
                     | Command::DeclareRoles { .. }
                     | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
@@ -331,7 +335,7 @@ mod tests {
         ];
         for (actor, command, taken) in table {
             let what = format!("{} as {}", command.label(), actor.name);
-            let proposal = Proposal { request_id: None, actor, command };
+            let proposal = Proposal { request_id: None, actor, command, digest: None };
             let proposal = holdfast_wire::command::encode(&proposal).into();
             let call = encode(&ProposeCall { patience_ms: 1000, proposal });
             let answer = say(cluster.group(leader), (from, from), MessageKind::Propose, call).await;

@@ -165,6 +165,7 @@ impl Group {
         let link = Arc::new(Link { promises, ..link });
 
         let machine = StateMachine::new(config.group, seams.audit.clone(), snapshots);
+        machine.attach(&log);
         machine.inherit(log.last_index());
         let _ = slot.set(machine.clone());
         let (network, sm) = (Network(link.clone()), machine.clone());

@@ -175,7 +175,8 @@ mod tests {
     /// Asks agent `at` for a change and a read, and answers what became of the change.
     async fn ask(cluster: &Cluster, at: u64, number: u64) -> Result<Outcome, ProposeError> {
         let request_id = Some(RequestId(u128::from(number)));
-        let proposal = Proposal { request_id, actor: person(), command: declaration(number) };
+        let proposal =
+            Proposal { request_id, actor: person(), command: declaration(number), digest: None };
         let group = cluster.group(at);
         let patience = Duration::from_secs(1);
         tokio::join!(group.propose_within(proposal, patience), group.read_index()).0

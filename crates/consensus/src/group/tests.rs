@@ -3,6 +3,7 @@
 mod far;
 mod late;
 mod links;
+mod panics;
 mod proposals;
 mod starts;
 mod time;
@@ -34,8 +35,12 @@ fn others(of: u64) -> Vec<u64> {
 
 /// A command of a person under a number of its own, with this patience.
 async fn propose(cluster: &Cluster, at: u64, patience: Duration) -> Result<Outcome, ProposeError> {
-    let proposal =
-        Proposal { request_id: Some(RequestId(77)), actor: person(), command: declaration(77) };
+    let proposal = Proposal {
+        request_id: Some(RequestId(77)),
+        actor: person(),
+        command: declaration(77),
+        digest: None,
+    };
     cluster.group(at).propose_within(proposal, patience).await
 }
 

@@ -145,7 +145,7 @@ impl Ticker {
     }
 
     async fn propose(&self, command: Command) -> bool {
-        let proposal = Proposal { request_id: None, actor: Actor::system(), command };
+        let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
         match self.proposer.propose(&proposal, Instant::now() + PATIENCE).await {
             Ok(_) => true,
             Err(failure) => {

@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io::{Error, ErrorKind, Result};
 use std::ops::{Bound, RangeBounds, RangeInclusive};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -67,6 +67,15 @@ pub(crate) const JOURNAL_SINCE: u32 = 7;
 pub(crate) struct LogStore {
     io: Arc<dyn LogIo>,
     tail: Arc<Mutex<Tail>>,
+}
+
+/// A handle that does not keep the log alive.
+pub(crate) struct WeakLog(Weak<dyn LogIo>, Weak<Mutex<Tail>>);
+
+impl WeakLog {
+    pub(crate) fn upgrade(&self) -> Option<LogStore> {
+        Some(LogStore { io: self.0.upgrade()?, tail: self.1.upgrade()? })
+    }
 }
 
 /// The log's bounds, and its last entries.
@@ -125,6 +134,10 @@ impl LogStore {
     pub(crate) fn hangs(&self) -> Option<Duration> {
         let since = self.lock().waits_since?;
         Some(since.elapsed()).filter(|waited| *waited > HANGS_AFTER)
+    }
+
+    pub(crate) fn downgrade(&self) -> WeakLog {
+        WeakLog(Arc::downgrade(&self.io), Arc::downgrade(&self.tail))
     }
 
     /// Frees the memory of old entries. They are read from the store from then on.

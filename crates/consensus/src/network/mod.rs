@@ -365,7 +365,7 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        stream_append_sequential::<Types, Self, _>(self, SparingCommits::new(input.fuse()), option)
+        stream_append_sequential::<Types, Self, _>(self, SparingCommits::new(input), option)
     }
 
     async fn vote(

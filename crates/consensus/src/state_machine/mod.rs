@@ -9,44 +9,43 @@
 //! answers, because what they do would hold these up. A batch that takes long is also published between its entries,
 //! so that no decision waits for those after it. An entry that does not decode stops the group here, loudly: its
 //! effect is unknown, and guessing would split the replicas. The view stays.
+//!
+//! A [panic](mod@panic) stops the group too, and the state is [rolled back](rollback).
 
+mod panic;
+mod read;
+mod rollback;
 mod snapshot_io;
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::io::{Error, ErrorKind, Result};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, TryLockError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
-use holdfast_core::audit::{Hash, Head, Record};
+use holdfast_core::audit::Record;
 use holdfast_core::family::CommandFamily;
-use holdfast_core::membership::{Former, Member, MembershipChange};
-use holdfast_core::overrides::Order;
-use holdfast_core::resource::Resource;
-use holdfast_core::run::{DryRun, RunRequest};
-use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{
-    AnswerChange, Deadline, Declared, OpinionChange, OpinionHistory, OpinionLog, Snapshot,
-};
-use holdfast_core::{
-    Actor, AgentId, Command, GroupId, Outcome, Rejection, RequestId, ServiceId, State, Timestamp,
-    View,
-};
+use holdfast_core::membership::MembershipChange;
+use holdfast_core::state::{Deadline, OpinionChange, OpinionLog, Snapshot};
+use holdfast_core::{AgentId, Command, GroupId, State, Timestamp, View};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::audit_sink::AuditSink;
+use crate::log_store::{LogStore, WeakLog};
+use crate::metrics::ApplyDurations;
 use crate::rt;
 use crate::types::{
     Answer, LogId, Membership, RaftEntry, RaftSnapshot, SnapshotMeta, StoredMembership, Types,
 };
+pub(crate) use panic::{Panic, Stage, contain};
+pub(crate) use rollback::replay;
 pub(crate) use snapshot_io::SnapshotIo;
 
 /// An entry of more bytes than this is applied beside the other tasks of its thread.
@@ -61,6 +60,7 @@ const MARK_EVERY_MS: u64 = 20_000;
 pub(crate) struct StateMachine(Arc<Shared>);
 
 struct Shared {
+    group: GroupId,
     machine: Mutex<Machine>,
     /// The group's time at the last entry that came later than those that the log held, and when that was applied. Each
     /// proposal asks for it, and must not wait for what is being applied.
@@ -73,6 +73,8 @@ struct Shared {
     passing: AtomicBool,
     audit: Arc<dyn AuditSink>,
     snapshots: SnapshotIo,
+    /// The log for a rollback. It is weak because the log refers to this machine to report failures.
+    log: OnceLock<WeakLog>,
 }
 
 /// How far the state machine is, and what falls due next.
@@ -103,6 +105,9 @@ struct Machine {
     /// A state whose records were not durable yet when a snapshot was due: the next time they are, however many
     /// newer ones are not.
     waiting: Option<Waiting>,
+    /// True after a rollback, whose result is for reading and must not become a snapshot.
+    rolled_back: bool,
+    durations: ApplyDurations,
 }
 
 /// What the entries of a batch brought about.
@@ -141,8 +146,12 @@ impl StateMachine {
             stored: None,
             marked: None,
             waiting: None,
+            rolled_back: false,
+            durations: ApplyDurations::new(group.to_string()),
         };
         Self(Arc::new(Shared {
+            group,
+            log: OnceLock::new(),
             machine: Mutex::new(machine),
             witnessed: Mutex::default(),
             view,
@@ -170,108 +179,9 @@ impl StateMachine {
         &*self.0.audit
     }
 
-    /// The applied index with the hash of the state and the head of the audit chain at it.
-    pub(crate) fn fingerprint(&self) -> (u64, Hash, Head) {
-        let machine = self.lock();
-        let index = machine.applied.map_or(0, |id| id.index);
-        (index, machine.state.hash(), machine.state.audit_head())
-    }
-
-    /// The applied index with the head of the audit chain at it.
-    pub(crate) fn audit_head(&self) -> (u64, Head) {
-        let machine = self.lock();
-        (machine.applied.map_or(0, |id| id.index), machine.state.audit_head())
-    }
-
-    /// How far the stored snapshot reaches, and where it is.
-    pub(crate) fn snapshots(&self) -> (Option<LogId>, &SnapshotIo) {
-        let stored = self.lock().stored.as_ref().and_then(|meta| meta.last_log_id);
-        (stored, &self.0.snapshots)
-    }
-
-    /// The newest state that every replica marks, at an index that is the same on all.
-    pub(crate) fn marked(&self) -> Option<Arc<Snapshot>> {
-        self.lock().marked.clone()
-    }
-
-    /// What declaring a zone would come to, as far as the log is applied.
-    pub(crate) fn check_zone(
-        &self,
-        zone: &Zone,
-        if_revision: Option<u64>,
-    ) -> std::result::Result<Declared, Rejection> {
-        self.lock().state.check_zone(zone, if_revision)
-    }
-
-    /// Errors: the actor may not do this, as far as the log is applied.
-    pub(crate) fn may(
-        &self,
-        actor: &Actor,
-        command: &Command,
-    ) -> std::result::Result<(), Rejection> {
-        self.lock().state.may(actor, command).map(drop)
-    }
-
-    /// What declaring a service would come to, as far as the log is applied.
-    pub(crate) fn check_service(
-        &self,
-        service: &Service,
-        if_revision: Option<u64>,
-    ) -> std::result::Result<Declared, Rejection> {
-        self.lock().state.check_service(service, if_revision)
-    }
-
-    /// The answers that an order would change, as far as the log is applied.
-    pub(crate) fn preview_order(
-        &self,
-        service: &ServiceId,
-        order: &Order,
-        lasting: Duration,
-    ) -> std::result::Result<Vec<AnswerChange>, Rejection> {
-        self.lock().state.preview_order(service, order, lasting)
-    }
-
-    /// Reads the state, as far as the log is applied.
-    pub(crate) fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(&self.lock().state)
-    }
-
-    /// What a run would do, as far as the log is applied.
-    pub(crate) fn dry_run(&self, request: &RunRequest) -> std::result::Result<DryRun, Rejection> {
-        let dry_run = self.lock().state.dry_runner();
-        dry_run(request)
-    }
-
-    /// The latest opinions on a service, as far as the log is applied.
-    pub(crate) fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
-        // Both copies share their data, so entries do not wait for the search.
-        let machine = self.lock();
-        let (opinions, data) = (machine.opinions.clone(), machine.state.snapshot().clone());
-        drop(machine);
-        opinions.history(&data, service, OpinionLog::MOST_TOLD)
-    }
-
-    /// What declaring a resource would come to, as far as the log is applied.
-    pub(crate) fn check_resource(
-        &self,
-        resource: &Resource,
-        if_revision: Option<u64>,
-    ) -> std::result::Result<Declared, Rejection> {
-        self.lock().state.check_resource(resource, if_revision)
-    }
-
-    /// The change of membership that was requested at `index` and is not settled, with the place of the members that
-    /// it was judged by.
-    pub(crate) fn requested(&self, index: u64) -> Option<(MembershipChange, Option<LogId>)> {
-        let machine = self.lock();
-        let requested = machine.state.snapshot().membership.requested.as_ref()?;
-        let change = (requested.index == index).then(|| requested.change.clone())?;
-        Some((change, *machine.membership.log_id()))
-    }
-
-    /// The place of the members, where a change of voters is half done.
-    pub(crate) fn half_done(&self) -> Option<LogId> {
-        self.lock().half_done()
+    /// Sets the log from which the state is rebuilt after a panic.
+    pub(crate) fn attach(&self, log: &LogStore) {
+        self.0.log.get_or_init(|| log.downgrade());
     }
 
     /// Entries up to `index` were in the log when this process began: how long ago they were agreed on is not known.
@@ -282,56 +192,6 @@ impl StateMachine {
     /// The group's time at the last entry that was agreed on in the life of this process, and when it was applied.
     pub(crate) fn witnessed(&self) -> Option<(Timestamp, Instant)> {
         *self.0.witnessed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the agent is a member, as far as the log is applied.
-    pub(crate) fn has_member(&self, agent: AgentId) -> bool {
-        self.lock().state.snapshot().membership.members.contains_key(&agent)
-    }
-
-    /// The member of this number, as far as the log is applied.
-    pub(crate) fn member(&self, agent: AgentId) -> Option<Member> {
-        self.lock().state.snapshot().membership.members.get(&agent).cloned()
-    }
-
-    /// All members, as far as the log is applied.
-    pub(crate) fn members(&self) -> BTreeMap<AgentId, Member> {
-        self.lock().state.snapshot().membership.members.clone()
-    }
-
-    /// The former members that are remembered, as far as the log is applied.
-    pub(crate) fn former(&self) -> BTreeMap<AgentId, Former> {
-        self.lock().state.snapshot().membership.former.clone()
-    }
-
-    /// Whether this is the number of a member that was removed, also before it was noted where it was.
-    pub(crate) fn is_former(&self, id: AgentId) -> bool {
-        self.lock().state.snapshot().membership.is_former(id)
-    }
-
-    /// All replicated data, as far as the log is applied.
-    pub(crate) fn data(&self) -> Snapshot {
-        self.lock().state.snapshot().clone()
-    }
-
-    /// A copy of the state, and the index of the last entry in it.
-    pub(crate) fn copy(&self) -> (State, u64) {
-        let machine = self.lock();
-        (rt::at_length(|| machine.state.clone()), machine.applied.map_or(0, |id| id.index))
-    }
-
-    /// The applied index, and the state at it as a snapshot's file would hold it.
-    pub(crate) fn as_file(&self) -> (u64, Bytes) {
-        let machine = self.lock();
-        let (meta, snapshot) = (machine.meta(), machine.state.snapshot().clone());
-        drop(machine);
-        let encode = || SnapshotIo::file(&meta, &holdfast_wire::snapshot::encode(&snapshot));
-        (meta.last_log_id.map_or(0, |id| id.index), rt::at_length(encode))
-    }
-
-    /// The answer that a replay of the request gets.
-    pub(crate) fn answer_to(&self, request: RequestId) -> Option<Outcome> {
-        self.lock().state.snapshot().replies.get(&request).cloned()
     }
 
     /// As [`StateMachine::halt`], for a reason that may pass, such as a full disk.
@@ -372,6 +232,8 @@ impl StateMachine {
     }
 
     /// A large zone is applied for long. Whoever waits for that must not hold up the other tasks of its thread.
+    ///
+    /// Only a reader can poison the lock, because writers catch their panics.
     fn lock(&self) -> MutexGuard<'_, Machine> {
         match self.0.machine.try_lock() {
             Ok(machine) => machine,
@@ -386,7 +248,28 @@ impl StateMachine {
         if let Some(reason) = self.0.halted.borrow().as_ref() {
             return Err(Error::other(reason.clone()));
         }
-        let mut machine = self.lock();
+        let (mut machine, mut command) = (self.lock(), None);
+        let (begun, records) = (Instant::now(), batch.records.len());
+        let apply = || self.apply_to(&mut machine, entry, batch, &mut command);
+        let applied = contain(Stage::Apply, entry.log_id.index, apply);
+        if let Some(command) = command {
+            machine.durations.record(command, begun.elapsed());
+        }
+        applied.unwrap_or_else(|mut panic| {
+            panic.command = command;
+            batch.records.truncate(records);
+            Err(self.roll_back(&mut machine, &panic))
+        })
+    }
+
+    /// Applies an entry, and sets `command` to its label as soon as it is decoded.
+    fn apply_to(
+        &self,
+        machine: &mut Machine,
+        entry: &RaftEntry,
+        batch: &mut Batch,
+        command: &mut Option<&'static str>,
+    ) -> Result<Answer> {
         let id = entry.log_id;
         assert!(Some(id) > machine.applied, "entries are applied once, in order");
         let answer = match &entry.payload {
@@ -404,6 +287,7 @@ impl StateMachine {
                     self.halt(reason.clone());
                     Error::new(ErrorKind::InvalidData, reason)
                 })?;
+                *command = Some(entry.command.label());
                 if let Command::RaiseLogicVersion { version } = entry.command
                     && version > State::LOGIC_VERSION
                 {
@@ -449,19 +333,21 @@ impl StateMachine {
 
     /// Hands over what a batch brought about: first to the audit store, then to whoever reads. It wakes nobody; see
     /// [`StateMachine::wake_watchers`].
-    fn publish(&self, Batch { records, long }: Batch) {
+    fn publish(&self, Batch { records, long }: Batch) -> Result<()> {
         if !records.is_empty() {
             self.0.audit.append(records);
         }
         let mut machine = self.lock();
-        let view = beside(long, || machine.state.view());
-        let progress = Progress {
-            applied: machine.applied.map_or(0, |id| id.index),
-            deadline: machine.state.next_deadline(),
-            joint: machine.half_done().is_some(),
-            open_change: machine.open_change(),
-        };
+        let mut result = Ok(());
+        let built = beside(long, || machine.publication()).or_else(|panic| {
+            result = Err(self.roll_back(&mut machine, &panic));
+            machine.publication()
+        });
+        let is_lost = machine.rolled_back && machine.applied.is_none();
         drop(machine);
+        let Some((view, progress)) = built.ok().filter(|_| !is_lost) else {
+            return Err(Error::other("there is no state to publish after a panic"));
+        };
         self.0.view.send_if_modified(|published| {
             *published = view;
             false
@@ -470,15 +356,19 @@ impl StateMachine {
             *published = progress;
             false
         });
+        result
     }
 
     /// Publishes a batch, answers those who proposed its entries, and wakes the watchers.
-    fn conclude(&self, batch: Batch, answers: Vec<(ApplyResponder<Types>, Answer)>) {
-        self.publish(batch);
-        for (responder, answer) in answers {
-            responder.send(answer);
+    fn conclude(&self, batch: Batch, answers: Vec<(ApplyResponder<Types>, Answer)>) -> Result<()> {
+        let published = self.publish(batch);
+        if published.is_ok() {
+            for (responder, answer) in answers {
+                responder.send(answer);
+            }
         }
         self.wake_watchers();
+        published
     }
 
     /// Returns `true` if a batch that began at this time has decisions that should wait no longer.
@@ -542,6 +432,19 @@ fn may_take_long(command: &Command) -> bool {
 }
 
 impl Machine {
+    fn publication(&mut self) -> std::result::Result<(Arc<View>, Progress), Panic> {
+        let applied = self.applied.map_or(0, |id| id.index);
+        contain(Stage::View, applied, || {
+            let progress = Progress {
+                applied,
+                deadline: self.state.next_deadline(),
+                joint: self.half_done().is_some(),
+                open_change: self.open_change(),
+            };
+            (self.state.view(), progress)
+        })
+    }
+
     fn meta(&self) -> SnapshotMeta {
         SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone() }
     }
@@ -580,6 +483,9 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = Bytes;
 
     async fn build_snapshot(&mut self) -> Result<RaftSnapshot> {
+        if self.machine.lock().rolled_back {
+            return Err(Error::other("no snapshot is taken after a panic"));
+        }
         let snapshot = self.snapshot.clone();
         let io = &self.machine.0.snapshots;
         let encode = move || Bytes::from(holdfast_wire::snapshot::encode(&snapshot));
@@ -623,7 +529,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let mut result = Ok(());
         while let Some(item) = entries.next().await {
             if self.is_overdue(&batch, begun) {
-                self.conclude(std::mem::take(&mut batch), std::mem::take(&mut answers));
+                self.conclude(std::mem::take(&mut batch), std::mem::take(&mut answers))?;
                 // The tasks that were woken may wait for this very thread.
                 tokio::task::yield_now().await;
                 begun = Instant::now();
@@ -641,8 +547,7 @@ impl RaftStateMachine<Types> for StateMachine {
                 }
             }
         }
-        self.conclude(batch, answers);
-        result
+        result.and(self.conclude(batch, answers))
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
@@ -654,15 +559,25 @@ impl RaftStateMachine<Types> for StateMachine {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, body: Bytes) -> Result<()> {
-        let snapshot =
-            rt::at_length(|| holdfast_wire::snapshot::decode(&body)).map_err(|error| {
-                let reason = format!("a snapshot is not understood: {error}");
-                self.halt(reason.clone());
-                Error::new(ErrorKind::InvalidData, reason)
-            })?;
+        let index = meta.last_log_id.map_or(0, |id| id.index);
+        let decode = || rt::at_length(|| holdfast_wire::snapshot::decode(&body));
+        let decoded = contain(Stage::Restore, index, decode).map_err(|it| self.halt_after(&it))?;
+        let snapshot = decoded.map_err(|error| {
+            let reason = format!("a snapshot is not understood: {error}");
+            self.halt(reason.clone());
+            Error::new(ErrorKind::InvalidData, reason)
+        })?;
         if snapshot.logic_version > State::LOGIC_VERSION {
             return Err(self.outgrown(snapshot.logic_version));
         }
+        // A snapshot that panics replaces neither the state nor the stored snapshot.
+        let restore = || {
+            let mut state = State::restore(snapshot);
+            drop((state.view(), state.next_deadline()));
+            (OpinionLog::new(state.snapshot()), state)
+        };
+        let restored = contain(Stage::Restore, index, || rt::at_length(restore));
+        let (opinions, state) = restored.map_err(|panic| self.halt_after(&panic))?;
         let stored = self.lock().stored.as_ref() == Some(meta);
         if !stored {
             self.0.snapshots.save(meta.clone(), body).await?;
@@ -670,8 +585,8 @@ impl RaftStateMachine<Types> for StateMachine {
         let head = {
             let mut machine = self.lock();
             // To let go of the former state takes long too.
-            rt::at_length(|| machine.state = State::restore(snapshot));
-            machine.opinions = OpinionLog::new(machine.state.snapshot());
+            rt::at_length(|| machine.state = state);
+            machine.opinions = opinions;
             machine.applied = meta.last_log_id;
             machine.membership = meta.last_membership.clone();
             machine.recorded = 0;
@@ -680,9 +595,7 @@ impl RaftStateMachine<Types> for StateMachine {
             machine.state.audit_head()
         };
         self.0.audit.reset(head);
-        self.publish(Batch { long: true, ..Batch::default() });
-        self.wake_watchers();
-        Ok(())
+        self.conclude(Batch { long: true, ..Batch::default() }, Vec::new())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<RaftSnapshot>> {

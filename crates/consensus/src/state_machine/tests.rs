@@ -3,6 +3,7 @@ use std::io::{Read as _, Seek as _};
 use super::*;
 use crate::log_store::MemoryDisk;
 use crate::testing::Records;
+use holdfast_core::{RequestId, ServiceId};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 
@@ -117,7 +118,7 @@ async fn whoever_is_answered_can_read_before_those_who_watch_are_woken() {
     let (mut views, mut progress) = (machine.view(), machine.progress());
     let mut batch = Batch::default();
     machine.apply_entry(&normal(1, 1, &mutation(1)), &mut batch).expect("applies");
-    machine.publish(batch);
+    machine.publish(batch).expect("publishes");
     assert_eq!((views.borrow().answers.index, progress.borrow().applied), (1, 1));
     let woken = (views.has_changed().unwrap(), progress.has_changed().unwrap());
     assert_eq!(woken, (false, false), "they would hold the answer up");

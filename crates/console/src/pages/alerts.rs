@@ -27,7 +27,10 @@ const TELLING: [&str; 11] = [
 pub(super) fn page(visit: &Visit<'_>) -> Screen {
     let silences = visit.panel("Silences", &CommandLine::of("silence list")).tables(|grid| {
         grid.act("NAME", |row| {
-            let end = link("change", &[("do", "unsilence"), ("name", row.get("NAME"))]);
+            let end = link(
+                "change",
+                &[("do", "unsilence"), ("name", row.get("NAME")), ("in", row.group())],
+            );
             vec![Link::new("End", end).about(row.get("NAME"))]
         });
     });
@@ -41,7 +44,7 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
 
 pub(super) fn one(visit: &Visit<'_>) -> Screen {
     let key = visit.query.get("key");
-    let command = CommandLine::of("alert show").name(key);
+    let command = CommandLine::of("alert show").name(key).in_group(visit.group());
     let printed = visit.run(&command);
     let mut screen = Screen::new("Alerts", format!("Alert {key}"));
     if let Ok(printed) = &printed
@@ -55,8 +58,10 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
         });
         let matchers = labels.collect::<Vec<_>>().join("; ");
         let silence = link("change", &[("do", "silence"), ("match", &matchers)]);
-        screen.actions =
-            vec![answer(key, alert["acknowledged"].is_object()), Link::new("Silence", silence)];
+        screen.actions = vec![
+            answer(key, visit.group(), alert["acknowledged"].is_object()),
+            Link::new("Silence", silence),
+        ];
     }
     let label = |name: &str| {
         let mut labels = printed.as_ref().ok()?.data["alert"]["labels"].as_array()?.iter();
@@ -100,7 +105,7 @@ pub(super) fn silence_link(id: &str) -> Link {
 fn list(visit: &Visit<'_>, title: &str, command: &CommandLine) -> Panel {
     let actions = |row: &Row| match row.get("STATE") {
         "ended" => Vec::new(),
-        state => vec![answer(row.get("ALERT"), state.starts_with("acknowledged"))],
+        state => vec![answer(row.get("ALERT"), row.group(), state.starts_with("acknowledged"))],
     };
     visit.panel(title, command).tables(|grid| {
         // Causes come before what follows from them, and what is over looks harmless.
@@ -108,13 +113,15 @@ fn list(visit: &Visit<'_>, title: &str, command: &CommandLine) -> Panel {
         grid.rows.sort_by_key(|row| rank(row.get("STATE")));
         let ended = grid.rows.iter_mut().filter(|row| row.get("STATE") == "ended");
         ended.flat_map(|row| &mut row.cells).for_each(|cell| cell.shade = Shade::Plain);
-        grid.link("ALERT", |key| link("alert", &[("key", key)]));
+        grid.link_rows("ALERT", |row| {
+            link("alert", &[("key", row.get("ALERT")), ("in", row.group())])
+        });
         grid.act("ALERT", actions);
     })
 }
 
-fn answer(key: &str, is_acknowledged: bool) -> Link {
+fn answer(key: &str, group: &str, is_acknowledged: bool) -> Link {
     let (label, kind) =
         if is_acknowledged { ("Withdraw", "unack") } else { ("Acknowledge", "ack") };
-    Link::new(label, link("change", &[("do", kind), ("alert", key)])).about(key)
+    Link::new(label, link("change", &[("do", kind), ("alert", key), ("in", group)])).about(key)
 }

@@ -15,6 +15,7 @@ mod teams;
 use std::time::Duration;
 
 use axum::http::StatusCode;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::time::spelled;
 
 pub(crate) use self::runs::run_link;
@@ -22,7 +23,7 @@ use crate::change;
 use crate::command::CommandLine;
 use crate::grid::Pager;
 use crate::query::{Query, link};
-use crate::screen::{Field, Form, Panel, Part, Screen};
+use crate::screen::{Field, Form, Link, Panel, Part, Screen};
 use crate::source::{ClusterPulse, ConsoleSource, Printed};
 
 /// One request for a page.
@@ -32,31 +33,57 @@ pub(crate) struct Visit<'a> {
     pub query: &'a Query,
 }
 
+/// What a page shows in a cluster with region groups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PageScope {
+    /// All groups.
+    All,
+    /// An object whose name finds its group.
+    Owner,
+    /// An object of the group in the field `in`. Without that field, the page offers each group.
+    ById,
+    /// The group in the field `in`, with links to the others.
+    Chosen,
+}
+
+type Make = fn(&Visit<'_>) -> Screen;
+
+/// Every page but the form of a change, which passes the field `in` to its command.
+pub(crate) const PAGES: &[(&str, PageScope, Make)] = &[
+    ("", PageScope::All, overview::page),
+    ("services", PageScope::All, services::page),
+    ("service", PageScope::Owner, service::page),
+    ("impact", PageScope::Owner, service::impact),
+    ("outage", PageScope::All, services::outage),
+    ("teams", PageScope::All, teams::page),
+    ("team", PageScope::All, teams::one),
+    ("dns", PageScope::Owner, dns::page),
+    ("propagation", PageScope::Owner, dns::propagation),
+    ("alerts", PageScope::All, alerts::page),
+    ("alert", PageScope::ById, alerts::one),
+    ("incidents", PageScope::All, records::incidents),
+    ("incident", PageScope::ById, records::incident),
+    ("objectives", PageScope::All, objectives::page),
+    ("objective", PageScope::Owner, objectives::one),
+    ("runs", PageScope::All, runs::page),
+    ("run", PageScope::ById, runs::one),
+    ("audit", PageScope::Chosen, records::audit),
+    ("proof", PageScope::Chosen, records::proof),
+    ("cluster", PageScope::Chosen, records::cluster),
+];
+
 /// Makes the page of this name.
 pub(crate) fn show(source: &dyn ConsoleSource, page: &str, query: &Query) -> (StatusCode, String) {
-    visited(source, query, |visit| match page {
-        "" => Some(overview::page(visit)),
-        "services" => Some(services::page(visit)),
-        "service" => Some(service::page(visit)),
-        "impact" => Some(service::impact(visit)),
-        "outage" => Some(services::outage(visit)),
-        "teams" => Some(teams::page(visit)),
-        "team" => Some(teams::one(visit)),
-        "dns" => Some(dns::page(visit)),
-        "propagation" => Some(dns::propagation(visit)),
-        "alerts" => Some(alerts::page(visit)),
-        "alert" => Some(alerts::one(visit)),
-        "incidents" => Some(records::incidents(visit)),
-        "incident" => Some(records::incident(visit)),
-        "objectives" => Some(objectives::page(visit)),
-        "objective" => Some(objectives::one(visit)),
-        "runs" => Some(runs::page(visit)),
-        "run" => Some(runs::one(visit)),
-        "audit" => Some(records::audit(visit)),
-        "proof" => Some(records::proof(visit)),
-        "cluster" => Some(records::cluster(visit)),
-        "change" => change::prepare(visit),
-        _ => None,
+    visited(source, query, |visit| {
+        if page == "change" {
+            return change::prepare(visit);
+        }
+        let &(_, scope, make) = PAGES.iter().find(|(name, ..)| *name == page)?;
+        let mut screen = make(visit);
+        if scope == PageScope::Chosen || scope == PageScope::ById && visit.group().is_empty() {
+            screen.actions.extend(visit.group_links(page));
+        }
+        Some(screen)
     })
 }
 
@@ -96,6 +123,22 @@ fn visited(
 impl Visit<'_> {
     pub(crate) fn run(&self, command: &CommandLine) -> Result<Printed, String> {
         self.source.run(command.words())
+    }
+
+    /// Returns the group that the link names; empty if it names none.
+    fn group(&self) -> &str {
+        self.query.get("in")
+    }
+
+    /// Returns a link to this page in each group, if there are several.
+    fn group_links(&self, page: &str) -> Vec<Link> {
+        let regions = self.pulse.region_groups.iter().map(|(name, _)| name.as_str());
+        let global = self.pulse.region_groups.first().map(|_| GLOBAL_NAME);
+        let to_group = |name: &str| Link {
+            is_current: name == self.group(),
+            ..Link::new(format!("Group {name}"), self.query.with(page, ("in", name)))
+        };
+        global.into_iter().chain(regions).map(to_group).collect()
     }
 
     /// Returns a panel with what a command prints.

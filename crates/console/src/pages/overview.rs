@@ -38,18 +38,27 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
     panels.extend(lists.by_ref().take(2));
     panels.push(orders(visit, ""));
     panels.extend(lists);
-    panels.push(records::moves(visit).half());
-    panels.push(records::latest(visit, "").half());
-    let title = match (troubled.len(), summary.services.len()) {
+    panels.extend(records::news(visit));
+    let title = title(&summary, &troubled);
+    let pause = Link::new("Pause automation", link("change", &[("do", "pause")]));
+    let tiles = tiles(&summary, &troubled);
+    Screen { tiles, panels, actions: vec![pause], ..Screen::new("Overview", title) }
+}
+
+/// Whether every group has a quorum. Otherwise some services are missing, or their states are old.
+fn is_current(summary: &ClusterSummary) -> bool {
+    summary.margin.is_some_and(|spare| spare >= 0)
+}
+
+fn title(summary: &ClusterSummary, troubled: &[&ServiceRow]) -> String {
+    match (troubled.len(), summary.services.len()) {
+        (0, _) if !is_current(summary) => "Health is unknown: a quorum does not answer".to_owned(),
         (_, 0) => "No service is declared".to_owned(),
         (0, 1) => "The service is up".to_owned(),
         (0, all) => format!("All {all} services are up"),
         (1, _) => format!("{} is {}", troubled[0].id, troubled[0].state),
         (some, all) => format!("{some} of {all} services need a look"),
-    };
-    let pause = Link::new("Pause automation", link("change", &[("do", "pause")]));
-    let tiles = tiles(&summary, &troubled);
-    Screen { tiles, panels, actions: vec![pause], ..Screen::new("Overview", title) }
+    }
 }
 
 fn problems(
@@ -88,6 +97,7 @@ fn tiles(summary: &ClusterSummary, troubled: &[&ServiceRow]) -> Vec<Tile> {
     };
     let unless_none = |count: u32| if count == 0 { Shade::Good } else { Shade::Warn };
     let all = summary.services.len();
+    let best = if is_current(summary) { Shade::Good } else { Shade::Warn };
     let down = troubled.iter().filter(|row| row.shade == Shade::Bad).count();
     let (margin, quorum) = match summary.margin {
         None => ("none".to_owned(), Shade::Bad),
@@ -109,7 +119,7 @@ fn tiles(summary: &ClusterSummary, troubled: &[&ServiceRow]) -> Vec<Tile> {
             ("Services up", "services"),
             format!("{} of {all}", all - troubled.len()),
             format!("{down} down, {} degraded or unknown", troubled.len() - down),
-            troubled.first().map_or(Shade::Good, |worst| worst.shade),
+            troubled.first().map_or(best, |worst| worst.shade),
         ),
         tile(
             ("Alerts", "alerts"),
@@ -137,7 +147,12 @@ pub(super) fn orders(visit: &Visit<'_>, service: &str) -> Panel {
     let panel = panel.printed(printed).tables(|grid| {
         grid.link("SERVICE", service_link);
         grid.act("ID", |row| {
-            let fields = [("do", "clear"), ("id", row.get("ID")), ("service", row.get("SERVICE"))];
+            let fields = [
+                ("do", "clear"),
+                ("id", row.get("ID")),
+                ("service", row.get("SERVICE")),
+                ("in", row.group()),
+            ];
             vec![Link::new("End", link("change", &fields)).about(row.get("ORDER"))]
         });
     });
@@ -153,5 +168,21 @@ fn resumptions(data: &Value) -> Vec<Link> {
         let href = link("change", &[("do", "resume"), (kind, name)]);
         Some(Link::new(format!("Resume {kind} {name}"), href))
     });
-    data["pause"].is_object().then_some(all).into_iter().chain(parts).collect()
+    let mut groups = data["region_groups"].as_array().into_iter().flatten().chain([data]);
+    groups.any(|group| group["pause"].is_object()).then_some(all).into_iter().chain(parts).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn services_are_not_shown_as_up_while_a_group_has_no_quorum() {
+        for (margin, is_up) in [(Some(0), true), (Some(-1), false), (None, false)] {
+            let services = vec![ServiceRow::default()];
+            let summary = ClusterSummary { margin, services, ..ClusterSummary::default() };
+            assert_eq!(title(&summary, &[]) == "The service is up", is_up, "{margin:?}");
+            assert_eq!(tiles(&summary, &[])[0].shade == Shade::Good, is_up, "{margin:?}");
+        }
+    }
 }

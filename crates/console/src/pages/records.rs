@@ -1,5 +1,6 @@
 //! Pages of what the cluster keeps: incidents with their timelines, the audit log with its proof, and its own members.
 
+use holdfast_core::regions::GLOBAL_NAME;
 use serde_json::Value;
 
 use super::{Visit, service_link, shortened};
@@ -54,14 +55,16 @@ fn incident_list(
     let all = printed.iter().filter_map(|printed| printed.data["incidents"].as_array()).flatten();
     let others =
         all.filter(|one| is_wanted.is_some_and(|is_wanted| !services_of(one).any(is_wanted)));
-    let others: Vec<String> = others.map(|one| one["id"].to_string()).collect();
+    let key = |one: &Value| match one["in"].as_str() {
+        Some(group) => format!("{group}/{}", one["id"]),
+        None => one["id"].to_string(),
+    };
+    let others: Vec<String> = others.map(key).collect();
     let mut panel = Panel::new(title, command).printed(printed).tables(|grid| {
         grid.rows.retain(|row| !others.contains(&row.key));
-        for row in &mut grid.rows {
-            let href = link("incident", &[("id", row.get("INCIDENT"))]);
-            let titles = row.cells.iter_mut().filter(|cell| cell.title == "TITLE");
-            titles.for_each(|cell| cell.href.clone_from(&href));
-        }
+        grid.link_rows("TITLE", |row| {
+            link("incident", &[("id", row.get("INCIDENT")), ("in", row.group())])
+        });
     });
     for part in &mut panel.parts {
         if matches!(part, Part::Table(grid) if grid.rows.is_empty()) {
@@ -77,7 +80,7 @@ fn services_of(incident: &Value) -> impl Iterator<Item = &str> {
 
 pub(super) fn incident(visit: &Visit<'_>) -> Screen {
     let id = visit.query.get("id");
-    let command = CommandLine::of("incident show").name(id);
+    let command = CommandLine::of("incident show").name(id).in_group(visit.group());
     let printed = visit.run(&command);
     let services = printed.as_ref().map(|printed| affected(visit, &printed.data["incident"]));
     let services = services.ok().filter(|grid| !grid.rows.is_empty());
@@ -108,38 +111,60 @@ fn affected(visit: &Visit<'_>, incident: &Value) -> Grid {
     grid
 }
 
-/// Returns the latest events of one service or of all, the newest first.
+/// Returns the latest events of a service, the newest first.
 pub(super) fn latest(visit: &Visit<'_>, service: &str) -> Panel {
     let all = Link::new("Audit log", link("audit", &[("service", service)]));
     visit.panel("Latest events", &CommandLine::of(LATEST).option("service", service)).action(all)
 }
 
-/// Returns the latest changes of answers. Among all events, alerts and verdicts soon push them out of sight.
-pub(super) fn moves(visit: &Visit<'_>) -> Panel {
-    visit.panel("Latest moves", &CommandLine::of(LATEST).option("kind", "selection.changed"))
+/// Returns the latest moves and events of each group in reach. Among all events, moves soon drop out of sight.
+pub(super) fn news(visit: &Visit<'_>) -> Vec<Panel> {
+    let regions = &visit.pulse.region_groups;
+    let first = if regions.is_empty() { "" } else { GLOBAL_NAME };
+    let regions = regions.iter().filter(|(_, has_quorum)| *has_quorum);
+    let mut panels = Vec::new();
+    for group in std::iter::once(first).chain(regions.map(|(name, _)| name.as_str())) {
+        let place = if group.is_empty() { String::new() } else { format!(" in group {group}") };
+        let events = CommandLine::of(LATEST).in_group(group);
+        let moves = events.clone().option("kind", "selection.changed");
+        let all = Link::new("Audit log", link("audit", &[("in", group)]));
+        panels.push(visit.panel(&format!("Latest moves{place}"), &moves).half());
+        panels.push(visit.panel(&format!("Latest events{place}"), &events).action(all).half());
+    }
+    panels
 }
 
 pub(super) fn audit(visit: &Visit<'_>) -> Screen {
     let query = visit.query;
-    let command = CommandLine::of("audit search --newest-first");
+    let command = CommandLine::of("audit search --newest-first").in_group(visit.group());
     let command = command.option("limit", &PAGE_ROWS.to_string());
     let command =
         FILTERS.iter().fold(command, |line, (name, ..)| line.option(name, query.get(name)));
     let fields = FILTERS
         .map(|(name, label, hint)| Field { hint, ..Field::new(name, label, query.get(name)) });
-    let form = Form::filter("audit", "Search", fields.into());
+    let group = Some(visit.group()).filter(|group| !group.is_empty());
+    let hidden = group.map(|group| ("in", group.to_owned())).into_iter().collect();
+    let form = Form { hidden, ..Form::filter("audit", "Search", fields.into()) };
     let mut panel = Panel::new("Records", &command).with(Part::Form(form));
     match visit.run(&command) {
         Ok(printed) => {
-            let grids = printed.blocks.into_iter().filter_map(|block| match block {
-                PrintedBlock::Rows(table) => Some(Grid::of(table)),
-                _ => None,
-            });
-            grids.for_each(|grid| add_records(visit, &mut panel, grid));
+            for block in printed.blocks {
+                match block {
+                    PrintedBlock::Rows(table) => add_records(visit, &mut panel, Grid::of(table)),
+                    PrintedBlock::Warning(text) if !visit.pulse.region_groups.is_empty() => {
+                        panel.parts.push(Part::Warning(text))
+                    }
+                    _ => {}
+                }
+            }
         }
         Err(failure) => panel.parts.push(Part::Failure(failure)),
     }
-    let proof = Panel::later("Proof", &CommandLine::of("audit verify"), "proof".to_owned());
+    let proof = Panel::later(
+        "Proof",
+        &CommandLine::of("audit verify").in_group(visit.group()),
+        link("proof", &[("in", visit.group())]),
+    );
     Screen { panels: vec![proof, panel], ..Screen::new("Audit", "Audit log") }
 }
 
@@ -169,7 +194,7 @@ fn add_records(visit: &Visit<'_>, panel: &mut Panel, mut grid: Grid) {
 
 /// Verifies the audit log. That reads all of it, so the page of the log takes the result only once.
 pub(super) fn proof(visit: &Visit<'_>) -> Screen {
-    let command = CommandLine::of("audit verify");
+    let command = CommandLine::of("audit verify").in_group(visit.group());
     let printed = visit.run(&command);
     let mut panel = Panel::new("Proof", &command);
     if let Ok(printed) = &printed {
@@ -188,10 +213,11 @@ pub(super) fn proof(visit: &Visit<'_>) -> Screen {
 
 pub(super) fn cluster(visit: &Visit<'_>) -> Screen {
     let panels = vec![
-        visit.panel("Members", &CommandLine::of("cluster status")),
+        visit.panel("Members", &CommandLine::of("cluster status").in_group(visit.group())),
         visit.panel(
             "Elections",
-            &CommandLine::of("audit search --newest-first --limit 8 --kind term.*"),
+            &CommandLine::of("audit search --newest-first --limit 8 --kind term.*")
+                .in_group(visit.group()),
         ),
     ];
     Screen { panels, ..Screen::new("Cluster", format!("Cluster {}", visit.pulse.cluster)) }

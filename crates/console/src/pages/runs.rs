@@ -7,7 +7,8 @@ use crate::screen::{Link, Panel, Screen};
 
 pub(super) fn page(visit: &Visit<'_>) -> Screen {
     let panel = visit.panel("Open and ended runs", &CommandLine::of("plan history"));
-    let panel = panel.tables(|grid| grid.link("RUN", run_link));
+    let panel =
+        panel.tables(|grid| grid.link_rows("RUN", |row| run_link(row.get("RUN"), row.group())));
     Screen {
         panels: vec![visit.paged("runs", panel)],
         ..Screen::new("Runs", "Runs of recovery plans")
@@ -16,7 +17,7 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
 
 pub(super) fn one(visit: &Visit<'_>) -> Screen {
     let id = visit.query.get("id");
-    let command = CommandLine::of("plan status").name(id);
+    let command = CommandLine::of("plan status").name(id).in_group(visit.group());
     let printed = visit.run(&command);
     let run = printed.as_ref().map(|printed| printed.data["run"].clone()).unwrap_or_default();
     // Only the CLI overrides a gate, because that can lose data.
@@ -35,7 +36,9 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
     }
     let (number, plan) = (run["id"].to_string(), run["plan"].as_str().unwrap_or_default());
     let button = |(label, change): (&str, &str)| {
-        Link::new(label, link("change", &[("do", change), ("id", &number), ("name", plan)]))
+        let fields =
+            [("do", change), ("id", number.as_str()), ("name", plan), ("in", visit.group())];
+        Link::new(label, link("change", &fields))
     };
     Screen {
         actions: offered.into_iter().map(button).collect(),
@@ -44,6 +47,6 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
     }
 }
 
-pub(crate) fn run_link(id: &str) -> String {
-    link("run", &[("id", id)])
+pub(crate) fn run_link(id: &str, group: &str) -> String {
+    link("run", &[("id", id), ("in", group)])
 }

@@ -13,7 +13,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use super::{AlertKey, Destination, GroupKey, Labels, Letter, Outbox, Severity};
+use super::{AlertKey, Destination, GroupKey, Labels, Letter, Outbox, OutboxPlace, Severity};
 use crate::id::ResourceName;
 use crate::time::Timestamp;
 
@@ -94,17 +94,23 @@ impl Outbox {
         self.write_news(&Destination::of_change(receiver, notice), notice.number)
     }
 
+    /// Returns a receiver's places for changes, follow-ups and failovers, which follow each other.
+    pub(super) fn events_for<'a>(
+        &'a self,
+        receiver: &'a ResourceName,
+    ) -> impl Iterator<Item = (&'a Destination, &'a OutboxPlace)> {
+        let (route, labels) = (ROUTE.into(), Labels::default());
+        let group = GroupKey { receiver: receiver.clone(), route, labels };
+        let first = Destination { receiver: receiver.clone(), group };
+        let places = self.places.iter_from(Bound::Included(&first));
+        places.take_while(move |(to, _)| to.receiver == *receiver && to.is_change())
+    }
+
     /// Writes a notice for which nobody is called, about the entry with this log index.
     ///
     /// Returns the destination whose letter was dropped for it.
     pub(crate) fn write_news(&mut self, to: &Destination, number: u64) -> Option<Destination> {
-        let receiver = &to.receiver;
-        // The places of these notices follow each other.
-        let (route, labels) = (ROUTE.into(), Labels::default());
-        let group = GroupKey { receiver: receiver.clone(), route, labels };
-        let first = Destination { receiver: receiver.clone(), group };
-        let changes = self.places.iter_from(Bound::Included(&first));
-        let changes = changes.take_while(|(to, _)| to.receiver == *receiver && to.is_change());
+        let changes = self.events_for(&to.receiver).filter(|(to, _)| !to.is_failover());
         let waiting = changes.filter(|(_, place)| place.attempt.is_none());
         let waiting = waiting.filter_map(|(to, place)| Some((place.letter.as_ref()?.number, to)));
         let waiting: Vec<(u64, &Destination)> = waiting.collect();

@@ -95,6 +95,8 @@ pub enum AlertFamily {
     RegionDown,
     /// An evacuation keeps services away from a region.
     RegionEvacuated,
+    /// Most voters of a region group are unreachable, or have no quorum.
+    RegionQuorumLost,
     /// The last rehearsal could not restore its backup.
     RehearsalFailed,
     /// An incident is open for longer than its rule allows.
@@ -121,7 +123,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 45] = [
+    pub const ALL: [Self; 46] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::AuditAltered,
@@ -156,6 +158,7 @@ impl AlertFamily {
         Self::RedundancyLost,
         Self::RegionDown,
         Self::RegionEvacuated,
+        Self::RegionQuorumLost,
         Self::RehearsalFailed,
         Self::ResolutionLate,
         Self::ResponseLate,
@@ -244,6 +247,7 @@ impl AlertFamily {
             Self::RedundancyLost => "RedundancyLost",
             Self::RegionDown => "RegionDown",
             Self::RegionEvacuated => "RegionEvacuated",
+            Self::RegionQuorumLost => "RegionQuorumLost",
             Self::RehearsalFailed => "RehearsalFailed",
             Self::ResolutionLate => "ResolutionLate",
             Self::ResponseLate => "ResponseLate",
@@ -293,6 +297,7 @@ impl AlertFamily {
             Self::RedundancyLost => "docs/runbooks/redundancy-lost.md",
             Self::RegionDown => "docs/runbooks/region-down.md",
             Self::RegionEvacuated => "docs/runbooks/region-evacuated.md",
+            Self::RegionQuorumLost => "docs/runbooks/region-quorum-lost.md",
             Self::RehearsalFailed => "docs/runbooks/rehearsal-failed.md",
             Self::ResolutionLate | Self::ResponseLate => "docs/runbooks/incident-late.md",
             Self::RunFailed | Self::RunNotice | Self::RunWaits => "docs/runbooks/run-stopped.md",
@@ -362,6 +367,7 @@ impl AlertFamily {
             | Self::RunWaits
             | Self::SealingKeysFail
             | Self::ResolutionLate
+            | Self::RegionQuorumLost
             | Self::ResponseLate => Scope::Group,
         }
     }
@@ -382,7 +388,9 @@ impl AlertFamily {
             | Self::RunWaits
             | Self::ServiceDown => outage,
             Self::RunNotice => Severity::Info,
-            Self::BreakglassUsed | Self::PanicThreshold => Severity::Critical,
+            Self::BreakglassUsed | Self::RegionQuorumLost | Self::PanicThreshold => {
+                Severity::Critical
+            }
             Self::DrillRunning => Severity::Info,
             Self::CheckUnjudged
             | Self::FailedOver

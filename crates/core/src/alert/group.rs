@@ -5,6 +5,7 @@
 //!
 //! | what happened | when a receiver is told |
 //! |---|---|
+//! | a critical alert began, on a page of its own | at once, unless the route declares a wait |
 //! | an alert began | after the group wait, and the interval since the last notice |
 //! | an alert ended | likewise; one that flaps must first be calm for the group interval |
 //! | a silence or a maintenance window ended, and the alert still fires | likewise |
@@ -18,6 +19,8 @@
 //! does so only in groups whose receivers it reaches itself.
 
 mod causes;
+mod maintenance;
+mod pages;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -32,16 +35,16 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::cause::freed_at;
-use super::silence::spans_for;
 use super::{
-    Alert, AlertFamily, AlertKey, AlertRoute, Alerts, Calendars, FailingReceivers, Labels, Muted,
-    Mutes, Severity, Silences, Way,
+    Alert, AlertFamily, AlertKey, AlertRoute, Alerts, Calendars, Coverage, FailingReceivers,
+    Labels, Muted, Severity, Silences, Span, Way,
 };
 use crate::id::ResourceName;
 use crate::shared_map::SharedMap;
 use crate::time::Timestamp;
 use causes::Causes;
 pub use causes::SortedAlerts;
+pub(crate) use pages::pages_of;
 use steps::Before;
 
 /// Key of a group.
@@ -49,7 +52,7 @@ use steps::Before;
 pub struct GroupKey {
     /// First receiver of the group's notices.
     pub receiver: ResourceName,
-    /// Matchers of the routes that lead to the group.
+    /// Matchers of the routes that lead to the group, and the name of its [page](Self::page).
     pub route: String,
     /// Labels that the alerts of the group have in common.
     pub labels: Labels,
@@ -97,19 +100,40 @@ impl Ways {
         Self(ways)
     }
 
+    /// Replaces the ways of some branches, which share none with the rest of the tree.
+    pub(crate) fn replace(&mut self, before: &AlertRoute, after: &AlertRoute) {
+        for key in Self::of(before).0.keys() {
+            self.0.remove(key);
+        }
+        self.0.extend(Self::of(after).0);
+    }
+
     /// Returns a group without its alerts.
     pub(crate) fn group(&self, key: &GroupKey) -> AlertGroup {
-        let way = self.0.get(&(key.route.clone(), key.receiver.clone()));
+        let way = self.0.get(&(String::from(key.matchers()), key.receiver.clone()));
         AlertGroup { way: way.cloned().unwrap_or_default(), alerts: BTreeSet::new() }
     }
 }
 
-/// Sorts alerts into groups.
+/// Sorts alerts into groups, in which each page is a group.
 pub fn groups(alerts: &Alerts, route: &AlertRoute) -> BTreeMap<GroupKey, AlertGroup> {
+    sorted_by(alerts, route, pages_of)
+}
+
+/// Sorts alerts into groups by `group_by` alone, as Alertmanager does.
+pub fn declared_groups(alerts: &Alerts, route: &AlertRoute) -> BTreeMap<GroupKey, AlertGroup> {
+    sorted_by(alerts, route, |route, alert| groups_of(route, &alert.labels))
+}
+
+fn sorted_by(
+    alerts: &Alerts,
+    route: &AlertRoute,
+    keys_of: fn(&AlertRoute, &Alert) -> BTreeSet<GroupKey>,
+) -> BTreeMap<GroupKey, AlertGroup> {
     let ways = Ways::of(route);
     let mut groups: BTreeMap<GroupKey, AlertGroup> = BTreeMap::new();
     for (key, alert) in alerts {
-        for group in groups_of(route, &alert.labels) {
+        for group in keys_of(route, alert) {
             let group = groups.entry(group).or_insert_with_key(|group| ways.group(group));
             group.alerts.insert(key.clone());
         }
@@ -129,14 +153,20 @@ pub struct Situation<'a> {
     pub alerts: &'a Alerts,
     /// All silences.
     pub silences: &'a Silences,
+    /// Alerts that the silences match.
+    pub silenced: &'a Coverage,
     /// All alerts by group; `None` by older rules, by which a cause hides alerts from everybody.
     pub sorted: Option<SortedAlerts<'a>>,
     /// A cause on a slow way hides nothing; `false` by older rules.
     pub heeds_waits: bool,
+    /// A window for the endpoints of a pool also mutes the pool; `false` by older rules.
+    pub mutes_pools: bool,
+    /// The group is the page of one critical alert.
+    pub is_own_page: bool,
     /// Times of all maintenance windows.
     pub calendars: &'a Calendars,
     /// Alerts that maintenance windows mute.
-    pub mutes: &'a Mutes,
+    pub mutes: &'a Coverage,
     /// Receivers that have accepted nothing since an attempt failed.
     pub failing: &'a FailingReceivers,
     /// Receiver that hears of failing ones if each receiver of the way fails.
@@ -155,13 +185,27 @@ impl Situation<'_> {
     }
 
     /// Judges whether silences and windows mute an alert on a way.
-    fn muted(&self, way: &Way, (key, alert): (&AlertKey, &Alert)) -> Muted {
-        let muting = self.mutes.iter().filter(|(_, matchers)| matchers.matches(&alert.labels));
-        let windows = way.quiet.iter().chain(muting.map(|(name, _)| name));
-        let quiet = windows.filter_map(|name| self.calendars.get(name));
-        let silenced = spans_for(self.silences, self.alerts, (key, alert));
-        let spans = silenced.chain(quiet.flatten().copied());
-        Muted::at(self.at, spans.filter(|_| !key.is_never_muted()))
+    fn muted(&self, way: &Way, key: &AlertKey) -> Muted {
+        if key.is_never_muted() {
+            return Muted::default();
+        }
+        let windows = way.quiet.iter().chain(self.mutes.rules_of(key));
+        let quiet = windows.filter_map(|name| self.calendars.get(name)).flat_map(|spans| {
+            // Only the last occurrence that is over and the one after it matter.
+            let next = spans.partition_point(|span| span.until <= self.at);
+            spans.iter().skip(next.saturating_sub(1)).take(2).copied()
+        });
+        let muted = Muted::at(self.at, self.silenced_spans(key).chain(quiet));
+        Muted { until: muted.until.or_else(|| self.pool_muted_until(key)), ..muted }
+    }
+
+    /// Returns the times at which silences mute an alert, by the rule of [`super::mutes`].
+    fn silenced_spans(&self, key: &AlertKey) -> impl Iterator<Item = Span> {
+        let hiding = key.hidden().into_iter().flat_map(|hidden| self.silenced.rules_of(&hidden));
+        let hiding: BTreeSet<&ResourceName> = hiding.collect();
+        let muting = self.silenced.rules_of(key);
+        let muting = muting.filter(move |name| !key.is_never_muted() && !hiding.contains(name));
+        muting.filter_map(|name| Some(self.silences.get(name)?.span))
     }
 }
 
@@ -320,7 +364,7 @@ impl AlertGroup {
             if causes.hold_back(key, due) {
                 continue;
             }
-            let muted = situation.muted(&self.way, (key, alert));
+            let muted = situation.muted(&self.way, key);
             if let Some(until) = muted.until {
                 due.look_again(until);
                 continue;
@@ -328,7 +372,7 @@ impl AlertGroup {
             candidates.push(Candidate {
                 key,
                 acknowledged: alert.acknowledged.is_some(),
-                ready_at: self.ready_at(alert, alerts),
+                ready_at: self.ready_at(alert, situation),
                 unmuted_at: muted.last_end.max(alert.unmuted_at),
                 withdrawn_at: alert.withdrawn_at,
             });
@@ -339,9 +383,10 @@ impl AlertGroup {
     /// Returns the time at which an alert has fired for the group wait, on its own account.
     ///
     /// What failed with its cause also recovers with it, a little later.
-    fn ready_at(&self, alert: &Alert, alerts: &Alerts) -> Timestamp {
+    fn ready_at(&self, alert: &Alert, situation: Situation<'_>) -> Timestamp {
         let wait = self.way.group_wait;
-        let freed = freed_at(alerts, alert).map(|at| at + wait);
+        let freed = freed_at(situation.alerts, alert).map(|at| at + wait);
+        let wait = if situation.is_own_page { self.way.page_wait(alert) } else { wait };
         alert.held_for(wait).max(freed.unwrap_or_default())
     }
 

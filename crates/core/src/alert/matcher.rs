@@ -5,13 +5,19 @@
 //! ```
 //!
 //! An alert matches if all matchers match. A missing label is the empty text.
+//!
+//! The public constructors refuse what costs too much before they compile it. Stored declarations
+//! may be older than these limits, and are compiled by [`Matchers::compile`]. Clones share the
+//! compiled patterns.
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt::{self, Write as _};
 use core::str::FromStr;
 
+use super::flags::without_flags;
 use super::labels::{is_reserved, write_name, write_quoted};
 use super::pattern::Pattern;
 use super::{AlertFamily, Labels, Severity};
@@ -58,23 +64,83 @@ impl Comparison {
 }
 
 /// A condition on one label.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Matcher {
     name: String,
     comparison: Comparison,
     value: String,
     /// The compiled value, if it is a regular expression.
-    pattern: Option<Pattern>,
+    pattern: Option<Arc<Pattern>>,
 }
 
-impl Matcher {
-    /// Creates a matcher. Errors: the name or value is too long, or the pattern is not valid.
-    pub fn new(name: &str, comparison: Comparison, value: &str) -> Result<Self, String> {
+impl PartialEq for Matcher {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.name, self.comparison, &self.value) == (&other.name, other.comparison, &other.value)
+    }
+}
+
+impl Eq for Matcher {}
+
+/// A matcher that is parsed, but neither checked nor compiled.
+struct Parsed {
+    name: String,
+    comparison: Comparison,
+    value: String,
+}
+
+impl fmt::Display for Parsed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write_name(f, &self.name)?;
+        f.write_str(self.comparison.sign())?;
+        write_quoted(f, &self.value)
+    }
+}
+
+impl Parsed {
+    /// Parses a matcher as Alertmanager reads it, where escapes also count outside quotes.
+    fn from_input(text: &str) -> Result<Self, String> {
+        let mut parsed: Self = text.parse()?;
+        if !text.trim_end().ends_with('"')
+            && let Some((value, _)) = unquote(&format!("{}\"", parsed.value))
+        {
+            parsed.value = value;
+        }
+        Ok(parsed.with_plain_pattern())
+    }
+
+    /// Rewrites a pattern that is not valid as it stands.
+    fn with_plain_pattern(mut self) -> Self {
+        if self.comparison.is_regex()
+            && Pattern::cost(&self.value).is_none()
+            && let Some(plain) = without_flags(&self.value)
+        {
+            self.value = plain;
+        }
+        self
+    }
+
+    fn cost(&self) -> usize {
+        self.comparison.is_regex().then(|| Pattern::cost(&self.value)).flatten().unwrap_or(1)
+    }
+
+    fn check_cost(&self) -> Result<(), String> {
+        let (name, cost, most) = (&self.name, self.cost(), Matcher::MOST_PATTERN_COST);
+        if cost <= most {
+            return Ok(());
+        }
+        Err(format!(
+            "the pattern of label {name:?} costs {cost} with its repetitions written out, and the \
+             limit is {most}; use smaller counts, or * or + in place of a count"
+        ))
+    }
+
+    fn compile(self) -> Result<Matcher, String> {
+        let Self { name, comparison, value } = self;
         if name.is_empty() || name.len() > Labels::LONGEST_NAME {
             return Err(format!("the name of a label has 1 to {} bytes", Labels::LONGEST_NAME));
         }
         let pattern = if comparison.is_regex() {
-            let pattern = Pattern::new(value);
+            let pattern = Pattern::new(&value).map(Arc::new);
             Some(pattern.map_err(|why| format!("the pattern of label {name:?} {why}"))?)
         } else if value.len() > Labels::LONGEST_VALUE {
             let most = Labels::LONGEST_VALUE;
@@ -82,7 +148,21 @@ impl Matcher {
         } else {
             None
         };
-        Ok(Self { name: name.into(), comparison, value: value.into(), pattern })
+        Ok(Matcher { name, comparison, value, pattern })
+    }
+}
+
+impl Matcher {
+    /// Highest cost of a new pattern.
+    const MOST_PATTERN_COST: usize = 2000;
+
+    /// Creates a matcher. Errors: the name or value is too long, or the pattern is not valid or
+    /// costs too much.
+    pub fn new(name: &str, comparison: Comparison, value: &str) -> Result<Self, String> {
+        let parsed =
+            Parsed { name: name.into(), comparison, value: value.into() }.with_plain_pattern();
+        parsed.check_cost()?;
+        parsed.compile()
     }
 
     /// Returns the name of the label.
@@ -102,6 +182,8 @@ impl Matcher {
 
     /// Returns `true` if the labels fulfil the condition.
     pub fn matches(&self, labels: &Labels) -> bool {
+        #[cfg(test)]
+        super::effort::record(|effort| effort.compared += 1);
         let value = labels.get(&self.name);
         let same = match &self.pattern {
             Some(pattern) => pattern.matches(value),
@@ -123,6 +205,15 @@ impl FromStr for Matcher {
     type Err = String;
 
     /// Parses a matcher. The value may lack its quotes.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let Parsed { name, comparison, value } = Parsed::from_input(text)?;
+        Self::new(&name, comparison, &value)
+    }
+}
+
+impl FromStr for Parsed {
+    type Err = String;
+
     fn from_str(text: &str) -> Result<Self, String> {
         let refused = |why: &str| {
             let start: String = text.trim().chars().take(80).collect();
@@ -161,7 +252,7 @@ impl FromStr for Matcher {
             None if is_quoted_oddly(value) => return Err(odd_quotes()),
             None => value.to_string(),
         };
-        Self::new(&name, comparison, &value)
+        Ok(Self { name, comparison, value })
     }
 }
 
@@ -186,18 +277,66 @@ fn unquote(text: &str) -> Option<(String, &str)> {
 
 /// Matchers that must all match.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Matchers(Vec<Matcher>);
+pub struct Matchers(Arc<[Matcher]>);
 
 impl Matchers {
     /// Most matchers in a list.
     pub const MOST: usize = 20;
+    /// Highest cost of a new list.
+    const MOST_LIST_COST: usize = 4000;
+    /// Cost of an empty list, which bounds the number of routes without matchers.
+    const BASE_COST: usize = 10;
 
     /// Creates a list. Errors: it is too long.
     pub fn new(matchers: Vec<Matcher>) -> Result<Self, String> {
         if matchers.len() > Self::MOST {
             return Err(format!("at most {} matchers are allowed", Self::MOST));
         }
-        Ok(Self(matchers))
+        Ok(Self(matchers.into()))
+    }
+
+    /// Rewrites a user's list so that [`Self::compile`] reads it as Alertmanager would.
+    ///
+    /// Most texts need no change, and neither does the result.
+    pub(crate) fn normalized(text: &str) -> String {
+        let (mut parts, mut differs) = (Vec::new(), false);
+        for part in split(text).unwrap_or_default() {
+            let (Ok(stored), Ok(meant)) = (part.parse::<Parsed>(), Parsed::from_input(part)) else {
+                return text.into();
+            };
+            differs |= stored.value != meant.value;
+            parts.push(meant.to_string());
+        }
+        if differs { parts.join(",") } else { text.into() }
+    }
+
+    /// Compiles a list, whatever it costs. Errors: the text is no list of matchers.
+    pub(crate) fn compile(text: &str) -> Result<Self, String> {
+        let compiled = split(text)?.into_iter().map(|part| part.parse::<Parsed>()?.compile());
+        Self::new(compiled.collect::<Result<_, _>>()?)
+    }
+
+    /// Returns the cost of the list that these texts make together, without compiling it.
+    pub(crate) fn cost(texts: &[String]) -> usize {
+        readable(texts).map(|one| one.cost()).fold(Self::BASE_COST, usize::saturating_add)
+    }
+
+    /// Checks the cost of that list and of its patterns. Errors: the exceeded limit.
+    pub(crate) fn check_cost(texts: &[String]) -> Result<(), String> {
+        readable(texts).try_for_each(|one| one.check_cost())?;
+        let (cost, most) = (Self::cost(texts), Self::MOST_LIST_COST);
+        if cost <= most {
+            return Ok(());
+        }
+        Err(format!(
+            "the matchers cost {cost} together, and the limit is {most}; use fewer or shorter patterns"
+        ))
+    }
+
+    /// Returns the value that these texts require of a label with `=`, without compiling them.
+    pub(crate) fn required(texts: &[String], label: &str) -> Option<String> {
+        let requires = |one: &Parsed| one.name == label && one.comparison == Comparison::Equal;
+        readable(texts).find(requires).map(|one| one.value)
     }
 
     /// Returns the matchers in their order.
@@ -250,23 +389,36 @@ impl FromStr for Matchers {
 
     /// Parses matchers between commas. Braces around them and a last comma are optional.
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.trim();
-        let list = match text.strip_prefix('{') {
-            Some(list) => list.strip_suffix('}').ok_or("the matchers lack their closing }")?,
-            None => text,
-        };
-        let (mut quoted, mut escaped) = (false, false);
-        let mut parts: Vec<&str> = list
-            .split(|sign| {
-                let ends = sign == ',' && !quoted;
-                quoted ^= sign == '"' && !escaped;
-                escaped = sign == '\\' && !escaped;
-                ends
-            })
-            .collect();
-        parts.pop_if(|last| last.trim().is_empty());
-        Self::new(parts.into_iter().map(str::parse).collect::<Result<_, _>>()?)
+        let text = Self::normalized(text);
+        Self::check_cost(core::slice::from_ref(&text))?;
+        Self::compile(&text)
     }
+}
+
+/// Returns the matchers in these texts that can be parsed. Compiling reports the others.
+fn readable(texts: &[String]) -> impl Iterator<Item = Parsed> {
+    let parts = texts.iter().flat_map(|text| split(text).unwrap_or_default());
+    parts.filter_map(|part| part.parse().ok())
+}
+
+/// Splits a list into the texts of its matchers.
+fn split(text: &str) -> Result<Vec<&str>, String> {
+    let text = text.trim();
+    let list = match text.strip_prefix('{') {
+        Some(list) => list.strip_suffix('}').ok_or("the matchers lack their closing }")?,
+        None => text,
+    };
+    let (mut quoted, mut escaped) = (false, false);
+    let mut parts: Vec<&str> = list
+        .split(|sign| {
+            let ends = sign == ',' && !quoted;
+            quoted ^= sign == '"' && !escaped;
+            escaped = sign == '\\' && !escaped;
+            ends
+        })
+        .collect();
+    parts.pop_if(|last| last.trim().is_empty());
+    Ok(parts)
 }
 
 #[cfg(test)]
@@ -371,5 +523,29 @@ mod tests {
         }
         // Agents of all releases have to judge alike.
         assert_eq!(AlertFamily::of_version_11().count(), 31);
+    }
+
+    #[test]
+    fn escapes_and_flags_mean_what_they_do_in_alertmanager() {
+        for (written, taken, refused) in [
+            (r"a=~db\\d+", "db1", r"db\d"),
+            (r"a=~db\d+", "db1", "dbd"),
+            (r"a=x\\y", r"x\y", r"x\\y"),
+            (r"a=x\", r"x\", "x"),
+            (r#"a=~"^(?i)pay$""#, "Pay", "pays"),
+            (r#"a=~"eu-(?i)west|x""#, "eu-WEST", "EU-west"),
+            (r#"a=~"(?i:[a-cx-]+\d)z""#, "aB-X1z", "aB1Z"),
+            (r#"a=~"(?i)a(?-i)b""#, "Ab", "AB"),
+            (r#"a=~"((?i)[^a])b""#, "Cb", "Ab"),
+            (r#"a=~"(?s:.)(?P<rest>.)""#, "\nx", "x\n"),
+        ] {
+            let stored = Matchers::normalized(written);
+            assert_eq!(Matchers::normalized(&stored), stored);
+            let matchers = Matchers::compile(&stored).expect(written);
+            assert_eq!(written.parse::<Matchers>().as_ref(), Ok(&matchers));
+            let takes = |value: &str| matchers.matches(&Labels::fitting([("a", value)]));
+            assert!(takes(taken) && !takes(refused), "{written} as {stored}");
+        }
+        assert_eq!(Matchers::normalized("{ a = b }"), "{ a = b }");
     }
 }

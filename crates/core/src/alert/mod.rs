@@ -14,8 +14,13 @@
 
 mod cause;
 mod change_notice;
+mod coverage;
+#[cfg(test)]
+pub(crate) mod effort;
 mod failing;
+mod failover;
 mod family;
+mod flags;
 mod follow_up_notice;
 mod group;
 mod labels;
@@ -34,14 +39,16 @@ mod trial;
 
 pub use cause::{cause_of, told_instead};
 pub use change_notice::ChangeNotice;
+pub use coverage::Coverage;
 pub use failing::{FailingReceiver, FailingReceivers};
+pub use failover::FailoverEvent;
 pub use family::AlertFamily;
 pub use follow_up_notice::{FollowUpEvent, FollowUpNotice};
 pub use group::{
     AlertGroup, AlertGroups, Due, GroupKey, GroupState, LastNotice, Notice, Situation,
-    SortedAlerts, groups,
+    SortedAlerts, declared_groups, groups,
 };
-pub(crate) use group::{Ways, groups_of};
+pub(crate) use group::{Ways, groups_of, pages_of};
 pub use labels::Labels;
 pub use matcher::{Comparison, Matcher, Matchers};
 pub use outbox::{
@@ -61,6 +68,7 @@ pub use silence::{AlertSilence, Calendars, Muted, Mutes, Silences, Span, mutes};
 use family::Scope;
 use outside::OUTSIDE;
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -161,6 +169,12 @@ impl AlertKey {
         self.family().is_some_and(AlertFamily::is_never_muted)
     }
 
+    /// Returns `true` if another program reports the alert, or the one that it warns about.
+    pub fn is_external(&self) -> bool {
+        let mut families = self.0.split('/');
+        families.find(|name| *name != AlertFamily::SilenceEnds.label()) == Some(OUTSIDE)
+    }
+
     /// Returns the service that the alert is about, if it is about one.
     pub fn service(&self) -> Option<ServiceId> {
         self.about().strip_prefix("service/").and_then(|id| ServiceId::new(id).ok())
@@ -253,8 +267,10 @@ pub struct Alert {
     pub unmuted_at: Option<Timestamp>,
     /// The last report, if the alert comes from outside.
     pub outside: Option<OutsideReport>,
-    /// Last time at which somebody withdrew an acknowledgement.
+    /// Last time at which somebody withdrew an acknowledgement, or a restore repeated the alert.
     pub withdrawn_at: Option<Timestamp>,
+    /// Name of the alert's [page](GroupKey::page), for each route on which it left its group.
+    pub pages: BTreeMap<String, String>,
 }
 
 impl Alert {
@@ -264,6 +280,8 @@ impl Alert {
     pub const SAME_WITHIN: Duration = Duration::from_secs(15 * 60);
     /// Most alerts of a state.
     pub const MOST: usize = 10_000;
+    /// Number of Holdfast's own alerts, and of their notifications, that external ones cannot displace.
+    pub const RESERVED: usize = 5_000;
 
     /// Creates an alert that begins at this time, by the entry with this log index.
     pub fn new(severity: Severity, labels: Labels, (at, decision): (Timestamp, u64)) -> Self {
@@ -281,6 +299,7 @@ impl Alert {
             unmuted_at: None,
             outside: None,
             withdrawn_at: None,
+            pages: BTreeMap::new(),
         }
     }
 

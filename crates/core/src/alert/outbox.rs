@@ -35,7 +35,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AlertKey, FailingReceivers, GroupKey, Severity, pairs};
+use super::{Alert, AlertKey, FailingReceivers, GroupKey, Severity, pairs};
 use crate::id::ResourceName;
 use crate::time::{Timestamp, for_certain};
 
@@ -66,6 +66,13 @@ pub struct Letter {
     pub firing: BTreeSet<AlertKey>,
     /// People have acknowledged all alerts that fire.
     pub acknowledged: bool,
+}
+
+impl Letter {
+    /// Returns `true` if none of the firing alerts is Holdfast's own.
+    pub fn is_external(&self) -> bool {
+        self.firing.iter().all(AlertKey::is_external)
+    }
 }
 
 /// An attempt to deliver a letter, whose end is not recorded.
@@ -178,9 +185,11 @@ impl Outbox {
             self.write(to, letter);
             return Ok(());
         }
+        let is_accepted = matches!(change, OutboxChange::End(_, AttemptResult::Done { .. }));
         let changed = self.places.change(to, |place| {
             let result = place.apply(at, change);
-            if to.is_change() {
+            // Unlike a change, a failover stays until it is delivered.
+            if to.is_change() && (!to.is_failover() || place.letter.is_none()) {
                 place.end_change();
             }
             (result, place.is_over())
@@ -189,6 +198,9 @@ impl Outbox {
         if is_over {
             self.places.remove(to);
         }
+        if is_accepted && result.is_ok() {
+            self.retry_failovers(at, &to.receiver);
+        }
         result
     }
 
@@ -196,14 +208,39 @@ impl Outbox {
     ///
     /// Returns the destination whose letter a full outbox dropped, which may be this one.
     pub fn write(&mut self, to: &Destination, letter: Letter) -> Option<Destination> {
+        self.write_within(to, letter, Self::MOST, true)
+    }
+
+    /// Like [`Self::write`], with further room for Holdfast's own letters, which others cannot take.
+    pub(crate) fn write_with_reserve(
+        &mut self,
+        to: &Destination,
+        letter: Letter,
+    ) -> Option<Destination> {
+        if !letter.is_external() {
+            return self.write_within(to, letter, Self::MOST + Alert::RESERVED, true);
+        }
+        let least = self.places.least().filter(|_| self.places.len() >= Self::MOST);
+        let least = least.and_then(|(_, to)| self.places.get(to)?.newest());
+        let displaces = least.is_some_and(|it| it.severity == Severity::Info || it.is_external());
+        self.write_within(to, letter, Self::MOST, displaces)
+    }
+
+    fn write_within(
+        &mut self,
+        to: &Destination,
+        letter: Letter,
+        room: usize,
+        displaces: bool,
+    ) -> Option<Destination> {
         let mut dropped = None;
         if !self.places.contains_key(to) {
             if letter.firing.is_empty() {
                 return None;
             }
-            if self.places.len() >= Self::MOST {
+            if self.places.len() >= room {
                 self.dropped += 1;
-                let Some(least) = self.least_below(letter.severity) else {
+                let Some(least) = self.least_below(letter.severity).filter(|_| displaces) else {
                     return Some(to.clone());
                 };
                 self.places.remove(&least);

@@ -27,11 +27,13 @@ pub enum AgentTrouble {
     AuditAltered,
     /// The agent cannot read its sealing keys anew, or lacks one that is in use.
     SealingKeys,
+    /// The agent has no contact with a quorum of its region's group.
+    RegionQuorum,
 }
 
 impl AgentTrouble {
     /// All kinds of trouble.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Certificate,
         Self::Clock,
         Self::AuditStore,
@@ -40,6 +42,7 @@ impl AgentTrouble {
         Self::Quorum,
         Self::AuditAltered,
         Self::SealingKeys,
+        Self::RegionQuorum,
     ];
     /// First logic version that knows [`AgentTrouble::Quorum`].
     pub const QUORUM_FROM: u32 = 11;
@@ -55,6 +58,7 @@ impl AgentTrouble {
             Self::DiskHangs => AlertFamily::DiskHangs,
             Self::Quorum => AlertFamily::QuorumAtRisk,
             Self::SealingKeys => AlertFamily::SealingKeysFail,
+            Self::RegionQuorum => AlertFamily::RegionQuorumLost,
         }
     }
 }

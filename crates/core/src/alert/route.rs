@@ -66,6 +66,8 @@ pub struct Way {
     pub group_by: Vec<String>,
     /// Time for which a group waits for further alerts before its first notice.
     pub group_wait: Duration,
+    /// A route declares `group_wait`, so it also delays critical alerts.
+    pub declares_wait: bool,
     /// Shortest time between two notices of a group with different content.
     pub group_interval: Duration,
     /// Time after which a notice is repeated.
@@ -104,6 +106,7 @@ impl Default for Way {
             receiver: None,
             group_by: Vec::new(),
             group_wait: Duration::from_secs(30),
+            declares_wait: false,
             group_interval: Duration::from_secs(5 * 60),
             repeat_interval: Duration::from_secs(4 * 3600),
             quiet: Vec::new(),
@@ -204,6 +207,7 @@ impl AlertRoute {
             receiver: self.receiver.as_ref().or(above.receiver.as_ref()).cloned(),
             group_by: self.group_by.as_ref().unwrap_or(&above.group_by).clone(),
             group_wait: self.group_wait.unwrap_or(above.group_wait),
+            declares_wait: self.group_wait.is_some() || above.declares_wait,
             group_interval: self.group_interval.unwrap_or(above.group_interval),
             repeat_interval: self.repeat_interval.unwrap_or(above.repeat_interval),
             quiet: self.quiet.clone(),
@@ -383,6 +387,7 @@ mod tests {
             receiver: Some(name("chat")),
             group_by: vec!["region".into()],
             group_wait: SECOND,
+            declares_wait: true,
             escalation: vec![boss],
             ..Way::default()
         };

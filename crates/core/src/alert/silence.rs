@@ -115,16 +115,6 @@ pub fn mutes<'a>(
     matchers.matches(labels) && !key.is_never_muted() && !key.hidden().is_some_and(hides)
 }
 
-/// Returns the times at which silences mute an alert.
-pub(super) fn spans_for(
-    silences: &Silences,
-    alerts: &Alerts,
-    (key, alert): (&AlertKey, &Alert),
-) -> impl Iterator<Item = Span> {
-    let muting = silences.values().filter(move |silence| silence.mutes(alerts, key, alert));
-    muting.map(|silence| silence.span)
-}
-
 /// Whether an alert is muted at a moment.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Muted {

@@ -17,6 +17,11 @@ impl Hash {
     pub fn of(bytes: &[u8]) -> Self {
         Self(Sha256::digest(bytes).into())
     }
+
+    /// Returns the first 64 bits.
+    pub fn prefix(&self) -> u64 {
+        u64::from_be_bytes(core::array::from_fn(|place| self.0[place]))
+    }
 }
 
 impl fmt::Display for Hash {

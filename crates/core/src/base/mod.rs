@@ -1,6 +1,8 @@
 //! Basic types: names, numbers, time, hashes, maps, PEM, and the format of stored values.
 
 pub mod erased;
+#[cfg(debug_assertions)]
+pub mod failpoint;
 pub mod generation;
 pub mod hash;
 pub mod id;

@@ -78,6 +78,8 @@ pub struct Authorization {
     pub guarded: bool,
     /// Present from the moment at which no lease is renewed.
     pub withdrawal: Option<Withdrawal>,
+    /// Generation of the grant, if that is above the generation of the group.
+    pub generation: u64,
 }
 
 impl Authorization {
@@ -117,6 +119,10 @@ pub enum AuthorizationStep {
     Fenced,
     /// The lease ran out for those who did not acknowledge.
     Expired,
+    /// The service has stopped accepting writes.
+    Unwritable,
+    /// The endpoint accepts writes.
+    Writable,
 }
 
 impl AuthorizationStep {
@@ -128,6 +134,8 @@ impl AuthorizationStep {
             Self::Released => "released",
             Self::Fenced => "fenced",
             Self::Expired => "expired",
+            Self::Unwritable => "unwritable",
+            Self::Writable => "writable",
         }
     }
 }

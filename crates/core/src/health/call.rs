@@ -61,6 +61,8 @@ pub enum CallOwner {
     Drill(ResourceName),
     /// The check of readiness for the plan or hook of this name.
     Readiness(ResourceName),
+    /// The switchover of an exclusive service.
+    Writer(ServiceId),
 }
 
 impl fmt::Display for CallOwner {
@@ -68,7 +70,7 @@ impl fmt::Display for CallOwner {
         match self {
             Self::Test => f.write_str("test"),
             Self::Run(id) => write!(f, "run/{id}"),
-            Self::Fence(id) => write!(f, "service/{id}"),
+            Self::Fence(id) | Self::Writer(id) => write!(f, "service/{id}"),
             Self::Drill(name) => write!(f, "drill/{name}"),
             Self::Readiness(name) => write!(f, "readiness/{name}"),
         }

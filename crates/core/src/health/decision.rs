@@ -2,13 +2,15 @@
 //!
 //! `selection` decides in these terms, events record them, and `explain` prints them.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::hosts::Hosts;
 use crate::id::{EndpointName, OverrideId, PoolName};
 use crate::quorum::Verdict;
-use crate::spec::{Address, AllDown};
+use crate::spec::{Address, AddressFamily, AllDown, Service};
 use crate::time::Timestamp;
 
 /// An endpoint that DNS answers hold.
@@ -39,6 +41,28 @@ pub struct Selection {
     pub refused: bool,
     /// Basis of the choice.
     pub basis: Basis,
+    /// Separate answer for an address family of which the serving pools have no usable endpoint.
+    pub family: Option<Box<FamilyAnswer>>,
+}
+
+/// What the clients of one address family get in place of the serving pools.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FamilyAnswer {
+    /// The family.
+    pub family: AddressFamily,
+    /// Pool to which the family has failed over; `None` if no pool has taken it.
+    pub pool: Option<PoolName>,
+    /// Those of the served endpoints that answer this family, and only this one.
+    pub endpoints: Vec<EndpointName>,
+    /// Basis of this choice.
+    pub basis: Basis,
+}
+
+impl FamilyAnswer {
+    /// Returns `true` if a served endpoint may appear in the answers of a family.
+    pub fn permits(&self, one: &Served, family: AddressFamily) -> bool {
+        self.endpoints.contains(&one.endpoint) == (self.family == family)
+    }
 }
 
 impl Selection {
@@ -54,9 +78,91 @@ impl Selection {
     /// Returns `true` if the change leads clients to another pool.
     ///
     /// While nothing is up, no pool is in charge of the answer, so a change from that state does
-    /// not count.
+    /// not count. Nor does it count again when the second address family follows the first.
     pub fn changes_pool(&self, to: &Self) -> bool {
-        self.basis != Basis::AllDown && self.active != to.active
+        let follows = self.active != to.active
+            && to.active.is_some()
+            && to.active.as_ref() == self.family_pool();
+        self.basis != Basis::AllDown && !follows && self.pool_move(to).is_some()
+    }
+
+    /// Returns the pool that serves one address family in place of the pool in charge.
+    pub fn family_pool(&self) -> Option<&PoolName> {
+        self.family.as_ref()?.pool.as_ref()
+    }
+
+    /// Returns the pools between which a change moves all clients, or else those of one family.
+    pub fn pool_move<'a>(&'a self, to: &'a Self) -> Option<[Option<&'a PoolName>; 2]> {
+        let active = self.active.as_ref();
+        if self.active != to.active {
+            return Some([active, to.active.as_ref()]);
+        }
+        let family = to.family.as_ref().or(self.family.as_ref())?.family;
+        let from = self.separate(family).and_then(|one| one.pool.as_ref()).or(active);
+        let next = to.separate(family).map_or(active, |one| one.pool.as_ref());
+        (next.is_some() && from != next && to.basis != Basis::AllDown).then_some([from, next])
+    }
+
+    /// Returns the pool that an operator names to approve a change.
+    pub fn destination<'a>(&'a self, to: &'a Self) -> Option<&'a PoolName> {
+        self.pool_move(to).map_or(to.active.as_ref(), |[_, destination]| destination)
+    }
+
+    /// Returns the served endpoints whose clients a move between pools leads away.
+    pub fn left_by<'a>(&'a self, to: &'a Self) -> impl Iterator<Item = &'a Served> {
+        self.served.iter().filter(move |one| match self.active == to.active {
+            true => to.served.iter().all(|next| next.endpoint != one.endpoint),
+            false => self.family.as_ref().is_none_or(|it| !it.endpoints.contains(&one.endpoint)),
+        })
+    }
+
+    /// Returns the separate answer of a family, if it has one.
+    pub fn separate(&self, family: AddressFamily) -> Option<&FamilyAnswer> {
+        self.family.as_deref().filter(|one| one.family == family)
+    }
+
+    /// Returns `true` if a family has lost all its endpoints, while the other one has not.
+    pub fn is_all_down_in(&self, family: AddressFamily) -> bool {
+        self.separate(family).is_some_and(|one| one.basis == Basis::AllDown)
+    }
+
+    /// Returns the endpoints whose addresses the clients of a family get.
+    pub fn served_to<'a>(
+        &'a self,
+        family: AddressFamily,
+        hosts: &'a Hosts,
+    ) -> impl Iterator<Item = &'a Served> {
+        self.served.iter().filter(move |one| {
+            hosts.has(&one.address, family)
+                && self.family.as_ref().is_none_or(|it| it.permits(one, family))
+        })
+    }
+
+    /// Returns the family whose clients get no working address, although not all that is served is
+    /// down.
+    pub fn failing_family(
+        &self,
+        spec: &Service,
+        hosts: &Hosts,
+        is_down: impl Fn(&EndpointName) -> bool,
+    ) -> Option<AddressFamily> {
+        let is_down = |one: &Served| is_down(&one.endpoint);
+        if self.basis == Basis::Unjudged || self.served.iter().all(is_down) {
+            return None;
+        }
+        let is_answered = |family| self.served_to(family, hosts).next().is_some();
+        // No other pool may answer IPv4 for a writer that has only IPv6.
+        if spec.is_exclusive()
+            && is_answered(AddressFamily::Ipv6)
+            && !is_answered(AddressFamily::Ipv4)
+            && spec.endpoints().any(|(_, one)| hosts.has(&one.address, AddressFamily::Ipv4))
+        {
+            return Some(AddressFamily::Ipv4);
+        }
+        AddressFamily::ALL.into_iter().find(|family| {
+            let mut served = self.served_to(*family, hosts).peekable();
+            (served.peek().is_some() || self.is_all_down_in(*family)) && served.all(is_down)
+        })
     }
 }
 
@@ -100,7 +206,7 @@ pub enum Cause {
     Failed,
     /// An endpoint that was down recovered.
     Recovered,
-    /// A new endpoint was found up for the first time.
+    /// A new endpoint was found up for the first time, or a served one became a standby.
     Judged,
 }
 
@@ -159,11 +265,13 @@ pub enum BlockReason {
     RemovalBudget,
     /// So many endpoints are down that the verdicts are in doubt.
     Panic,
+    /// The switchover of the writer has not passed its checks and its demotion yet.
+    Switchover,
 }
 
 impl BlockReason {
     /// All brakes.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::Paused,
         Self::WarmUp,
         Self::Cooldown,
@@ -180,6 +288,7 @@ impl BlockReason {
         Self::CrossRegion,
         Self::RemovalBudget,
         Self::Panic,
+        Self::Switchover,
     ];
 
     /// Name of the brake in metrics and in the CLI's output.
@@ -201,6 +310,7 @@ impl BlockReason {
             Self::CrossRegion => "cross_region",
             Self::RemovalBudget => "removal_budget",
             Self::Panic => "panic",
+            Self::Switchover => "switchover",
         }
     }
 
@@ -240,6 +350,7 @@ impl BlockReason {
                 "holdfast status --by-region, then holdfast settings set --panic-percent none"
             }
             Self::AwaitsPlan => "holdfast plan status",
+            Self::Switchover => "holdfast service explain SERVICE",
             Self::SafetyRule => {
                 "holdfast service approve SERVICE --to POOL --override-rule RULE --reason …"
             }

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{EndpointName, PoolName, RegionName, ResourceName};
 use crate::overrides::Order;
 use crate::safety::RuleRefusal;
-use crate::spec::{Address, Policy, Service};
+use crate::spec::{Policy, Service};
 use crate::time::Timestamp;
 
 /// Name of the built-in plan that leaves a region.
@@ -49,7 +49,7 @@ impl PoolLayout {
     }
 
     /// Checks that a service can follow the layout. Errors: the reason why it cannot.
-    pub fn check(&self, spec: &Service) -> Result<(), String> {
+    pub fn check(&self, spec: &Service, version: u32) -> Result<(), String> {
         let id = &spec.id;
         let is_missing = |name: &&PoolName| spec.pools.iter().all(|pool| pool.name != **name);
         if let Some(name) = self.pool.iter().chain(&self.drained).find(is_missing) {
@@ -74,8 +74,7 @@ impl PoolLayout {
         if matches!(spec.policy, Policy::Steered(_)) {
             return Err(format!("service {id} chooses by client, so it moves only as a whole"));
         }
-        let names = || spec.endpoints().map(|(_, one)| matches!(one.address, Address::Name(_)));
-        if names().any(|is_name| is_name) && names().any(|is_name| !is_name) {
+        if version < crate::hosts::FLATTENS && spec.mixes_names_and_ips() {
             return Err(format!("service {id} has names and addresses, which share no answer"));
         }
         Ok(())
@@ -220,6 +219,15 @@ pub enum GuidanceChange {
         /// What the rule has against the drain.
         problem: String,
     },
+    /// An actor asked for another writer.
+    SwitchoverRequested {
+        /// Pool of the next writer.
+        pool: PoolName,
+        /// `true` if the preconditions are skipped.
+        force: bool,
+        /// Reason for the request.
+        reason: String,
+    },
 }
 
 impl GuidanceChange {
@@ -233,6 +241,7 @@ impl GuidanceChange {
             Self::MoveApproved { .. } => "move.approved",
             Self::RuleOverridden { .. } => "rule.overridden",
             Self::DrainWithheld { .. } => "drain.withheld",
+            Self::SwitchoverRequested { .. } => "switchover.requested",
         }
     }
 }
@@ -250,6 +259,10 @@ impl fmt::Display for GuidanceChange {
             }
             Self::MoveApproved { pool, reason } => {
                 write!(f, "the move to pool {pool} was approved ({reason})")
+            }
+            Self::SwitchoverRequested { pool, force, reason } => {
+                let how = if *force { "forced" } else { "requested" };
+                write!(f, "a switchover to pool {pool} was {how} ({reason})")
             }
             Self::RuleOverridden { rule, problem } => {
                 write!(f, "safety rule {rule} was overridden ({problem})")
@@ -284,6 +297,13 @@ pub enum SteerRequest {
     Approve(PoolName),
     /// Ends the placement.
     Unplace,
+    /// Makes the endpoint of a pool the writer.
+    Switchover {
+        /// The pool.
+        pool: PoolName,
+        /// `true` skips the preconditions and the demotion, and may lose data.
+        force: bool,
+    },
 }
 
 impl SteerRequest {
@@ -293,6 +313,7 @@ impl SteerRequest {
             Self::Order { .. } => "set_override",
             Self::Approve(_) => "approve_move",
             Self::Unplace => "end_placement",
+            Self::Switchover { .. } => "switchover",
         }
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::ballot::CastBallot;
 use crate::hash::Hash;
 use crate::id::{AgentId, BootId, CheckName, EndpointName, ServiceId};
-use crate::sample::{Abstention, Failure};
+use crate::sample::{Abstention, EndpointRole, Failure};
 use crate::spec::{Check, Endpoint};
 use crate::stored;
 use crate::time::Timestamp;
@@ -76,6 +76,8 @@ pub struct Observation {
     pub since: Timestamp,
     /// Reason why the observer cannot judge; present if it tried without result.
     pub abstention: Option<Abstention>,
+    /// Role of the endpoint, if the opinion is up and the check reports roles.
+    pub role: Option<EndpointRole>,
 }
 
 /// Returns the mark of an endpoint's check under logic version 1, a short digest of both.

@@ -56,7 +56,7 @@ impl RuleBook {
     /// Reads the rules among the resources.
     pub(crate) fn of(resources: &Resources) -> Self {
         let mut book = Self::default();
-        for (key, state) in resources {
+        for (key, state) in ResourceKind::SafetyRule.among(resources) {
             book.changed(key, Some(state));
         }
         book
@@ -123,6 +123,7 @@ pub(crate) enum Shift<'a> {
 /// Everything of a service that rules look at.
 #[derive(Debug, Clone)]
 pub(crate) struct Situation<'a> {
+    pub(crate) logic_version: u32,
     pub(crate) spec: &'a Service,
     pub(crate) selection: &'a Selection,
     pub(crate) guidance: &'a Guidance,

@@ -231,6 +231,33 @@ pub enum Finding {
     Abstain(Abstention),
 }
 
+/// Replication role of a healthy endpoint. Where checks differ, the later variant counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum EndpointRole {
+    /// The endpoint accepts writes.
+    Primary,
+    /// The endpoint replicates from a primary.
+    Standby,
+    /// A standby whose replication is broken, or behind by more than `max_lag`.
+    Lagging,
+}
+
+impl EndpointRole {
+    /// Returns `true` for a standby, whether it lags or not.
+    pub fn is_standby(self) -> bool {
+        self != Self::Primary
+    }
+
+    /// Name of the role in the CLI's output.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Primary => "primary",
+            Self::Standby => "standby",
+            Self::Lagging => "lagging",
+        }
+    }
+}
+
 /// Result of one probe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sample {
@@ -238,4 +265,6 @@ pub struct Sample {
     pub finding: Finding,
     /// Time from the start of the connection to the judgement.
     pub latency: Duration,
+    /// Role of the endpoint, if the probe passed and its check reports roles.
+    pub role: Option<EndpointRole>,
 }

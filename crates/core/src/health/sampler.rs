@@ -31,7 +31,7 @@ use core::time::Duration;
 use crate::latency::band;
 use crate::observation::{Observation, ObserverState, Target};
 use crate::round::RoundPlan;
-use crate::sample::{Abstention, Failure, FailureKind, Finding, Sample};
+use crate::sample::{Abstention, EndpointRole, Failure, FailureKind, Finding, Sample};
 use crate::spec::Check;
 use crate::time::Timestamp;
 
@@ -102,6 +102,9 @@ pub struct Sampler {
     other_failure: Option<(Failure, u8)>,
     round_trip: RoundTrip,
     burst: Option<Burst>,
+    role: Option<EndpointRole>,
+    /// Number of passes in a row that contradict `role`.
+    other_roles: u16,
 }
 
 impl Sampler {
@@ -133,6 +136,8 @@ impl Sampler {
             other_failure: None,
             round_trip: RoundTrip::default(),
             burst: None,
+            role: None,
+            other_roles: 0,
         }
     }
 
@@ -193,6 +198,7 @@ impl Sampler {
             latency: self.latency,
             since: self.since,
             abstention: self.abstention.clone(),
+            role: self.role.filter(|_| self.state == ObserverState::Up),
         }
     }
 
@@ -235,6 +241,7 @@ impl Sampler {
     fn is_deciding(&self) -> bool {
         self.abstentions == 0
             && match self.run {
+                Run::Passes(_) if self.other_roles > 0 => true,
                 Run::Passes(n) => self.state != ObserverState::Up && n < self.tuning.rise,
                 Run::Failures(n) => self.state != ObserverState::Down && n < self.tuning.fall,
             }
@@ -261,7 +268,16 @@ impl Sampler {
         joined.hinting(failures == 0 && !self.is_bursting())
     }
 
+    /// Changes the role of an endpoint that is up after `rise` passes that contradict it.
+    fn follow_role(&mut self, role: Option<EndpointRole>) {
+        self.other_roles = if role == self.role { 0 } else { self.other_roles + 1 };
+        if self.state != ObserverState::Up || self.other_roles >= self.tuning.rise {
+            (self.role, self.other_roles) = (role, 0);
+        }
+    }
+
     fn pass(&mut self, sample: &Sample, wall: Timestamp) {
+        self.follow_role(sample.role);
         self.abstentions = 0;
         self.noted_before = self.noted_before.saturating_add(1);
         self.latest = [sample.latency, self.latest[0], self.latest[1]];

@@ -6,13 +6,20 @@
 //! Binding ┘
 //! ```
 //!
-//! A request is denied unless a binding allows it. Places limit changes alone: an actor that may
-//! read, reads everything. Agents and the group itself are not checked, because an agent's key is
-//! stored beside the state. Without any binding, people may do everything, and programs everything
+//! A request is denied unless a binding allows it. Places limit changes, and with `limit_reads`
+//! also reads. Agents and the group itself are not checked, because an agent's key is stored beside
+//! the state. Without any binding, people may do everything, and programs everything
 //! but [`Verb::Administer`] and [`Verb::Approve`]. The same holds before logic version [`ROLES`].
 //!
 //! `apply` judges changes in the log's order, so a right that was withdrawn is gone everywhere at
 //! once.
+
+mod reads;
+mod teams;
+
+pub use reads::ReadScope;
+pub use teams::TEAMS;
+pub(crate) use teams::is_of_other_team;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -86,7 +93,7 @@ impl Ask {
     /// Creates the right to declare or delete the object of this kind and name.
     pub fn to_declare(kind: &str, name: impl fmt::Display) -> Self {
         let verb = match kind {
-            "role" | "binding" | "cluster" => Verb::Administer,
+            "role" | "binding" | "quota" | "cluster" => Verb::Administer,
             "tsig" => Verb::Keys,
             // Whoever deploys must not lift the freeze that refuses it.
             "maintenance" | "freeze" | "switch" | SILENCE => Verb::Order,
@@ -152,7 +159,7 @@ impl Ask {
     fn of_drill(change: &DrillChange) -> Self {
         match change {
             DrillChange::Start { drill, .. } => Self::new(Verb::Order, "drill", drill),
-            // Whoever may order something may stop what disturbs it.
+            // The services of the run are checked later.
             DrillChange::Abort { .. } => Self { verb: Verb::Order, on: String::new() },
             DrillChange::Sign { run, .. } => Self::new(Verb::Approve, "drill", run),
         }
@@ -201,7 +208,7 @@ impl Ask {
             C::ChangeIncident { change, .. } if change.is_public() => {
                 Self::new(Order, "cluster", "incidents")
             }
-            // Incidents order nothing, so whoever may order something may write in them.
+            // The services of an incident need rights of their own.
             C::OpenIncident(_) | C::ChangeIncident { .. } => {
                 Self { verb: Order, on: String::new() }
             }
@@ -266,6 +273,7 @@ impl Ask {
             | C::Attest(_)
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }
+            | C::RecordAddresses { .. }
             | C::DeclareRoles { .. }
             | C::RecordPlan { .. }
             | C::RecordSeen { .. }
@@ -325,25 +333,33 @@ pub struct Rights {
     by_subject: BTreeMap<String, Vec<Arc<Grant>>>,
     /// Bindings to the role breakglass.
     breakglass: BTreeSet<ResourceName>,
+    /// Bindings that reserve receivers for their subjects.
+    of_receivers: Vec<Arc<Grant>>,
 }
 
 impl Rights {
     /// Derives the rights from these roles and bindings.
     pub fn of(resources: &Resources) -> Self {
         let mut rights = Self::default();
-        for (key, state) in resources.iter() {
+        for (key, state) in ResourceKind::Binding.among(resources) {
             let ResourceSpec::Binding(given) = &state.spec else { continue };
             let own_role = declared_role(resources, &given.role);
             let is_breakglass = given.role.as_str() == Role::BREAKGLASS && own_role.is_none();
             if is_breakglass {
                 rights.breakglass.insert(key.name.clone());
             }
+            let mut allow = allowed_by(own_role, &given.role);
+            // Exports and proofs cover the whole audit log.
+            allow.retain(|verb| *verb != Verb::Audit || !given.limit_reads);
             let grant = Arc::new(Grant {
                 binding: key.name.clone(),
-                allow: allowed_by(own_role, &given.role),
+                allow,
                 given: given.clone(),
                 is_breakglass,
             });
+            if given.on.iter().any(|place| place.starts_with("receiver/")) {
+                rights.of_receivers.push(grant.clone());
+            }
             for subject in &given.subjects {
                 rights.by_subject.entry(subject.clone()).or_default().push(grant.clone());
             }
@@ -429,12 +445,13 @@ impl Rights {
     ///
     /// One to the role breakglass only counts if no other does.
     fn binding_for(&self, actor: &Actor, ask: &Ask) -> Option<&ResourceName> {
-        let anywhere = ask.on.is_empty() || !is_placed(ask);
+        let anywhere =
+            |grant: &Grant| ask.on.is_empty() || !(is_placed(ask) || grant.given.limit_reads);
         let first = |is_breakglass: bool| {
             self.grants_of(actor).find(|grant| {
                 grant.is_breakglass == is_breakglass
                     && allows(&grant.allow, ask)
-                    && (anywhere || grant.given.covers(&ask.on))
+                    && (anywhere(grant) || grant.given.covers(&ask.on))
             })
         };
         first(false).or_else(|| first(true)).map(|grant| &grant.binding)
@@ -489,7 +506,7 @@ fn allows(verbs: &[Verb], ask: &Ask) -> bool {
     verbs.contains(&ask.verb) || other.is_some_and(|other| verbs.contains(&other))
 }
 
-/// Returns `true` if places limit this right: they limit changes, and no reading.
+/// Returns `true` if places limit this right in every binding, as they do for changes.
 fn is_placed(ask: &Ask) -> bool {
     match ask.verb {
         Verb::Read => false,
@@ -571,6 +588,7 @@ mod tests {
                 subjects: Vec::from([String::from("user:ann")]),
                 on: Vec::from([String::from(place)]),
                 until: None,
+                limit_reads: false,
             });
             let mut resources = Resources::new();
             let key = "binding/team".parse().expect("a key");
@@ -594,6 +612,7 @@ mod tests {
                 subjects: Vec::from([format!("user:{role}")]),
                 on: Vec::new(),
                 until: None,
+                limit_reads: false,
             });
             let key = format!("binding/{role}").parse().expect("a key");
             resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
@@ -647,6 +666,7 @@ mod tests {
             subjects: Vec::from([String::from("user:root")]),
             on: Vec::new(),
             until: None,
+            limit_reads: false,
         });
         let key = ResourceKey { kind: ResourceKind::Binding, name: name("admins") };
         let mut resources = Resources::new();

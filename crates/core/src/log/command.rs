@@ -4,6 +4,7 @@
 //! A command is imperative. An [`Entry`] is a command with its time and origin, as the log holds
 //! it. A refusal is replicated like any other result, so a repeated request gets the same one.
 
+mod actor;
 mod rejection;
 
 use alloc::boxed::Box;
@@ -13,6 +14,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::actor::{Actor, ActorKind};
 pub use self::rejection::Rejection;
 use crate::access::Ask;
 use crate::alert::{AgentConditions, AlertKey, Destination, OutboxChange, OutsideAlert};
@@ -47,42 +49,6 @@ use crate::time::Timestamp;
 use crate::tsig::TsigKey;
 use crate::update::{Action, Change, ZoneUpdate};
 
-/// Kind of the actor that sends a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum ActorKind {
-    /// A person, identified by a certificate.
-    Person,
-    /// A program, identified by a certificate or a TSIG key.
-    Workload,
-    /// An agent of the cluster.
-    Agent,
-    /// The group itself, which acts on deadlines and on changes of leadership.
-    System,
-}
-
-/// The person, program or agent that sends a command.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Actor {
-    /// Kind of this actor.
-    pub kind: ActorKind,
-    /// Name in the certificate, name of the agent, or `tsig:` and the name of a key.
-    pub name: String,
-    /// Groups that the actor's certificate names.
-    pub groups: Vec<String>,
-}
-
-impl Actor {
-    /// Creates an actor that is in no group.
-    pub fn new(kind: ActorKind, name: impl Into<String>) -> Self {
-        Self { kind, name: name.into(), groups: Vec::new() }
-    }
-
-    /// Returns the actor for commands that the group itself proposes.
-    pub fn system() -> Self {
-        Self::new(ActorKind::System, "holdfast")
-    }
-}
-
 /// One log entry: a command with its time and origin.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
@@ -93,6 +59,11 @@ pub struct Entry {
     /// A repetition within [`Entry::REPLAY_WINDOW`] gets the first answer. For a dynamic update,
     /// [`Entry::UPDATE_REPLAY_WINDOW`] holds.
     pub request_id: Option<RequestId>,
+    /// Digest of the request as the client sent it, which a repetition must share.
+    ///
+    /// The command cannot stand in for it, because an agent seals secrets, generates keys and
+    /// compares zones anew for each attempt. Absent where an agent chooses the request id itself.
+    pub digest: Option<u64>,
     /// The actor that sent the command.
     pub actor: Actor,
     /// The command.
@@ -100,6 +71,8 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Logic version from which a request id is bound to its actor and content.
+    pub const BINDS_REQUESTS: u32 = 18;
     /// Time for which the state remembers a request id.
     pub const REPLAY_WINDOW: Duration = Duration::from_secs(24 * 3600);
     /// Most request ids that the state remembers; it forgets the oldest first.
@@ -543,6 +516,13 @@ pub enum Command {
     MoveZone(crate::regions::ZoneMove),
     /// Takes over what the global group hands down to a region group.
     Inherit(Box<crate::heritage::Heritage>),
+    /// Records what an agent resolved the host names of endpoints to.
+    RecordAddresses {
+        /// Id of the agent.
+        agent: AgentId,
+        /// Its lookups.
+        lookups: Vec<crate::hosts::HostLookup>,
+    },
     /// Plans, claims or ends a scheduled backup or its rehearsal.
     ReportBackup {
         /// Id of the agent that reports.
@@ -630,6 +610,7 @@ impl Command {
             Self::RecoverGroup { .. } => "recover_group",
             Self::AcknowledgeAlert { .. } => "acknowledge_alert",
             Self::DeclareRoles { .. } => "declare_roles",
+            Self::RecordAddresses { .. } => "record_addresses",
             Self::ReportConditions { .. } => "report_conditions",
             Self::ChangeOutbox { .. } => "change_outbox",
             Self::RecordPlan { .. } => "record_plan",

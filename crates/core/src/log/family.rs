@@ -87,6 +87,7 @@ impl Command {
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }
             | Self::ReportConditions { .. }
+            | Self::RecordAddresses { .. }
             | Self::DeclareRoles { .. }
             | Self::RecordEvents { .. }
             | Self::ReplaySpool(_)

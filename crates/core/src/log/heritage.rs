@@ -35,9 +35,13 @@ impl Descent {
     pub fn of(kind: ResourceKind) -> Self {
         use ResourceKind as K;
         match kind {
-            K::Role | K::Binding | K::Receiver | K::AlertRoute | K::IncidentRule | K::Hook => {
-                Self::Global
-            }
+            K::Role
+            | K::Quota
+            | K::Binding
+            | K::Receiver
+            | K::AlertRoute
+            | K::IncidentRule
+            | K::Hook => Self::Global,
             K::Silence | K::Maintenance | K::Freeze | K::Switch | K::SafetyRule => Self::Shared,
             _ => Self::Own,
         }

@@ -24,12 +24,14 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::hash::Hash;
-use crate::id::{AgentId, GroupId, RegionName};
+use crate::id::{AgentId, GroupId, RegionName, ServiceId};
 use crate::name::DnsName;
 use crate::time::Timestamp;
 
 /// Name of the global group for people; no region group can have it.
 pub const GLOBAL_NAME: &str = "global";
+/// Logic version from which a moved pause remembers its scope, and a region's lost quorum has an alert.
+pub const SPANS_GROUPS: u32 = 18;
 
 impl GroupId {
     /// The group of which every agent is a member.
@@ -241,6 +243,9 @@ pub struct Ownership {
     pub declined: BTreeMap<DnsName, String>,
     /// Difference by which epochs of services and ids of overrides are ahead of the log index.
     pub lead: u64,
+    /// Services whose pause arrived with their zone, in place of the pause of a region or (`None`) of
+    /// all services. Resuming that scope ends it.
+    pub carried_pauses: BTreeMap<ServiceId, Option<RegionName>>,
 }
 
 impl Ownership {

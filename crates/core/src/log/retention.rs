@@ -106,6 +106,9 @@ pub struct StreamCursor {
     pub sent: u64,
     /// Reason why the last attempt failed; empty if it did not.
     pub problem: String,
+    /// Number of rewinds. A report from before the latest one does not move the cursor.
+    #[serde(default)]
+    pub rewinds: u64,
 }
 
 /// The replicated data about retention.
@@ -187,6 +190,13 @@ pub enum RetentionChange {
     ReleaseHold(u64),
     /// Forgets the cursor of a stream, so that pruning no longer waits for it.
     ForgetStream(ResourceName),
+    /// Moves the cursor of a stream back.
+    RewindStream {
+        /// Name of the stream.
+        name: ResourceName,
+        /// Sequence of the first record to send again.
+        from: u64,
+    },
 }
 
 impl RetentionChange {
@@ -197,6 +207,7 @@ impl RetentionChange {
             Self::PlaceHold(_) => "place_hold",
             Self::ReleaseHold(_) => "release_hold",
             Self::ForgetStream(_) => "forget_stream",
+            Self::RewindStream { .. } => "rewind_stream",
         }
     }
 }
@@ -228,6 +239,8 @@ pub enum RetentionNews {
     HoldReleased(LegalHold),
     /// The cursor of a stream was forgotten.
     StreamForgotten(StreamCursor),
+    /// A stream was rewound to this cursor.
+    StreamRewound(StreamCursor),
 }
 
 impl RetentionNews {
@@ -238,6 +251,7 @@ impl RetentionNews {
             Self::HoldPlaced(_) => "audit.hold_placed",
             Self::HoldReleased(_) => "audit.hold_released",
             Self::StreamForgotten(_) => "audit.stream_forgotten",
+            Self::StreamRewound(_) => "audit.stream_rewound",
         }
     }
 }

@@ -129,6 +129,7 @@ fn change_texts(checks: &mut [Check], change: &mut dyn FnMut(&mut String)) {
     for check in checks {
         match &mut check.kind {
             CheckKind::Http(http) => http.headers.iter_mut().for_each(|(_, value)| change(value)),
+            CheckKind::Database(database) => database.password.iter_mut().for_each(&mut *change),
             CheckKind::Tcp(tcp) => {
                 if let Ok(mut text) = String::from_utf8(tcp.send.clone()) {
                     change(&mut text);

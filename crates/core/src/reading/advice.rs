@@ -10,8 +10,10 @@ use crate::alert::{AlertFamily, AlertKey, OutsideReport};
 use crate::decision::BlockReason;
 use crate::id::{EndpointName, ServiceId};
 use crate::quorum::Verdict;
+use crate::sample::EndpointRole;
 use crate::state::rule_against_move;
 use crate::view::View;
+use crate::writer::Writer;
 
 /// Meaning of an alert, with the next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,9 +92,16 @@ fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport) -> Advice {
 
 /// Says what a service has left that has lost its redundancy.
 fn what_is_left(view: &View, key: &AlertKey, service: &str) -> String {
+    if let Some((name, why)) = writer_of(view, key).and_then(Writer::failed_rejoin) {
+        return format!("{name} of {service} cannot take over, because {why}");
+    }
     let status = key.service().and_then(|id| view.services.get(&id));
     let redundancy = status.map(|status| &status.spec.context.redundancy);
     let endpoints = status.into_iter().flat_map(|status| &status.endpoints);
+    let has_role = |role| endpoints.clone().any(|one| one.role == Some(role));
+    if has_role(EndpointRole::Lagging) && !has_role(EndpointRole::Standby) {
+        return format!("every standby of {service} lags, so a failover would lose data");
+    }
     let up: Vec<&EndpointName> =
         endpoints.filter(|one| one.verdict == Verdict::Up).map(|one| &one.endpoint).collect();
     if let Some((label, place)) = redundancy.and_then(|declared| declared.common_place(&up)) {
@@ -154,6 +163,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::QuorumAtRisk) => "without one more voter, the group cannot decide".into(),
         Some(F::ReceiverFails) => format!("receiver {subject} accepts no notifications"),
         Some(F::RedundancyLost) => what_is_left(view, key, service),
+        Some(F::RegionQuorumLost) => format!("group {subject} has no quorum, or is cut off"),
         Some(F::RegionDown) => format!("almost every endpoint in region {subject} is down"),
         Some(F::RegionEvacuated) => {
             format!("region {subject} is evacuated, until somebody ends that")
@@ -161,9 +171,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ResolutionLate) => format!("incident {subject} is open for too long"),
         Some(F::ResponseLate) => format!("nobody has responded to incident {subject} in time"),
         Some(F::RunFailed | F::RunNotice | F::RunWaits) => about_run(view, service, part),
-        Some(F::ServiceDegraded) => {
-            format!("{service} is served, but most of the endpoints are down")
-        }
+        Some(F::ServiceDegraded) => what_is_degraded(service, part),
         Some(F::ServiceDown) => what_is_down(view, key, service),
         Some(F::SilenceEnds) => {
             let name = view.alerts.get(key).map_or("", |alert| alert.labels.get("silence"));
@@ -191,6 +199,15 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
 fn where_clients_go(view: &View, key: &AlertKey, (service, pool): (&str, &str)) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
     let serving = status.and_then(|status| status.selection.active.as_ref());
+    if let Some(answer) = status.and_then(|status| status.selection.family.as_ref())
+        && let Some(other) = &answer.pool
+        && serving.is_some_and(|serving| serving.as_str() == pool)
+    {
+        return format!(
+            "{} has failed in pool {pool} of {service}, and its clients go to pool {other}",
+            answer.family
+        );
+    }
     let serving = serving.filter(|serving| serving.as_str() != pool);
     let other = serving.map(|other| format!(", and clients go to pool {other}"));
     format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
@@ -223,9 +240,17 @@ fn who_paused(view: &View, subject: &str) -> String {
 
 /// Says that a service is down, and why it does not move if a brake is the reason.
 fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
+    if let Some(outage) = writer_of(view, key).and_then(|it| it.outage.as_ref()) {
+        return format!("{service} accepts no writes, because {}", outage.cause);
+    }
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| who_blocks(view, &id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
-    format!("clients of {service} get no endpoint that is up{why}")
+    if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
+        return format!("{service} has no primary: only standbys are up");
+    }
+    let is_ipv4 = view.alerts.get(key).is_some_and(|alert| alert.labels.get("family") == "ipv4");
+    let clients = if is_ipv4 { "IPv4 clients" } else { "clients" };
+    format!("{clients} of {service} get no endpoint that is up{why}")
 }
 
 /// Returns `true` if a brake holds a move of the service; observe mode wants none.
@@ -234,6 +259,21 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
 fn is_held(view: &View, id: &ServiceId) -> bool {
     let blocked = view.services.get(id).and_then(|status| status.blocked.as_ref());
     blocked.is_some_and(|blocked| blocked.reason != BlockReason::ObserveMode)
+}
+
+fn what_is_degraded(service: &str, part: &str) -> String {
+    match part {
+        "unresolved" => {
+            format!("{service} answers old addresses, because no agent can resolve an endpoint")
+        }
+        "primaries" => format!("{service} has several primaries, whose data may diverge"),
+        "ipv6" => format!("{service} is down for IPv6 clients"),
+        _ => format!("{service} is served, but most of the endpoints are down"),
+    }
+}
+
+fn writer_of<'a>(view: &'a View, key: &AlertKey) -> Option<&'a Writer> {
+    view.services.get(&key.service()?)?.writer.as_deref()
 }
 
 /// Says what clients of a service get while its move is blocked.
@@ -245,6 +285,11 @@ fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
     }
     if let Some(former) = id.as_ref().and_then(|id| unfenced(view, id)) {
         return format!("clients of {service} get SERVFAIL, because {former} is not fenced yet");
+    }
+    if let Some(writer) =
+        writer_of(view, key).filter(|it| it.switchover.is_some() && !it.refusal.is_empty())
+    {
+        return format!("{service} does not switch over, because {}", writer.refusal);
     }
     let why = id.and_then(|id| who_blocks(view, &id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
@@ -268,6 +313,12 @@ fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
         (BlockReason::Approval, _) => "the move waits for an approval".into(),
         (BlockReason::ManualMode, _) => "only people move it".into(),
         (BlockReason::CrossRegion, _) => "a move to another region waits for an approval".into(),
+        (BlockReason::Switchover, _) => {
+            match view.services.get(id)?.writer.as_ref()?.refusal.as_str() {
+                "" => "the switchover has just begun".into(),
+                refusal => refusal.into(),
+            }
+        }
         (BlockReason::AwaitsPlan, _) => "only its plan moves it".into(),
         (BlockReason::SafetyRule, _) => match rule_against_move(view, id) {
             Some(refusal) => {
@@ -318,6 +369,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
         (Some(F::PlanNotReady), _) => format!("holdfast plan check {subject}"),
         (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
         (Some(F::RegionEvacuated), _) => format!("holdfast region return {subject} --dry-run"),
+        (Some(F::RegionQuorumLost), _) => format!("holdfast cluster status --in {subject}"),
         (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
         (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),
         (Some(F::RunFailed | F::RunNotice | F::RunWaits), _) => {

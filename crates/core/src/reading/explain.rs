@@ -7,6 +7,7 @@
 
 mod abstentions;
 mod acknowledged;
+mod addresses;
 mod authorization;
 mod changes;
 mod convergence;
@@ -14,6 +15,7 @@ mod guidance;
 mod orders;
 mod recovery;
 mod reroutes;
+mod roles;
 mod steering;
 mod windows;
 
@@ -90,6 +92,10 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .fact("name", &status.spec.dns.name)
         .fact("ttl_ms", status.ttl.served.as_millis())
         .with(authorization::reason(view, status, now))
+        .with(addresses::families(status))
+        .with(addresses::hosts(view, status))
+        .with(roles::primaries(status))
+        .with(roles::readers(status))
         .with(ttl(status, now))
         .with(convergence::last_convergence(status))
         .with(abstentions::reasons(status))
@@ -108,7 +114,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
 fn headline((view, status): (&View, &ServiceStatus), now: Timestamp) -> String {
     let (id, since) = (&status.spec.id, ago(now, status.selected_at));
     let answer = describe_present((view, status), &status.selection);
-    let is_moving = status.authorization.as_ref().is_some_and(|grant| grant.active().is_none());
+    let is_moving = status.is_between_writers();
     let answers = if is_moving { "is to answer" } else { "answers" };
     format!("{id} {answers} {answer} (epoch {}, {since})", status.epoch)
 }
@@ -132,6 +138,7 @@ fn describe_present(present: (&View, &ServiceStatus), selection: &Selection) -> 
         .or_else(|| guidance::leader(present, selection))
     {
         Some(basis) => describe_with(selection, basis),
+        None if status.lacks_primary() => describe_with(selection, ", for lack of a primary"),
         None if outlasts_outage(selection, &status.endpoints) => {
             describe_with(selection, ", as chosen when nothing was up")
         }
@@ -211,6 +218,8 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
                 guidance::takes_out(present.1, pool).filter(|_| *standing == Standing::Down);
             let is = if ordered {
                 "taken out by an operator's order"
+            } else if *standing == Standing::Down && roles::stands_by(present.1, pool) {
+                "on standby"
             } else {
                 guided.unwrap_or(standing.label())
             };
@@ -233,7 +242,8 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
             Reason::new("wanted", "decided", format!("verdicts and orders call for {answer}"))
         }
         Step::AllDown { policy } => {
-            let text = format!("nothing is up: the policy is {policy}");
+            let what = if present.1.lacks_primary() { "no primary" } else { "nothing" };
+            let text = format!("{what} is up: the policy is {policy}");
             Reason::new("all_down", policy.label(), text)
         }
         Step::Blocked { reason, until } => {
@@ -273,6 +283,9 @@ fn endpoint_reason(
     let mut notes = String::new();
     if let Some(forced) = forced.filter(|forced| *forced != endpoint.verdict) {
         notes = format!(", but counts as {}: an operator's order forces it", forced.label());
+    }
+    if let Some(role) = endpoint.role {
+        notes += &format!(", role: {}", role.label());
     }
     if endpoint.stale {
         notes.push_str(", held: too few observers are fresh");

@@ -4,6 +4,7 @@ pub mod advice;
 pub mod dependencies;
 pub mod expected;
 pub mod explain;
+pub mod failed_endpoints;
 pub mod hearing;
 pub mod history;
 pub mod impact;

@@ -22,7 +22,7 @@ use crate::decision::Served;
 use crate::id::EndpointName;
 use crate::selection::serve;
 use crate::spec::{Endpoint, Policy, Pool, Service};
-use crate::state::service_sets;
+use crate::state::SetBuilder;
 use crate::steer::Latencies;
 use crate::ttl::{calm_ttl, short_ttl};
 use crate::view::{RecordSet, ServiceStatus};
@@ -37,6 +37,7 @@ type Places = Vec<u16>;
 #[derive(Debug)]
 pub struct Prospects<'a> {
     spec: &'a Service,
+    hosts: &'a crate::hosts::Hosts,
     endpoints: Vec<(&'a Pool, &'a Endpoint)>,
     served: Vec<Places>,
     ttls: Vec<Duration>,
@@ -56,7 +57,7 @@ impl<'a> Prospects<'a> {
         let mut ttls = Vec::from([status.ttl.served, short, calm]);
         ttls.sort();
         ttls.dedup();
-        Self { spec, served: foresee(spec, present), endpoints, ttls }
+        Self { spec, hosts: &status.hosts, served: foresee(spec, present), endpoints, ttls }
     }
 
     /// Returns the number of prospects.
@@ -89,10 +90,19 @@ impl<'a> Prospects<'a> {
 
     /// Returns the record sets at the service's name for a prospect.
     pub fn sets(&self, prospect: usize, ttl: Duration) -> Vec<RecordSet> {
+        SetBuilder::new(self.spec, self.hosts, ttl, &Latencies::default())
+            .sets(&self.serve(prospect))
+    }
+
+    /// Returns the A and AAAA sets of a prospect, which an apex or an ALIAS has in place of a CNAME.
+    pub fn flattened(&self, prospect: usize, ttl: Duration) -> Vec<RecordSet> {
+        SetBuilder::new(self.spec, self.hosts, ttl, &Latencies::default())
+            .address_sets(&self.serve(prospect))
+    }
+
+    fn serve(&self, prospect: usize) -> Vec<Served> {
         let places = self.served[prospect].iter();
-        let served: Vec<Served> =
-            places.map(|place| serve(self.endpoints[usize::from(*place)])).collect();
-        service_sets(self.spec, &served, ttl, &Latencies::default())
+        places.map(|place| serve(self.endpoints[usize::from(*place)])).collect()
     }
 }
 

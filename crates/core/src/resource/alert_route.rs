@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::brief::serialize_briefly;
 use super::{
-    DeclarationKey, Period, Plain, ResourceKey, ResourceKind, ResourceSpec, Resources, matchers,
+    DeclarationKey, DeclaredMatchers, Period, Plain, ResourceKey, ResourceKind, ResourceSpec,
+    Resources, matchers,
 };
 use crate::alert::{AlertRoute, Escalation, Matchers};
 use crate::id::ResourceName;
@@ -23,7 +24,7 @@ use crate::spec::{SpecError, spec_error};
 pub struct DeclaredRoute {
     /// Matchers of the alerts that take the route, such as `severity="critical"`; all if empty.
     #[serde(deserialize_with = "matchers::of_route")]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Alerts that take the route also try the next ones beside it.
     #[serde(rename = "continue")]
     pub continues: bool,
@@ -83,7 +84,7 @@ impl DeclaredRoute {
             receiver: step.receiver.clone(),
         };
         Ok(AlertRoute {
-            matchers: matchers::parsed(&self.matchers)?,
+            matchers: self.matchers.compiled()?,
             continues: self.continues,
             receiver: self.receiver.clone(),
             group_by: self.group_by.clone(),
@@ -114,12 +115,15 @@ impl DeclaredRoute {
 
 /// Returns the tree of all declared routes. Its first route tells nobody.
 pub fn alert_routes(resources: &Resources) -> AlertRoute {
-    let declared = resources.values().filter_map(|state| match &state.spec {
-        ResourceSpec::AlertRoute(route) => route.parsed().ok(),
-        _ => None,
-    });
-    let routes = declared.map(|route| AlertRoute { continues: true, ..route }).collect();
+    let declared = ResourceKind::AlertRoute.among(resources);
+    let routes = declared.filter_map(|(_, state)| route_of(&state.spec)).collect();
     AlertRoute { routes, ..AlertRoute::default() }
+}
+
+/// Returns the branch of that tree which a resource declares, if it is a route.
+pub(crate) fn route_of(spec: &ResourceSpec) -> Option<AlertRoute> {
+    let ResourceSpec::AlertRoute(route) = spec else { return None };
+    Some(AlertRoute { continues: true, ..route.parsed().ok()? })
 }
 
 impl Plain for DeclaredRoute {
@@ -147,6 +151,15 @@ impl Plain for DeclaredRoute {
             DeclarationKey::Resource(ResourceKey { kind, name: name.clone() })
         };
         named.chain(quiet).map(|(field, kind, name)| (field, key(kind, name))).collect()
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        let mut all = Vec::from([("matchers".into(), &self.matchers)]);
+        for (place, route) in self.routes.iter().enumerate() {
+            let below = route.matchers().into_iter();
+            all.extend(below.map(|(field, list)| (format!("routes[{place}].{field}"), list)));
+        }
+        all
     }
 }
 

@@ -4,7 +4,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{ResourceSpec, Resources, alert_routes, incident_rules};
+use super::{ResourceKind, ResourceSpec, Resources, alert_routes, incident_rules};
 use crate::alert::{AlertRoute, AlertSilence, Matchers, Silences};
 use crate::id::ResourceName;
 
@@ -21,7 +21,7 @@ pub struct AlertRules {
 
 /// Returns the rules that these resources declare.
 pub fn alert_rules(resources: &Resources) -> AlertRules {
-    let silences = resources.iter();
+    let silences = ResourceKind::Silence.among(resources);
     let silences =
         silences.filter_map(|(key, state)| Some((key.name.clone(), silence_of(&state.spec)?)));
     AlertRules {

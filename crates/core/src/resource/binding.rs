@@ -4,8 +4,9 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer};
 
+use super::brief::serialize_briefly;
 use super::{DeclarationKey, Plain, ResourceKey, ResourceKind, Role};
 use crate::id::{ResourceName, ServiceId};
 use crate::name::DnsName;
@@ -13,7 +14,7 @@ use crate::spec::{SpecError, spec_error};
 use crate::time::{Moment, Timestamp};
 
 /// A binding, which gives a role to subjects.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RoleBinding {
     /// Name of the role.
@@ -28,7 +29,18 @@ pub struct RoleBinding {
     /// Time at which the binding expires, if it does.
     #[serde(default)]
     pub until: Option<Moment>,
+    /// `true` if `on` limits reads too.
+    #[serde(default)]
+    pub limit_reads: bool,
 }
+
+serialize_briefly! { RoleBinding {
+    "role": role,
+    "subjects": subjects,
+    "on": on,
+    "until": until;
+    "limit_reads": limit_reads
+} }
 
 /// Most subjects, and most places, of a binding.
 const MOST: usize = 100;
@@ -37,11 +49,16 @@ const LONGEST: usize = 320;
 const SUBJECTS: [&str; 3] = ["user:", "workload:", "group:"];
 
 impl RoleBinding {
-    /// Kinds of objects to which rights can be limited.
+    /// Kinds of objects to which rights can be limited in every logic version.
     ///
     /// Refusals list them in the audit chain, so another kind is a changed decision.
     pub const PLACES: [&'static str; 7] =
         ["service", "zone", "name", "tsig", "cluster", "role", "binding"];
+
+    /// Returns all kinds of objects to which rights can be limited from logic version 18 on.
+    pub(crate) fn place_kinds() -> Vec<&'static str> {
+        Self::PLACES.into_iter().chain(["hook", "receiver"]).collect()
+    }
 
     /// Returns `true` if the binding makes a named subject administrator of the whole cluster,
     /// without expiry.
@@ -78,9 +95,9 @@ fn matches(place: &str, what: &str) -> bool {
 }
 
 /// Checks a place. Errors: as it is written, it cannot contain anything.
-fn check_place(place: &str, kind: &str, name: &str) -> Result<(), String> {
-    if !RoleBinding::PLACES.contains(&kind) {
-        let known = RoleBinding::PLACES.join(", ");
+fn check_place(place: &str, kind: &str, name: &str, kinds: &[&str]) -> Result<(), String> {
+    if !kinds.contains(&kind) {
+        let known = kinds.join(", ");
         return Err(format!("{place:?}: there is no {kind:?}; there are {known}"));
     }
     let is_name = matches!(kind, "zone" | "name" | "tsig") && !name.ends_with('*');
@@ -108,8 +125,12 @@ fn places<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::
     places.ok_or_else(|| serde::de::Error::custom(missing))
 }
 
-impl Plain for RoleBinding {
-    fn validate(&self) -> Result<(), SpecError> {
+impl RoleBinding {
+    /// Validates the binding, whose places must be of these kinds.
+    pub(crate) fn validate_among(&self, kinds: &[&str]) -> Result<(), SpecError> {
+        if self.limit_reads && self.on.is_empty() {
+            return Err(spec_error("limit_reads", "it needs `on`, such as [service/shop/*]"));
+        }
         if self.subjects.is_empty() {
             return Err(spec_error(
                 "subjects",
@@ -145,9 +166,15 @@ impl Plain for RoleBinding {
                 );
                 return Err(spec_error("on", problem));
             }
-            check_place(place, kind, name).map_err(|problem| spec_error("on", problem))?;
+            check_place(place, kind, name, kinds).map_err(|problem| spec_error("on", problem))?;
         }
         Ok(())
+    }
+}
+
+impl Plain for RoleBinding {
+    fn validate(&self) -> Result<(), SpecError> {
+        self.validate_among(&Self::place_kinds())
     }
 
     fn references(&self) -> Vec<(&'static str, DeclarationKey)> {

@@ -7,15 +7,14 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::slice;
 use core::time::Duration;
 
 use serde::{Deserialize, Deserializer};
 
 use super::brief::serialize_briefly;
 use super::{
-    DeclarationKey, Period, Plain, RecoveryPlan, ResourceKey, ResourceKind, ResourceSpec,
-    Resources, Timetable, matchers,
+    DeclarationKey, DeclaredMatchers, Period, Plain, RecoveryPlan, ResourceKey, ResourceKind,
+    ResourceSpec, Resources, Timetable, matchers,
 };
 use crate::alert::{Labels, Matchers};
 use crate::id::{AgentName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
@@ -129,10 +128,10 @@ pub struct Drill {
     pub except: Vec<String>,
     /// Alerts that forbid a start, and interrupt the drill; each text has matchers of its own.
     #[serde(default, deserialize_with = "listed")]
-    pub blocked_by: Vec<String>,
+    pub blocked_by: DeclaredMatchers,
     /// Alerts that forbid a start, and make the drill fail; likewise.
     #[serde(default, deserialize_with = "listed")]
-    pub abort_on: Vec<String>,
+    pub abort_on: DeclaredMatchers,
 }
 
 serialize_briefly! { Drill {
@@ -151,9 +150,7 @@ serialize_briefly! { Drill {
 } }
 
 /// Reads a list. A key without a value is an error, because it would mean no signal, or all services.
-fn listed<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
-    deserializer: D,
-) -> Result<Vec<T>, D::Error> {
+fn listed<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<T, D::Error> {
     matchers::given(
         deserializer,
         "a list of the drill has no value; write its items, or leave the key out",
@@ -170,17 +167,15 @@ pub struct DrillSignals(Vec<Matchers>);
 
 impl DrillSignals {
     /// Parses declared signals. Errors: a text has no matchers, or there are too many texts.
-    fn parse(field: &str, written: &[String]) -> Result<Self, SpecError> {
+    fn parse(field: &str, written: &DeclaredMatchers) -> Result<Self, SpecError> {
         if written.len() > Drill::MOST_SIGNALS {
             return Err(spec_error(field, format!("at most {} are allowed", Drill::MOST_SIGNALS)));
         }
-        let parsed = written.iter().map(|text| matchers::parsed(slice::from_ref(text)));
-        let parsed: Result<Vec<Matchers>, SpecError> = parsed.collect();
-        parsed.map(Self).map_err(|error| spec_error(field, error.problem))
+        written.compiled_apart().map(Self).map_err(|error| spec_error(field, error.problem))
     }
 
     /// Returns the signals that a stored drill declares in these texts.
-    pub fn of(written: &[String]) -> Self {
+    pub fn of(written: &DeclaredMatchers) -> Self {
         Self::parse("", written).unwrap_or(Self(Vec::new()))
     }
 
@@ -318,6 +313,10 @@ impl Plain for Drill {
             except: &self.except,
         })
     }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("blocked_by".into(), &self.blocked_by), ("abort_on".into(), &self.abort_on)])
+    }
 }
 
 #[cfg(test)]
@@ -376,7 +375,8 @@ mod tests {
 
     #[test]
     fn an_alert_is_a_signal_if_it_fits_all_matchers_of_one_text() {
-        let signals = DrillSignals::of(&["team=db,severity=critical".into(), "slo=pay".into()]);
+        let signals =
+            DrillSignals::of(&vec!["team=db,severity=critical".into(), "slo=pay".into()].into());
         for (labels, expected) in [
             (vec![("team", "db"), ("severity", "critical")], true),
             (vec![("team", "db"), ("severity", "info")], false),

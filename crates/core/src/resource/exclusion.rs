@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::slo::check_text;
-use super::{ExclusionType, Plain, matchers};
+use super::{DeclaredMatchers, ExclusionType, Plain, matchers};
 use crate::alert::{Matchers, Span};
 use crate::spec::{SpecError, spec_error};
 use crate::time::Moment;
@@ -25,7 +25,7 @@ pub struct Exclusion {
     #[serde(rename = "type")]
     pub kind: ExclusionType,
     /// Matchers of the objectives, such as `service="shop"`.
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Begin of the excluded time.
     pub from: Moment,
     /// End of the excluded time.
@@ -42,7 +42,7 @@ pub struct Exclusion {
 impl Exclusion {
     /// Returns the matchers of the objectives. Errors: a text is no matcher.
     pub fn covers(&self) -> Result<Matchers, SpecError> {
-        matchers::parsed(&self.matchers)
+        self.matchers.compiled()
     }
 
     /// Returns the excluded time.
@@ -70,5 +70,9 @@ impl Plain for Exclusion {
             return Err(spec_error("approved_by", problem));
         }
         check_text("approved_by", approver)
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("matchers".into(), &self.matchers)])
     }
 }

@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Period, Plain, Timetable, matchers};
+use super::{DeclaredMatchers, Period, Plain, Timetable, matchers};
 use crate::alert::{Labels, Matchers};
 use crate::spec::{SpecError, spec_error};
 use crate::time::{Moment, Timestamp};
@@ -50,7 +50,7 @@ impl Risk {
 pub struct Freeze {
     /// Matchers of the frozen services and zones, such as `namespace="shop"`; all if empty.
     #[serde(default, deserialize_with = "matchers::of_freeze")]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Least risk of the refused changes.
     #[serde(default)]
     pub risk: Risk,
@@ -83,7 +83,7 @@ pub struct Waiver {
     pub until: Moment,
     /// Matchers of the services and zones that may change; all if empty.
     #[serde(default, deserialize_with = "matchers::of_freeze")]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
 }
 
 impl Freeze {
@@ -96,8 +96,7 @@ impl Freeze {
     /// themselves.
     pub(crate) fn refuses(&self, labels: &Labels, risk: Risk, at: Timestamp, by: &str) -> bool {
         // Matchers that cannot be read do not freeze anything, and waive nothing.
-        let hits =
-            |written: &[String]| matchers::parsed(written).is_ok_and(|all| all.matches(labels));
+        let hits = |list: &DeclaredMatchers| list.compiled().is_ok_and(|all| all.matches(labels));
         let waives = |waiver: &Waiver| {
             waiver.until.0 > at && waiver.approved_by != by && hits(&waiver.matchers)
         };
@@ -106,13 +105,13 @@ impl Freeze {
 
     /// Returns the matchers of the frozen services and zones. Errors: a text is no matcher.
     pub fn covers(&self) -> Result<Matchers, SpecError> {
-        matchers::parsed(&self.matchers)
+        self.matchers.compiled()
     }
 }
 
 impl Waiver {
     fn validate(&self) -> Result<(), SpecError> {
-        matchers::check_labels(&matchers::parsed(&self.matchers)?, FROZEN)?;
+        matchers::check_labels(&self.matchers.compiled()?, FROZEN)?;
         if self.approved_by.is_empty() || self.approved_by.len() > LONGEST_TEXT {
             return Err(spec_error("approved_by", "name the person who approved the exception"));
         }
@@ -149,6 +148,14 @@ impl Plain for Freeze {
             repeat: self.repeat.as_deref(),
             except: &self.except,
         })
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        let mut all = Vec::from([("matchers".into(), &self.matchers)]);
+        for (place, waiver) in self.waivers.iter().enumerate() {
+            all.push((format!("waivers[{place}].matchers"), &waiver.matchers));
+        }
+        all
     }
 }
 

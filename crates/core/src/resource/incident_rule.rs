@@ -7,7 +7,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Period, Plain, ResourceSpec, Resources, matchers};
+use super::{DeclaredMatchers, Period, Plain, ResourceKind, ResourceSpec, Resources};
 use crate::alert::Matchers;
 use crate::id::ResourceName;
 use crate::spec::{SpecError, spec_error};
@@ -17,7 +17,7 @@ use crate::spec::{SpecError, spec_error};
 #[serde(deny_unknown_fields)]
 pub struct IncidentRule {
     /// Matchers of the alerts, such as `severity="critical"`.
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Time within which somebody must respond to the incident.
     #[serde(default)]
     pub respond_within: Option<Period>,
@@ -35,16 +35,16 @@ impl IncidentRule {
 
 /// Returns the declared rules, each with its parsed matchers.
 pub fn incident_rules(resources: &Resources) -> Vec<(ResourceName, Matchers)> {
-    let declared = resources.iter().filter_map(|(key, state)| {
+    let declared = ResourceKind::IncidentRule.among(resources).filter_map(|(key, state)| {
         let ResourceSpec::IncidentRule(rule) = &state.spec else { return None };
-        Some((key.name.clone(), matchers::parsed(&rule.matchers).ok()?))
+        Some((key.name.clone(), rule.matchers.compiled().ok()?))
     });
     declared.collect()
 }
 
 impl Plain for IncidentRule {
     fn validate(&self) -> Result<(), SpecError> {
-        if matchers::parsed(&self.matchers)?.hit_every_alert() {
+        if self.matchers.compiled()?.hit_every_alert() {
             let problem = "every alert would open an incident; name a value that a label must \
                            have, such as severity=\"critical\"";
             return Err(spec_error("matchers", problem));
@@ -59,6 +59,10 @@ impl Plain for IncidentRule {
             }
             None => Ok(()),
         }
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("matchers".into(), &self.matchers)])
     }
 }
 

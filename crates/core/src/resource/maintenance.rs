@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Announcement, Period, Plain, Timetable, matchers};
+use super::{Announcement, DeclaredMatchers, Period, Plain, Timetable, matchers};
 use crate::alert::{ENDPOINT_LABELS, Matchers};
 use crate::spec::{SpecError, spec_error};
 
@@ -64,7 +64,7 @@ impl core::str::FromStr for Effect {
 pub struct Maintenance {
     /// Matchers of what the window covers, such as `service="shop"`.
     #[serde(default)]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Effects of the window; without any, it is only a quiet time that routes can name.
     #[serde(default)]
     pub effects: Vec<Effect>,
@@ -88,7 +88,7 @@ pub struct Maintenance {
 impl Maintenance {
     /// Returns the matchers of what the window covers. Errors: a text is no matcher.
     pub fn covers(&self) -> Result<Matchers, SpecError> {
-        matchers::parsed(&self.matchers)
+        self.matchers.compiled()
     }
 }
 
@@ -129,6 +129,10 @@ impl Plain for Maintenance {
             repeat: self.repeat.as_deref(),
             except: &self.except,
         })
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("matchers".into(), &self.matchers)])
     }
 }
 

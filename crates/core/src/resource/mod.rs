@@ -17,6 +17,7 @@ mod announcement;
 mod binding;
 mod brief;
 mod certificates;
+mod cost;
 mod declaration_key;
 #[cfg(test)]
 mod dependent;
@@ -32,6 +33,7 @@ mod maintenance;
 mod matchers;
 mod percent;
 mod period;
+mod quota;
 mod receiver;
 mod recovery_plan;
 mod role;
@@ -48,6 +50,7 @@ mod timetable;
 mod watchdog;
 mod web_address;
 
+pub(crate) use alert_route::route_of;
 pub use alert_route::{DeclaredEscalation, DeclaredRoute, alert_routes};
 pub(crate) use alert_rules::silence_of;
 pub use alert_rules::{AlertRules, alert_rules};
@@ -64,9 +67,14 @@ pub use hook_number::HookNumber;
 pub use incident_rule::{IncidentRule, incident_rules};
 pub use journey::{AlertLevel, Journey};
 pub use maintenance::{Effect, Maintenance};
+pub use matchers::DeclaredMatchers;
 pub use percent::Percent;
 pub use period::Period;
-pub use receiver::{Receiver, ReceiverType};
+pub use quota::{Quota, ServiceUsage};
+pub use receiver::{
+    ContentType, MailOauth, Markup, Placeholder, Receiver, ReceiverType, Template, WebhookRequest,
+    check_header_names,
+};
 pub use recovery_plan::{
     Direction, OnFailure, PlanStep, RecoveryPlan, StepType, Trigger, Ungraceful,
 };
@@ -86,6 +94,7 @@ pub use web_address::check_url;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::fmt;
+use core::ops::Bound;
 use core::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -121,6 +130,11 @@ pub trait Plain {
     /// Returns when the resource is in force, if it is only at planned times.
     fn timetable(&self) -> Option<Timetable<'_>> {
         None
+    }
+
+    /// Returns all lists of matchers, each with its field, so that their cost can be limited.
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::new()
     }
 
     /// Returns the secrets of the resource, each with its field.
@@ -249,6 +263,8 @@ kinds! {
     "plan" Plan(RecoveryPlan);
     /// A drill, which rehearses a recovery.
     "drill" Drill(Drill);
+    /// A quota, which limits a namespace. It is applied last, so an export above it still restores.
+    "quota" Quota(Quota);
     /// A kind of the tests, which refers to any declaration.
     "dependent" Dependent(Dependent) if test;
 }
@@ -279,6 +295,16 @@ impl ResourceSpec {
 impl ResourceKind {
     /// Most resources of one kind.
     pub const LIMIT: usize = 1000;
+
+    /// Returns the entries of this kind in a map, without visiting the others.
+    pub fn among<V>(
+        self,
+        all: &SharedMap<ResourceKey, V>,
+    ) -> impl Iterator<Item = (&ResourceKey, &V)> {
+        let first =
+            ResourceKey { kind: self, name: ResourceName::new("0").expect("the least name") };
+        all.iter_from(Bound::Included(&first)).take_while(move |(key, _)| key.kind == self)
+    }
 
     /// Name of several resources of the kind in sentences.
     pub fn plural(self) -> String {
@@ -379,6 +405,12 @@ impl Resource {
 
     /// Checks that all fields are valid. Errors: the first invalid field, with the allowed values.
     pub fn validate(&self) -> Result<(), SpecError> {
+        self.spec.check_cost()?;
+        self.validate_at_any_cost()
+    }
+
+    /// Like [`Self::validate`], without the limits on the cost of matchers.
+    pub(crate) fn validate_at_any_cost(&self) -> Result<(), SpecError> {
         if let ResourceSpec::Role(_) = self.spec
             && Role::built_in(&self.name).is_some()
         {

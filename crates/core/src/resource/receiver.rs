@@ -2,6 +2,11 @@
 //!
 //! Refusals end up in the audit log, so none of them quotes a secret. The URL of a webhook is one.
 
+mod options;
+mod template;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -9,6 +14,8 @@ use alloc::vec::Vec;
 use data_encoding::BASE64;
 use serde::{Deserialize, Serialize};
 
+pub use self::options::{ContentType, MailOauth, WebhookRequest, check_header_names};
+pub use self::template::{Markup, Placeholder, Template};
 use super::Plain;
 use super::brief::serialize_briefly;
 use super::certificates::check_authorities;
@@ -92,6 +99,24 @@ pub struct Receiver {
     /// `true` if a webhook also gets an event when a follow-up is added, done or overdue.
     #[serde(default)]
     pub follow_ups: bool,
+    /// Further headers of a webhook's requests. Their values are secrets.
+    #[serde(default)]
+    pub headers: BTreeMap<String, String>,
+    /// Media type of a webhook's body; that of CloudEvents, or JSON for a template, if absent.
+    #[serde(default)]
+    pub content_type: Option<ContentType>,
+    /// Template of a webhook's body, in place of an event.
+    #[serde(default)]
+    pub body: String,
+    /// Another request for an acknowledged alert.
+    #[serde(default)]
+    pub on_acknowledged: Option<Box<WebhookRequest>>,
+    /// Another request for a resolved alert.
+    #[serde(default)]
+    pub on_resolved: Option<Box<WebhookRequest>>,
+    /// Source of access tokens for the mail server.
+    #[serde(default)]
+    pub oauth: Option<Box<MailOauth>>,
 }
 
 serialize_briefly! { Receiver {
@@ -111,7 +136,13 @@ serialize_briefly! { Receiver {
     "authorization": authorization,
     "ca_pem": ca_pem,
     "change_events": change_events,
-    "follow_ups": follow_ups
+    "follow_ups": follow_ups,
+    "headers": headers,
+    "content_type": content_type,
+    "body": body,
+    "on_acknowledged": on_acknowledged,
+    "on_resolved": on_resolved,
+    "oauth": oauth
 } }
 
 /// Longest text of a receiver in bytes.
@@ -228,7 +259,8 @@ impl Receiver {
     fn check_keys(&self) -> Result<(), SpecError> {
         let Keys { of, needed, further } = self.program.keys();
         for (key, what) in needed {
-            if self.given().all(|given| given != *key) {
+            let is_optional = *key == "secrets" && !self.body.is_empty();
+            if !is_optional && self.given().all(|given| given != *key) {
                 return Err(spec_error(*key, format!("a receiver of type {of} needs {what}")));
             }
         }
@@ -252,7 +284,7 @@ impl Receiver {
             let problem = "write only the name of the mail server, such as mail.example";
             return Err(spec_error("host", problem));
         }
-        if self.user.is_empty() != self.password.is_empty() {
+        if self.oauth.is_none() && self.user.is_empty() != self.password.is_empty() {
             let missing = if self.user.is_empty() { "user" } else { "password" };
             return Err(spec_error(missing, "write both user and password, or neither"));
         }
@@ -295,7 +327,8 @@ impl Receiver {
         }
         let listed = lists.into_iter();
         let listed = listed.flat_map(|(field, list)| list.iter().map(move |line| (field, line)));
-        let all: Vec<_> = self.lines().into_iter().chain(listed).collect();
+        let all: Vec<_> =
+            self.lines().into_iter().chain(listed).chain(self.option_lines()).collect();
         let is_odd = |line: &str| line.len() > LONGEST || line.contains(char::is_control);
         if let Some((field, _)) = all.iter().find(|(_, line)| is_odd(line)) {
             let problem = format!("write one line of at most {LONGEST} bytes");
@@ -318,6 +351,7 @@ impl Plain for Receiver {
             }
         }
         self.check_mail()?;
+        self.check_options()?;
         self.check_secrets()
     }
 
@@ -332,6 +366,12 @@ impl Plain for Receiver {
             all.push(("url", &mut self.url));
         }
         all.extend(self.secrets.iter_mut().map(|secret| ("secrets", secret)));
+        // Behind the URL, for whose sealed text they are sealed.
+        all.extend(self.headers.values_mut().map(|value| ("headers", value)));
+        if let Some(oauth) = self.oauth.as_deref_mut() {
+            all.push(("oauth.client_secret", &mut oauth.client_secret));
+            all.push(("oauth.refresh_token", &mut oauth.refresh_token));
+        }
         all
     }
 }
@@ -409,6 +449,41 @@ mod tests {
             assert_eq!(serde_json::to_value(&receiver).expect("plain data"), written);
             let bytes = postcard::to_allocvec(&receiver).expect("plain data");
             assert_eq!(postcard::from_bytes(&bytes), Ok(receiver), "{written}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_option_is_refused_with_its_field() {
+        let oauth = json!({ "token_url": URL, "client_id": "a", "client_secret": "T0AB12CD" });
+        let ending = |path: &str| json!({ "body": "{}", "path": path });
+        let (mut hook, mut mail) = (each_type()[5].0.clone(), each_type()[4].0.clone());
+        hook["secrets"] = json!([]);
+        hook["body"] = json!("{}");
+        hook["on_resolved"] = ending("/{{.alias}}/close?by=alias");
+        mail["password"] = json!("");
+        mail["oauth"] = oauth.clone();
+        for (valid, key, wrong, field) in [
+            (&hook, "headers", json!({ "Host": "a.example" }), "headers"),
+            (&hook, "headers", json!({ "Key: T0AB12CD": "" }), "headers"),
+            (&hook, "headers", json!({ "Key": "T0AB12CD\r\nA: b" }), "headers"),
+            (&hook, "headers", json!({ "Key": "a", "key": "b" }), "headers"),
+            (&hook, "body", json!("{{.sumary}}"), "body"),
+            (&hook, "body", json!("{{.summary"), "body"),
+            (&hook, "body", json!("{{.summary | raw}}"), "body"),
+            (&hook, "body", json!("{{.summary | max 0}}"), "body"),
+            (&hook, "body", json!("{{.id}}".repeat(65)), "body"),
+            (&hook, "on_resolved", ending("/../other"), "on_resolved.path"),
+            (&hook, "on_resolved", ending("/{{.summary}}"), "on_resolved.path"),
+            (&hook, "oauth", oauth, "oauth"),
+            (&mail, "password", json!("hush"), "oauth"),
+            (&mail, "body", json!("{}"), "body"),
+        ] {
+            assert_eq!(receiver(valid).validate(), Ok(()));
+            let mut written = valid.clone();
+            written[key] = wrong;
+            let refused = receiver(&written).validate().expect_err(field);
+            assert_eq!(refused.field, field, "{written}");
+            assert!(!refused.to_string().contains("T0AB12CD"), "{refused}");
         }
     }
 

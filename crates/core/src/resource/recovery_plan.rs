@@ -135,7 +135,8 @@ impl RecoveryPlan {
 
     /// Returns all declared plans.
     pub fn all(resources: &Resources) -> impl Iterator<Item = (&ResourceName, &Self)> {
-        resources.iter().filter_map(|(key, state)| Some((&key.name, Self::of(&state.spec)?)))
+        let plans = ResourceKind::Plan.among(resources);
+        plans.filter_map(|(key, state)| Some((&key.name, Self::of(&state.spec)?)))
     }
 
     /// Returns the plan that a resource declares, if it is one.

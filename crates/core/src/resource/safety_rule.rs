@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DeclarationKey, Period, Plain, ResourceKey, ResourceKind, matchers};
+use super::{DeclarationKey, DeclaredMatchers, Period, Plain, ResourceKey, ResourceKind, matchers};
 use crate::alert::{Comparison, Labels, Matchers};
 use crate::id::ResourceName;
 use crate::spec::{Service, SpecError, spec_error};
@@ -27,7 +27,7 @@ const COVERED: (&str, &[&str]) = ("services", &["namespace", "service", "tier", 
 pub struct SafetyRule {
     /// Matchers of the covered services, such as `tier="0"`; all if empty.
     #[serde(default, deserialize_with = "matchers::of_safety_rule")]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Fewest regions of each service that a change must leave on.
     #[serde(default)]
     pub min_regions: Option<u8>,
@@ -42,7 +42,7 @@ pub struct SafetyRule {
 impl SafetyRule {
     /// Returns the matchers of the covered services. Errors: a text is no matcher.
     pub fn covers(&self) -> Result<Matchers, SpecError> {
-        matchers::parsed(&self.matchers)
+        self.matchers.compiled()
     }
 }
 
@@ -70,6 +70,10 @@ impl Plain for SafetyRule {
         let key =
             |name: &ResourceName| ResourceKey { kind: ResourceKind::Switch, name: name.clone() };
         self.switch.iter().map(|name| ("switch", DeclarationKey::Resource(key(name)))).collect()
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("matchers".into(), &self.matchers)])
     }
 }
 

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Plain, matchers};
+use super::{DeclaredMatchers, Plain};
 use crate::alert::{AlertSilence, Matchers, Span};
 use crate::spec::{SpecError, spec_error};
 use crate::time::{Moment, Timestamp, spelled};
@@ -18,7 +18,7 @@ use crate::time::{Moment, Timestamp, spelled};
 #[serde(deny_unknown_fields)]
 pub struct Silence {
     /// Matchers of the muted alerts, such as `service="shop"`.
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Reason for the silence.
     pub comment: String,
     /// Time at which the silence ends.
@@ -31,7 +31,7 @@ pub struct Silence {
 impl Silence {
     /// Returns the matchers of the muted alerts. Errors: a text is no matcher.
     pub fn covers(&self) -> Result<Matchers, SpecError> {
-        matchers::parsed(&self.matchers)
+        self.matchers.compiled()
     }
 
     /// Returns the silence that this person declares at this time. Errors: a field is invalid.
@@ -74,6 +74,10 @@ impl Plain for Silence {
 
     fn ends_at(&self) -> Option<Timestamp> {
         Some(self.until.0)
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        Vec::from([("matchers".into(), &self.matchers)])
     }
 }
 

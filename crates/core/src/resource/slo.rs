@@ -99,6 +99,9 @@ pub struct Slo {
     /// Exceptions from the gate that somebody has approved.
     #[serde(default)]
     pub waivers: Vec<GateWaiver>,
+    /// Address family whose clients count; all clients if absent.
+    #[serde(default)]
+    pub family: Option<crate::spec::AddressFamily>,
 }
 
 serialize_briefly! { Slo {
@@ -121,7 +124,8 @@ serialize_briefly! { Slo {
     "alerts": alerts,
     "min_bad": min_bad,
     "gate": gate,
-    "waivers": waivers
+    "waivers": waivers,
+    "family": family
 } }
 
 /// When the gate warns of changes, and when it blocks them.
@@ -183,6 +187,7 @@ impl Slo {
             min_bad: None,
             gate: None,
             waivers: Vec::new(),
+            family: None,
         }
     }
 
@@ -234,6 +239,7 @@ impl Slo {
         let (by_time, by_events) = ("indicator time or latency", "indicator events or prometheus");
         for (key, is_written, belongs, is_needed, to) in [
             ("partial", self.partial.is_some(), !events, false, by_time),
+            ("family", self.family.is_some(), !events, false, by_time),
             ("weights", !self.weights.is_empty(), !events, false, by_time),
             ("unknown", self.unknown != UnknownTime::Exclude, !events, false, by_time),
             ("threshold", self.threshold.is_some(), latency, true, "indicator latency"),

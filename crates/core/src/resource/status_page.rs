@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::brief::serialize_briefly;
-use super::{DeclarationKey, Plain, ResourceKey, ResourceKind, matchers};
+use super::{DeclarationKey, DeclaredMatchers, Plain, ResourceKey, ResourceKind, matchers};
 use crate::alert::Matchers;
 use crate::id::{ResourceName, ServiceId};
 use crate::spec::{SpecError, spec_error};
@@ -75,7 +75,7 @@ pub struct PageComponent {
     pub service: Option<ServiceId>,
     /// Matchers of the services whose health it shows, such as `owner="team-shop"`.
     #[serde(default)]
-    pub matchers: Vec<String>,
+    pub matchers: DeclaredMatchers,
     /// Journey whose health it shows.
     #[serde(default)]
     pub journey: Option<ResourceName>,
@@ -136,7 +136,7 @@ impl PageComponent {
         match (&self.service, &self.journey, self.matchers.is_empty()) {
             (Some(service), None, true) => Ok(PageServices::One(service.clone())),
             (None, Some(journey), true) => Ok(PageServices::Journey(journey.clone())),
-            (None, None, false) => matchers::parsed(&self.matchers).map(PageServices::Matching),
+            (None, None, false) => self.matchers.compiled().map(PageServices::Matching),
             (None, None, true) => {
                 let problem =
                     "name the service or the journey, or write matchers for several services";
@@ -232,6 +232,17 @@ impl Plain for StatusPage {
             ("receiver", DeclarationKey::Resource(key))
         });
         services.chain(journeys).chain(receiver).collect()
+    }
+
+    fn matchers(&self) -> Vec<(String, &DeclaredMatchers)> {
+        let mut all = Vec::new();
+        for (outer, group) in self.groups.iter().enumerate() {
+            for (inner, one) in group.components.iter().enumerate() {
+                all.push((format!("groups[{outer}].components[{inner}].matchers"), &one.matchers));
+            }
+        }
+        all.retain(|(_, list)| !list.is_empty());
+        all
     }
 }
 

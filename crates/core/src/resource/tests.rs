@@ -24,7 +24,7 @@ pub(super) fn declare(before: &[Written], last: Written) -> Result<(), String> {
     let mut state = State::new(GroupId(1));
     let mut apply = |command| {
         let index = state.index() + 1;
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result
     };
     apply(Command::RaiseLogicVersion { version: State::LOGIC_VERSION }).expect("possible");

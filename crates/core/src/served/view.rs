@@ -28,6 +28,7 @@ use crate::copied::Copied;
 use crate::decision::{BlockReason, Selection, Step};
 use crate::drill::Drills;
 use crate::guidance::Guidance;
+use crate::hosts::Hosts;
 use crate::id::{
     AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RegionName,
     RequestId, ResourceName, ServiceId,
@@ -48,11 +49,12 @@ use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
 use crate::safety::{RuleBook, Shift, Situation};
+use crate::sample::EndpointRole;
 use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
 use crate::sight::{RegionSight, sights};
 use crate::signing::Signing;
-use crate::spec::{CheckKind, Record, RecordData, Service, Settings, Zone};
+use crate::spec::{AddressFamily, CheckKind, Record, RecordData, Service, Settings, Zone};
 use crate::steer::{RegionRoutes, Ring, Shares, Steering};
 use crate::time::Timestamp;
 use crate::tsig::TsigKey;
@@ -194,6 +196,10 @@ pub struct EndpointStatus {
     pub since: Timestamp,
     /// State of each check.
     pub checks: Vec<CheckStatus>,
+    /// Role on which the observers last agreed; only an endpoint that is up has one.
+    pub role: Option<EndpointRole>,
+    /// `true` if the endpoint was chosen for the read name.
+    pub serves_reads: bool,
 }
 
 /// State of a service, with the explanation of its last decision.
@@ -217,6 +223,8 @@ pub struct ServiceStatus {
     pub decided_at: Timestamp,
     /// Writer of an exclusive service, if it has one.
     pub authorization: Option<Arc<Authorization>>,
+    /// Writer of an exclusive service, with its switchover.
+    pub writer: Option<Arc<crate::writer::Writer>>,
     /// Move that a brake blocks, if any.
     pub blocked: Option<Blocked>,
     /// Times of the automatic moves within the window.
@@ -231,9 +239,40 @@ pub struct ServiceStatus {
     pub guidance: Guidance,
     /// Blind spots of regions, and the routes around them.
     pub rerouting: Rerouting,
+    /// Resolved addresses of the host-name endpoints.
+    pub hosts: Hosts,
+    /// `false` at a zone apex and with `dns.flatten`.
+    pub allows_cname: bool,
 }
 
 impl ServiceStatus {
+    /// Returns `true` if the endpoint is a standby, and the service's name is meant for primaries.
+    pub fn excludes_by_role(&self, endpoint: &EndpointStatus) -> bool {
+        endpoint.role.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
+    }
+
+    /// Returns `true` if the name is meant for primaries, and only standbys are up.
+    pub fn lacks_primary(&self) -> bool {
+        let best = self.endpoints.iter().filter_map(|one| one.role).min();
+        best.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
+    }
+
+    /// Returns `true` if the name gets SERVFAIL until the next writer is published.
+    pub fn is_between_writers(&self) -> bool {
+        self.authorization.as_ref().is_some_and(|grant| grant.active().is_none())
+            || self.writer.as_ref().is_some_and(|writer| !writer.published)
+    }
+
+    /// Returns the address family whose clients get no working address, unless all is down.
+    pub fn failing_family(&self) -> Option<AddressFamily> {
+        self.selection.failing_family(&self.spec, &self.hosts, |name| {
+            self.endpoints.iter().any(|one| {
+                one.endpoint == *name
+                    && (one.verdict == Verdict::Down || self.excludes_by_role(one))
+            })
+        })
+    }
+
     /// Returns how each region sees an endpoint; nothing if it has only heartbeats.
     pub fn sights(&self, endpoint: &EndpointStatus) -> Vec<RegionSight> {
         let is_probed = |status: &&CheckStatus| {
@@ -371,6 +410,13 @@ pub struct View {
 }
 
 impl View {
+    /// Returns the generation in the fencing tokens of a service, or else that of the group.
+    pub fn generation_of(&self, id: Option<&ServiceId>) -> u64 {
+        let writer = id.and_then(|id| Some(self.services.get(id)?.writer.as_ref()?.generation));
+        let grant = id.and_then(|id| Some(self.authorizations.get(id)?.generation));
+        self.answers.generation.max(writer.max(grant).unwrap_or_default())
+    }
+
     /// Returns the roles of an agent: all, until it has declared others.
     pub fn roles_of(&self, agent: AgentId) -> crate::roles::AgentRoles {
         self.roles.get(&agent).copied().unwrap_or_default()
@@ -412,7 +458,10 @@ impl View {
     /// Returns the command that lifts a declared hold, with the pool and the rule in it.
     fn lifts_hold(&self, id: &ServiceId, brake: BlockReason) -> String {
         let Some(status) = self.services.get(id) else { return brake.next_step().into() };
-        let wanted = status.blocked.as_ref().and_then(|blocked| blocked.wanted.active.as_ref());
+        let wanted = status
+            .blocked
+            .as_ref()
+            .and_then(|blocked| status.selection.destination(&blocked.wanted));
         let step = brake.next_step().replace("POOL", wanted.map_or("POOL", |pool| pool.as_str()));
         match self.situation(id).and_then(|it| it.allows(Shift::Move, &[]).err()) {
             Some(refusal) => step.replace("RULE", refusal.rule.as_str()),
@@ -428,6 +477,7 @@ impl View {
         Some(Situation {
             spec: &status.spec,
             selection: &status.selection,
+            logic_version: self.answers.logic_version,
             guidance: &status.guidance,
             verdicts: status.endpoints.iter().map(|one| (&one.endpoint, one.verdict)).collect(),
             orders: orders.map(|order| &order.order).collect(),

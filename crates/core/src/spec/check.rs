@@ -9,7 +9,7 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::bounds::{self, LONGEST_TTL, within};
-use super::{SpecError, spec_error};
+use super::{DatabaseCheck, SpecError, spec_error};
 use crate::id::CheckName;
 use crate::name::DnsName;
 use crate::sealed::Sealed;
@@ -82,9 +82,24 @@ pub enum CheckKind {
     Tls(TlsCheck),
     /// No question: the endpoint reports through the API, and silence for the TTL is a failure.
     Heartbeat(HeartbeatCheck),
+    /// A login to a database, with a query for its role.
+    Database(DatabaseCheck),
 }
 
 impl CheckKind {
+    /// Returns the port that the check probes instead of the endpoint's.
+    pub fn port(&self) -> Option<u16> {
+        match self {
+            Self::Http(check) => check.port,
+            Self::Tcp(check) => check.port,
+            Self::Grpc(check) => check.port,
+            Self::Dns(check) => check.port,
+            Self::Tls(check) => check.port,
+            Self::Database(check) => check.port,
+            Self::Heartbeat(_) => None,
+        }
+    }
+
     /// Name of the kind in manifests, metrics and messages.
     pub fn label(&self) -> &'static str {
         match self {
@@ -94,6 +109,7 @@ impl CheckKind {
             Self::Grpc(_) => "grpc",
             Self::Dns(_) => "dns",
             Self::Tls(_) => "tls",
+            Self::Database(check) => check.engine.label(),
             Self::Heartbeat(_) => "heartbeat",
         }
     }
@@ -119,6 +135,13 @@ impl CheckKind {
             (Self::Tcp(asked), Self::Tcp(later)) if is_news(&asked.send, &later.send) => {
                 asked.send.clone_from(&later.send);
             }
+            (Self::Database(asked), Self::Database(later)) => {
+                if let (Some(old), Some(new)) = (&mut asked.password, &later.password)
+                    && is_news(old.as_bytes(), new.as_bytes())
+                {
+                    old.clone_from(new);
+                }
+            }
             _ => {}
         }
         sealed
@@ -127,6 +150,7 @@ impl CheckKind {
     fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
         match self {
             Self::Http(http) => http.validate(field),
+            Self::Database(database) => database.validate(field),
             Self::Tcp(tcp) => {
                 bounds::port(field("port"), tcp.port)?;
                 if tcp.send.len() > Check::MAX_BLOB || tcp.expect.len() > 4096 {
@@ -193,6 +217,7 @@ impl CheckKind {
         match self {
             Self::Http(http) => http.tls.as_mut(),
             Self::Grpc(grpc) => grpc.tls.as_mut(),
+            Self::Database(database) => database.tls.as_mut(),
             Self::Tls(tls) => Some(&mut tls.options),
             Self::Tcp(_) | Self::Dns(_) | Self::Heartbeat(_) => None,
         }
@@ -212,7 +237,7 @@ impl TlsOptions {
         pem.split_inclusive('\n').filter(is_kept).collect()
     }
 
-    fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
+    pub(super) fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
         if let Some(name) = &self.server_name {
             bounds::one_line(field("tls.server_name"), name)?;
         }
@@ -286,6 +311,8 @@ pub struct HttpCheck {
     /// `true` if a probe asks over the connection of the last one, where that passed; only in
     /// HTTP/1.1.
     pub reuse_connection: bool,
+    /// Status codes of a healthy standby. If there are any, `expect_status` identifies a primary.
+    pub standby_status: Vec<StatusRange>,
 }
 
 impl HttpCheck {
@@ -314,6 +341,14 @@ impl HttpCheck {
         if self.expect_status.iter().any(impossible) {
             let problem = "codes are 100 to 599, a range from low to high";
             return Err(spec_error(field("expect_status"), problem));
+        }
+        let success = [StatusRange { from: 200, to: 299 }];
+        let primary =
+            if self.expect_status.is_empty() { &success[..] } else { &self.expect_status };
+        let overlaps = |r: &StatusRange| primary.iter().any(|p| p.from <= r.to && r.from <= p.to);
+        if self.standby_status.iter().any(|range| impossible(range) || overlaps(range)) {
+            let problem = "codes are 100 to 599, and must differ from those of expect.status";
+            return Err(spec_error(field("expect.standby_status"), problem));
         }
         if self.follow_redirects > 10 {
             return Err(spec_error(field("follow_redirects"), "at most 10"));

@@ -18,11 +18,25 @@ pub struct Exclusive {
     pub guarded: bool,
     /// Hook that stops the former writer.
     pub fence: Option<ResourceName>,
+    /// Hook and limit for every change of the writer.
+    pub switchover: Option<SwitchoverRules>,
 }
+
+/// How the writer of a database is changed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SwitchoverRules {
+    /// Hook that demotes, promotes and rejoins the endpoints.
+    pub hook: ResourceName,
+    /// Longest lag at which a standby is promoted; by default the service's RPO.
+    pub max_lag: Option<Duration>,
+}
+
+/// Longest lag of a service that declares none, and no RPO.
+const DEFAULT_MAX_LAG: Duration = Duration::from_secs(30);
 
 impl Default for Exclusive {
     fn default() -> Self {
-        Self { lease: Duration::from_secs(10), guarded: true, fence: None }
+        Self { lease: Duration::from_secs(10), guarded: true, fence: None, switchover: None }
     }
 }
 
@@ -35,6 +49,24 @@ impl Service {
     /// Returns the hook that stops a former writer.
     pub fn fence(&self) -> Option<&ResourceName> {
         self.failover.exclusive.as_ref()?.fence.as_ref()
+    }
+
+    /// Returns the hook and the limit for changes of the writer.
+    pub fn switchover(&self) -> Option<&SwitchoverRules> {
+        self.failover.exclusive.as_ref()?.switchover.as_ref()
+    }
+
+    /// Returns the longest lag at which a switchover promotes a standby.
+    pub fn max_switchover_lag(&self) -> Option<Duration> {
+        Some(self.switchover()?.max_lag.or(self.context.objectives.rpo).unwrap_or(DEFAULT_MAX_LAG))
+    }
+
+    /// Returns the hooks that act on its endpoints, each with the field that names it.
+    pub fn hooks(&self) -> impl Iterator<Item = (&'static str, &ResourceName)> {
+        let fence = self.fence().map(|hook| ("failover.exclusive.fence", hook));
+        fence
+            .into_iter()
+            .chain(self.switchover().map(|it| ("failover.exclusive.switchover.hook", &it.hook)))
     }
 
     /// Checks that endpoints may come and go without a declaration. Errors: it is exclusive.
@@ -60,6 +92,11 @@ impl Exclusive {
     pub(super) fn validate(&self, service: &Service) -> Result<(), SpecError> {
         let limits = (Self::SHORTEST_LEASE, Self::LONGEST_LEASE);
         within("failover.exclusive.lease", self.lease, limits)?;
+        if self.switchover.is_some() && !self.guarded && self.fence.is_none() {
+            let problem = "nothing would stop a writer that cannot be reached before its standby \
+                           is promoted; set `guarded: true`, or name a `fence`";
+            return Err(spec_error("failover.exclusive.switchover", problem));
+        }
         if service.policy != Policy::Failover {
             let problem = "an exclusive service answers one endpoint; use `failover`";
             return Err(spec_error("policy", problem));

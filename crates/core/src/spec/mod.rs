@@ -6,6 +6,7 @@
 mod bounds;
 mod check;
 mod context;
+mod database;
 mod dnssec;
 mod endpoint;
 mod exclusive;
@@ -34,9 +35,11 @@ pub use check::{
     StatusRange, TcpCheck, TlsCheck, TlsOptions,
 };
 pub use context::{Dependency, ServiceContext, ServiceOwner};
+pub use database::{CHECK_ROLES, DatabaseCheck, DatabaseEngine};
 pub use dnssec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
-pub use endpoint::{Address, Endpoint, Pool};
-pub use exclusive::Exclusive;
+pub(crate) use endpoint::mix_names_and_ips;
+pub use endpoint::{Address, AddressFamily, Endpoint, Pool, ProbeAddress};
+pub use exclusive::{Exclusive, SwitchoverRules};
 pub use place::Code;
 pub use policy::{AllDown, Failback, FailoverRules, Mode, Policy, Quorum, RegionRule};
 pub use primaries::Primaries;
@@ -68,3 +71,6 @@ pub struct SpecError {
 pub(crate) fn spec_error(field: impl Into<String>, problem: impl Into<String>) -> SpecError {
     SpecError { field: field.into(), problem: problem.into() }
 }
+
+/// Logic version from which host names are resolved and flattened.
+pub const FLATTENS: u32 = 18;

@@ -8,9 +8,10 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::FLATTENS;
 use super::bounds::within;
 use super::steered::validate_regions;
-use super::{Address, ClientRegion, Endpoint, Policy, Pool, Service, SpecError, spec_error};
+use super::{ClientRegion, Policy, Service, SpecError, spec_error};
 use crate::id::PoolName;
 
 /// Rules for the clients of a region whose observers alone cannot reach an endpoint.
@@ -69,7 +70,7 @@ impl Service {
     }
 
     /// Checks `reroute`. Errors: the first invalid field.
-    pub(super) fn validate_reroute(&self) -> Result<(), SpecError> {
+    pub(super) fn validate_reroute(&self, version: u32) -> Result<(), SpecError> {
         let Some(reroute) = &self.failover.reroute else { return Ok(()) };
         if self.is_exclusive() {
             let problem = "all clients of an exclusive service get its one writer; \
@@ -83,8 +84,7 @@ impl Service {
                            such as [{region: eu, match: {cidr: [192.0.2.0/24]}}]";
             return Err(spec_error("failover.reroute.regions", problem));
         }
-        let named = |(_, one): (&Pool, &Endpoint)| matches!(one.address, Address::Name(_));
-        if self.endpoints().any(named) && !self.endpoints().all(named) {
+        if version < FLATTENS && self.mixes_names_and_ips() {
             let problem = "needs endpoints with addresses, or with names, not both: \
                            an answer cannot hold a CNAME beside addresses";
             return Err(spec_error("failover.reroute", problem));

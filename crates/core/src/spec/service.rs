@@ -8,6 +8,7 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::FLATTENS;
 use super::bounds::{LONGEST_RULE, LONGEST_TTL, within};
 use super::{
     Address, AllDown, Check, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, RegionRule,
@@ -37,12 +38,25 @@ pub struct ServiceDns {
     ///
     /// Its address hints follow the served endpoints.
     pub https: Option<ServiceBinding>,
+    /// `true` if host-name endpoints are always answered with their addresses, never as a CNAME.
+    pub flatten: bool,
+    /// Second name in the same zone, which answers the standbys.
+    pub read_name: Option<DnsName>,
 }
 
 impl ServiceDns {
     /// Creates DNS settings for a name that has addresses alone.
     pub fn new(name: DnsName, ttl: Duration) -> Self {
-        Self { name, ttl, ttl_min: None, tier: None, txt: Vec::new(), https: None }
+        Self {
+            name,
+            ttl,
+            ttl_min: None,
+            tier: None,
+            txt: Vec::new(),
+            https: None,
+            flatten: false,
+            read_name: None,
+        }
     }
 }
 
@@ -82,6 +96,11 @@ impl Service {
         self.pools.iter().flat_map(|pool| pool.endpoints.iter().map(move |e| (pool, e)))
     }
 
+    /// Returns the answered host name of each endpoint that has one.
+    pub fn host_names(&self) -> impl Iterator<Item = &DnsName> {
+        self.endpoints().filter_map(|(_, endpoint)| endpoint.address.host_name())
+    }
+
     /// Returns the endpoint of this name with its pool.
     pub fn endpoint(&self, name: &EndpointName) -> Option<(&Pool, &Endpoint)> {
         self.endpoints().find(|(_, endpoint)| endpoint.name == *name)
@@ -89,12 +108,23 @@ impl Service {
 
     /// Checks that all fields are valid. Errors: the first invalid field, with the allowed values.
     pub fn validate(&self) -> Result<(), SpecError> {
+        self.validate_under(crate::stored::LOGIC_VERSION)
+    }
+
+    /// Returns `true` if the service has both host-name and IP endpoints.
+    pub(crate) fn mixes_names_and_ips(&self) -> bool {
+        super::mix_names_and_ips(self.endpoints().map(|(_, endpoint)| endpoint))
+    }
+
+    /// As [`validate`](Self::validate), by the rules of a logic version.
+    pub(crate) fn validate_under(&self, version: u32) -> Result<(), SpecError> {
         self.validate_dns()?;
         self.validate_pools()?;
         self.validate_endpoints()?;
         self.validate_checks()?;
+        self.validate_read_name()?;
         validate_quorum(&self.quorum)?;
-        self.validate_failover()?;
+        self.validate_failover(version)?;
         self.context.validate(&self.id)
     }
 
@@ -150,28 +180,43 @@ impl Service {
                     "endpoint name and dns.name together exceed 253 characters",
                 ));
             }
-            match &endpoint.address {
-                Address::Name(name) if name.is_within(&self.dns.name) => {
-                    let problem =
-                        "the address is the service's own name or below it: it would loop";
-                    return Err(spec_error(field(), problem));
+            self.validate_address(&endpoint.address, &field)?;
+            if let Some(probe) = &endpoint.probe {
+                let field = || format!("{}.probe_address", field());
+                if probe.port == 0 {
+                    return Err(spec_error(field(), "the port must be 1 to 65535"));
                 }
-                Address::Name(name) if name.is_wildcard() => {
-                    return Err(spec_error(field(), format!("{name} is a wildcard, not a host")));
-                }
-                Address::Name(name) => validate_host(&format!("{}.address", field()), name)?,
-                Address::Ip(ip) if ip.is_unspecified() || ip.is_multicast() => {
-                    return Err(spec_error(field(), format!("{ip} is not the address of a host")));
-                }
-                Address::Ip(ip) if ip.to_canonical() != *ip => {
-                    let problem = format!("{ip} is an IPv4 address; write {}", ip.to_canonical());
-                    return Err(spec_error(field(), problem));
-                }
-                Address::Ip(_) => {}
+                self.validate_address(&probe.address, &field)?;
             }
         }
         if names.len() > Self::MAX_ENDPOINTS {
             return Err(spec_error("endpoints", format!("at most {}", Self::MAX_ENDPOINTS)));
+        }
+        Ok(())
+    }
+
+    fn validate_address(
+        &self,
+        address: &Address,
+        field: &dyn Fn() -> String,
+    ) -> Result<(), SpecError> {
+        match address {
+            Address::Name(name) if name.is_within(&self.dns.name) => {
+                let problem = "the address is the service's own name or below it: it would loop";
+                return Err(spec_error(field(), problem));
+            }
+            Address::Name(name) if name.is_wildcard() => {
+                return Err(spec_error(field(), format!("{name} is a wildcard, not a host")));
+            }
+            Address::Name(name) => validate_host(&format!("{}.address", field()), name)?,
+            Address::Ip(ip) if ip.is_unspecified() || ip.is_multicast() => {
+                return Err(spec_error(field(), format!("{ip} is not the address of a host")));
+            }
+            Address::Ip(ip) if ip.to_canonical() != *ip => {
+                let problem = format!("{ip} is an IPv4 address; write {}", ip.to_canonical());
+                return Err(spec_error(field(), problem));
+            }
+            Address::Ip(_) => {}
         }
         Ok(())
     }
@@ -193,7 +238,7 @@ impl Service {
         Ok(())
     }
 
-    fn validate_failover(&self) -> Result<(), SpecError> {
+    fn validate_failover(&self, version: u32) -> Result<(), SpecError> {
         let rules = &self.failover;
         if rules.max_moves == 0 || rules.max_moves > FailoverRules::MOST_MOVES {
             return Err(spec_error(
@@ -219,12 +264,11 @@ impl Service {
         }
         rules.exclusive.iter().try_for_each(|exclusive| exclusive.validate(self))?;
         self.validate_staying()?;
-        self.validate_reroute()?;
-        self.validate_policy()
+        self.validate_reroute(version)?;
+        self.validate_policy(version)
     }
 
-    fn validate_policy(&self) -> Result<(), SpecError> {
-        let named = |(_, e): (&Pool, &Endpoint)| matches!(e.address, Address::Name(_));
+    fn validate_policy(&self, version: u32) -> Result<(), SpecError> {
         match &self.policy {
             Policy::Failover | Policy::Weighted | Policy::Multivalue { .. } => {
                 return self.policy.spread().validate();
@@ -232,7 +276,7 @@ impl Service {
             Policy::Sticky => {}
             Policy::Steered(steered) => steered.validate(&self.pools)?,
         }
-        if self.endpoints().any(named) && !self.endpoints().all(named) {
+        if version < FLATTENS && self.mixes_names_and_ips() {
             let problem = "a service that chooses by client has endpoints with addresses, or with names, not both: \
                            an answer cannot hold a CNAME beside addresses (RFC 1034, 3.6.2)";
             return Err(spec_error("endpoints", problem));

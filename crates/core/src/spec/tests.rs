@@ -21,6 +21,7 @@ fn endpoint(label: &str, last: u8) -> Endpoint {
         address: Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, last))),
         port: 80,
         weight: 1,
+        probe: None,
     }
 }
 
@@ -43,6 +44,7 @@ fn http() -> HttpCheck {
         max_latency: None,
         follow_redirects: 0,
         reuse_connection: false,
+        standby_status: Vec::new(),
     }
 }
 

@@ -1,6 +1,10 @@
 //! Checks the sender's rights and freezes before anything else, and creates the first bindings when roles come
 //! into force.
 
+mod indirect;
+#[cfg(test)]
+mod tests;
+
 use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -9,17 +13,21 @@ use alloc::vec::Vec;
 
 use super::publish::zone_of;
 use super::{State, Work};
-use crate::access::{Ask, ROLES, Rights, is_use_news};
+use crate::access::{Ask, ROLES, Rights, TEAMS, is_use_news};
 use crate::command::{Actor, Command, Rejection};
 use crate::id::ResourceName;
 use crate::name::DnsName;
 use crate::resource::{Resource, ResourceSpec, ResourceState, Role, RoleBinding, Verb};
+use crate::revision::Declaration;
 use crate::spec::Service;
 
 /// Logic version from which a provisional change may take the author's own rights.
 ///
 /// The group restores them, unless another administrator confirms the change.
 const LENDS_RIGHTS: u32 = 8;
+
+/// The binding that allows a request, if it needs one, or the denial.
+type Used<'a> = Result<Option<&'a ResourceName>, Rejection>;
 
 impl State {
     /// Checks that the sender has the right to the command. Errors: the denial.
@@ -69,10 +77,16 @@ impl State {
             Command::ReleaseAuthorization { service, endpoint, .. } => {
                 Ask::to_release(actor, service, endpoint)?
             }
+            // The export of a team has its quota, which it may apply unchanged.
+            Command::ApplyResource { resource, .. } if self.repeats_quota(actor, resource) => {
+                Ask::to_declare("service", format_args!("{}/*", resource.name))
+            }
             _ => self.ask_to_count(command).unwrap_or(ask),
         };
-        let binding = self.index.rights.check(actor, &ask)?.cloned();
+        let binding = self.check_command(actor, &ask, command)?.cloned();
         let binding = self.may_run(actor, command)?.or(binding);
+        let indirect = self.may_affect(actor, command)?;
+        let binding = self.index.rights.to_record(binding.as_ref(), indirect).cloned();
         let after = match command.change() {
             Command::ApplyService { service, .. } => {
                 self.may_take_name(actor, service)?;
@@ -97,7 +111,7 @@ impl State {
                 let run = self.data.pending.get(id);
                 for undo in run.iter().flat_map(|run| &run.changes) {
                     if let Ok(key) = undo.name.parse() {
-                        self.index.rights.check(actor, &Ask::of_declaration(&key))?;
+                        self.check_command(actor, &Ask::of_declaration(&key), command)?;
                     }
                 }
                 return Ok(binding);
@@ -120,6 +134,89 @@ impl State {
         Err(Rejection::Denied { problem, next_step })
     }
 
+    /// Checks a right, and words a denial as the logic version in force does.
+    pub(super) fn check_right(&self, actor: &Actor, ask: &Ask) -> Used<'_> {
+        match self.data.logic_version < TEAMS {
+            true => self.index.rights.check(actor, ask),
+            false => self.index.rights.require(actor, ask),
+        }
+    }
+
+    /// Checks a right to a declaration, which gets the content `new` if it is a resource.
+    pub(super) fn check_right_to(
+        &self,
+        actor: &Actor,
+        ask: &Ask,
+        new: Option<&ResourceSpec>,
+    ) -> Used<'_> {
+        match self.data.logic_version < TEAMS {
+            true => self.index.rights.check(actor, ask),
+            false => self.index.rights.require_declared(actor, ask, (&self.data.resources, new)),
+        }
+    }
+
+    /// Checks one of the rights that a command needs.
+    pub(super) fn check_command(&self, actor: &Actor, ask: &Ask, command: &Command) -> Used<'_> {
+        let new = match command.change() {
+            Command::ApplyResource { resource, .. } => Some(&resource.spec),
+            Command::DeleteResource { .. } => None,
+            Command::SettleChange { id, .. } => {
+                let mut changes =
+                    self.data.pending.get(id).into_iter().flat_map(|run| &run.changes);
+                match changes.find(|undo| undo.name == ask.on).and_then(|undo| undo.before.as_ref())
+                {
+                    Some(Declaration::Resource(before)) => Some(&before.spec),
+                    _ => None,
+                }
+            }
+            other => {
+                return self.check_right(actor, ask).or_else(|denial| {
+                    let narrower = self.narrower_ask(actor, other);
+                    narrower.and_then(|ask| self.check_right(actor, &ask).ok()).ok_or(denial)
+                });
+            }
+        };
+        self.check_right_to(actor, ask, new)
+    }
+
+    /// Returns the right of a team that suffices in place of `cluster/alerts` or `cluster/hooks`.
+    fn narrower_ask(&self, actor: &Actor, command: &Command) -> Option<Ask> {
+        match command {
+            _ if self.data.logic_version < TEAMS => None,
+            Command::AcknowledgeAlert { key, .. } => {
+                let labels = &self.data.alerts.get(key)?.labels;
+                Ask::of_labels(Verb::Order, labels.get("namespace"), labels.get("service"))
+            }
+            Command::TestHook(test) => {
+                // The call reveals the endpoints of its service to the hook.
+                if let Some(id) = &test.service {
+                    self.check_right(actor, &Ask::new(Verb::Order, "service", id)).ok()?;
+                }
+                Some(Ask::new(Verb::Order, "hook", &test.hook))
+            }
+            Command::ChangeOutbox { to, .. } => {
+                Some(Ask::new(Verb::Order, "receiver", &to.receiver))
+            }
+            _ => None,
+        }
+    }
+
+    /// Refuses a binding with a kind of place that the logic version in force does not have.
+    pub(super) fn check_place_kinds(&self, resource: &Resource) -> Result<(), Rejection> {
+        match &resource.spec {
+            ResourceSpec::Binding(binding) if self.data.logic_version < TEAMS => {
+                binding.validate_among(&RoleBinding::PLACES).map_err(Rejection::InvalidSpec)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn repeats_quota(&self, actor: &Actor, resource: &Resource) -> bool {
+        matches!(resource.spec, ResourceSpec::Quota(_))
+            && self.data.resources.get(&resource.key()).is_some_and(|it| it.spec == resource.spec)
+            && self.index.rights.read_scope(actor).is_some()
+    }
+
     /// Returns the right that a report of events needs: that of the objective's service.
     fn ask_to_count(&self, command: &Command) -> Option<Ask> {
         let Command::RecordEvents { slo, .. } = command else { return None };
@@ -136,13 +233,22 @@ impl State {
     /// Checks that the actor may use a zone's name for a service. Errors: it has a right neither to
     /// the name nor to the zone.
     fn may_take_name(&self, actor: &Actor, service: &Service) -> Result<(), Rejection> {
-        let name = &service.dns.name;
-        let stored = self.data.services.get(&service.id);
-        if stored.is_some_and(|stored| stored.spec.dns.name == *name) {
+        let mut names = core::iter::once(&service.dns.name).chain(&service.dns.read_name);
+        names.try_for_each(|name| self.may_take_one_name(actor, service, name))
+    }
+
+    fn may_take_one_name(
+        &self,
+        actor: &Actor,
+        service: &Service,
+        name: &DnsName,
+    ) -> Result<(), Rejection> {
+        let stored = self.data.services.get(&service.id).map(|stored| &stored.spec.dns);
+        if stored.is_some_and(|dns| dns.name == *name || dns.read_name.as_ref() == Some(name)) {
             return Ok(());
         }
         let may = |kind, name: &DnsName| {
-            self.index.rights.check(actor, &Ask::new(Verb::Declare, kind, name)).map(drop)
+            self.check_right(actor, &Ask::new(Verb::Declare, kind, name)).map(drop)
         };
         match zone_of(&self.data, name).is_some_and(|apex| may("zone", &apex).is_ok()) {
             true => Ok(()),
@@ -161,7 +267,13 @@ impl State {
         {
             let named = |name| ResourceName::new(name).expect("the constants above are names");
             let subjects: Vec<String> = vec![subject.into()];
-            let binding = RoleBinding { role: named(role), subjects, on: Vec::new(), until: None };
+            let binding = RoleBinding {
+                role: named(role),
+                subjects,
+                on: Vec::new(),
+                until: None,
+                limit_reads: false,
+            };
             let spec = ResourceSpec::Binding(binding);
             self.store_resource(work, Resource { name: named(name), spec });
         }

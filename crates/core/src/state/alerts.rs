@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 use super::index::weight;
 use super::{State, Work};
-use crate::alert::{Alert, AlertFamily, AlertKey, GroupKey, OutsideAlert};
+use crate::alert::{Alert, AlertFamily, AlertKey, GroupKey, OutsideAlert, Severity};
 use crate::event::Event;
 use crate::id::{RegionName, ResourceName, ServiceId};
 use crate::name::DnsName;
@@ -34,6 +34,9 @@ pub(super) const ALERTS: u32 = 9;
 /// cause holds alerts back only from people whom it reaches; from which people hear of the end of
 /// an alert that flaps after the group interval; and from which a silent agent keeps its troubles.
 pub(super) const WARNS_EARLY: u32 = 10;
+/// Logic version from which each outage has its own page, each failover is sent as an event, and
+/// Holdfast's own alerts have reserved room.
+pub(super) const PAGES_OUTAGES: u32 = 18;
 
 /// What changed in the entry at hand, and is still to be checked.
 #[derive(Debug, Clone, Default)]
@@ -87,6 +90,19 @@ impl State {
 
     /// Begins and ends the alerts of everything that the entry changed.
     pub(super) fn compare_alerts(&mut self, work: &mut Work<'_>) {
+        #[cfg(debug_assertions)]
+        if crate::failpoint::is_alerting_broken() {
+            use crate::decision::Cause::{Failed, Ordered};
+            for (_, it) in &work.happenings {
+                let moved =
+                    matches!(it.event, Event::SelectionChanged { cause: Failed | Ordered, .. });
+                assert!(!moved, "a panic injected into alerting");
+            }
+        }
+        if self.data.logic_version >= PAGES_OUTAGES {
+            // Expired alerts make room for dropped ones in the same entry.
+            self.end_unrepeated(work);
+        }
         self.forget_alerts();
         let mut services = core::mem::take(&mut self.unchecked.services);
         let zones = core::mem::take(&mut self.unchecked.zones);
@@ -161,7 +177,12 @@ impl State {
             let key = key.clone();
             self.remove_alert(&key);
         }
-        if self.data.alerts_dropped > 0 && self.data.alerts.len() <= Alert::MOST / 2 {
+        let has_room = if self.data.logic_version >= PAGES_OUTAGES {
+            self.data.alerts.len() - self.index.alerts.ended_count() <= Alert::MOST / 10 * 9
+        } else {
+            self.data.alerts.len() <= Alert::MOST / 2
+        };
+        if self.data.alerts_dropped > 0 && has_room {
             *self.data.unindexed().alerts_dropped = 0;
             // What was dropped may still fire.
             self.uncheck_all();
@@ -218,11 +239,15 @@ impl State {
         }
         let mut alert = Alert { severity, labels, causes, outside, ..Alert::clone(stored) };
         alert.resume(self.data.at);
-        if severity > stored.severity && region_of(key).is_some() {
-            // It hides a worse alert than before, of which people must hear.
+        let pages = self.data.logic_version >= PAGES_OUTAGES;
+        let is_urgent = pages && severity == Severity::Critical;
+        if severity > stored.severity && (is_urgent || region_of(key).is_some()) {
+            // It is worse than before, or hides a worse alert, so it is sent again.
             alert.unmuted_at = Some(self.data.at);
         }
-        if returns && self.was_told_as_over(key) {
+        if returns && pages {
+            self.reopen(key, &mut alert, work.index);
+        } else if returns && self.was_told_as_over(key) {
             alert.acknowledged = None;
         }
         self.put_alert(key, alert);
@@ -235,12 +260,7 @@ impl State {
     /// Returns `true` if everybody who hears of an ended alert believes that it is over.
     fn was_told_as_over(&self, key: &AlertKey) -> bool {
         let mut groups = self.index.groups.of(key).peekable();
-        let knows = |group: &GroupKey| {
-            let mut told =
-                self.data.groups.get(group).into_iter().flat_map(|state| state.told.values());
-            told.any(|told| told.firing.contains_key(key))
-        };
-        groups.peek().is_some() && !groups.any(knows)
+        groups.peek().is_some() && !groups.any(|group| self.has_notified(group, key))
     }
 
     pub(super) fn end_alert(&mut self, work: &mut Work<'_>, key: &AlertKey, stored: &Arc<Alert>) {
@@ -281,8 +301,14 @@ impl State {
         {
             return true;
         }
-        let lightest = self.index.alerts.lightest();
-        let lightest = lightest.filter(|lightest| **lightest < weight(key, alert)).cloned();
+        let (index, is_own) = (&self.index.alerts, !key.is_external());
+        // Within their reserve, Holdfast's own alerts outweigh all external ones.
+        let reserves = self.data.logic_version >= PAGES_OUTAGES
+            && index.ended_count() == 0
+            && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
+        let lightest = if reserves { index.lightest_external() } else { index.lightest() };
+        let lightest =
+            lightest.filter(|it| reserves && is_own || **it < weight(key, alert)).cloned();
         if lightest.as_ref().is_none_or(|(is_firing, ..)| *is_firing) {
             *self.data.unindexed().alerts_dropped += 1;
         }
@@ -295,13 +321,19 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::alert::{Labels, Severity};
+    use crate::alert::Labels;
     use crate::command::{Actor, Command, Entry};
     use crate::id::GroupId;
     use crate::spec::tests::{service, zone};
 
     fn apply(state: &mut State, command: Command) {
-        let entry = Entry { at: Timestamp(1), actor: Actor::system(), request_id: None, command };
+        let entry = Entry {
+            at: Timestamp(1),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
         state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
     }
 
@@ -367,5 +399,29 @@ mod tests {
         apply(&mut state, Command::AdvanceTime);
         let told = AlertKey::new("AlertsDropped", "cluster");
         assert!(state.data.alerts.get(&told).is_some_and(|alert| alert.is_firing()));
+    }
+
+    fn external(number: usize) -> AlertKey {
+        AlertKey::new("Outside", &format!("Slow:{number}"))
+    }
+
+    #[test]
+    fn a_flood_displaces_no_own_alert_and_its_end_makes_room_at_once() {
+        let mut state = new();
+        for number in 0..Alert::MOST {
+            state.put_alert(&external(number), alert(Severity::Error));
+        }
+        assert!(state.make_room(&key(1), &alert(Severity::Info)));
+        state.put_alert(&key(1), alert(Severity::Info));
+        assert!(state.make_room(&external(Alert::MOST), &alert(Severity::Critical)));
+        assert!(state.data.alerts.contains_key(&key(1)));
+        apply(&mut state, Command::AdvanceTime);
+        assert_eq!(state.data.alerts_dropped, 2);
+        let ended = Alert { ended_at: Some(Timestamp(1)), ..alert(Severity::Error) };
+        for number in 2000..4000 {
+            state.put_alert(&external(number), ended.clone());
+        }
+        apply(&mut state, Command::AdvanceTime);
+        assert_eq!(state.data.alerts_dropped, 0, "all conditions are compared again");
     }
 }

@@ -45,7 +45,7 @@ mod tests {
 
     fn apply(state: &mut State, actor: Actor, command: Command) -> Result<(), String> {
         let index = state.index() + 1;
-        let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+        let entry = Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
         let result = state.apply(index, &entry).outcome.result;
         result.map(drop).map_err(|refused| refused.to_string())
     }

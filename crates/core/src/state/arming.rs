@@ -1,6 +1,6 @@
 //! Declarations that call hooks, move clients or brake that need the right `order` beside `declare`.
 //!
-//! These are plans, hooks, safety rules and drills, and the fence and pools of a service with a fence.
+//! These are plans, hooks, safety rules and drills, and the hooks and pools of a service with hooks.
 //! Whoever confirms or takes back such a change needs the same rights as its author.
 
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ impl State {
     ) -> Result<Option<ResourceName>, Rejection> {
         let (rights, mut reported) = (&self.index.rights, None);
         for ask in self.asks_to_arm(command) {
-            let binding = rights.check(actor, &ask)?;
+            let binding = self.check_command(actor, &ask, command)?;
             reported = reported.or(binding.filter(|binding| rights.is_breakglass(binding)));
         }
         Ok(reported.cloned())
@@ -63,8 +63,10 @@ impl State {
 
     /// Returns the right that it takes to go from a stored service to another declaration, or back.
     fn ask_to_swap(&self, id: &ServiceId, other: Option<&Service>) -> Option<Ask> {
-        let [stored, other] = [self.stored_spec(id), other]
-            .map(|spec| spec.and_then(|spec| Some((spec.fence()?, &spec.pools))));
+        let [stored, other] = [self.stored_spec(id), other].map(|spec| {
+            spec.filter(|spec| spec.hooks().next().is_some())
+                .map(|spec| (spec.fence(), spec.switchover(), &spec.pools))
+        });
         (stored != other).then(to_aim)
     }
 
@@ -100,8 +102,13 @@ mod tests {
 
     fn must(state: &mut State, command: Command) {
         let index = state.index() + 1;
-        let entry =
-            Entry { at: Timestamp(index), actor: Actor::system(), request_id: None, command };
+        let entry = Entry {
+            at: Timestamp(index),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
 

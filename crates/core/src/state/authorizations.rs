@@ -1,6 +1,6 @@
 //! Makes the authorization of an exclusive service follow its selection: withdraw, wait, grant.
 //!
-//! The selection says which endpoint is wanted. While nothing is up, none is, and the holder stays.
+//! The selection follows the writer (`writers`). While nothing is up, the holder stays.
 //! A withdrawal is never taken back, because the holder may have stopped already.
 //!
 //! The fence hook runs only if another endpoint is wanted. A grant puts its pool in charge, so the
@@ -21,15 +21,18 @@ use crate::call::{CallOwner, CallSide, FENCE, NewCall};
 use crate::command::{ActorKind, Rejection, Reply};
 use crate::decision::{Basis, Selection, Served};
 use crate::event::Event;
-use crate::id::{AgentId, CallId, EndpointName, Epoch, ServiceId};
+use crate::id::{AgentId, CallId, EndpointName, Epoch, ResourceName, ServiceId};
 use crate::resource::{Hook, HookType};
 use crate::selection::serve;
 use crate::spec::{Exclusive, Service};
+use crate::writer::{FAILED_FENCE, WriterState};
 
-/// Returns the endpoint that should write; `None` while nothing is up.
-fn wanted(service: &ServiceState) -> Option<&Served> {
-    let Selection { active, served, basis, .. } = &service.selection;
-    served.iter().find(|one| Some(&one.pool) == active.as_ref() && *basis != Basis::AllDown)
+impl ServiceState {
+    /// Returns the endpoint that should write; `None` while nothing is up.
+    pub(super) fn wanted_writer(&self) -> Option<&Served> {
+        let Selection { active, served, basis, .. } = &self.selection;
+        served.iter().find(|one| Some(&one.pool) == active.as_ref() && *basis != Basis::AllDown)
+    }
 }
 
 /// Returns `true` if both are the same writer, whatever their pools and weights.
@@ -47,7 +50,8 @@ fn continued(grant: &Authorization, service: &ServiceState) -> Option<Authorizat
     let Exclusive { lease, guarded, .. } = *service.spec.failover.exclusive.as_ref()?;
     let holder = serve(service.spec.endpoint(&grant.holder.endpoint)?);
     let stays = is_same(&holder, &grant.holder)
-        && wanted(service).is_none_or(|wanted| is_same(wanted, &holder))
+        && service.wanted_writer().is_none_or(|wanted| is_same(wanted, &holder))
+        && service.writer.iter().all(|writer| *writer.selected() == holder.endpoint)
         && (guarded || !grant.guarded);
     stays.then(|| Authorization { holder, lease: lease.max(grant.lease), guarded, ..grant.clone() })
 }
@@ -58,17 +62,19 @@ impl State {
         let service = self.data.services.get(id);
         let is_shared = service.is_none_or(|service| !service.spec.is_exclusive());
         let active = self.data.authorizations.get(id).and_then(|grant| grant.active());
+        let active = active.filter(|_| self.writer_of(id).is_none_or(|it| it.published));
         is_shared
-            || active
-                .is_some_and(|active| Some(active) == service.map(Arc::as_ref).and_then(wanted))
+            || active.is_some_and(|active| {
+                Some(active) == service.map(Arc::as_ref).and_then(ServiceState::wanted_writer)
+            })
     }
 
     /// Takes the steps that lead the authorization of a service towards its selection.
     pub(super) fn settle_authorization(&mut self, work: &mut Work<'_>, id: &ServiceId) {
         let service = self.data.services.get(id);
         let service = service.filter(|service| service.spec.is_exclusive()).cloned();
-        if let Some(grant) = self.data.authorizations.get(id) {
-            let mut grant = Authorization::clone(grant);
+        let grant = self.data.authorizations.get(id).map(|grant| Authorization::clone(grant));
+        if let Some(mut grant) = grant.or_else(|| self.unfenced_grant(service.as_ref()?)) {
             if grant.withdrawal.is_none() {
                 if let Some(same) = service.as_ref().and_then(|one| continued(&grant, one)) {
                     return self.put_authorization(id, Some(same));
@@ -81,24 +87,50 @@ impl State {
             self.put_authorization(id, None);
         }
         let Some(service) = service else { return };
-        let Some((holder, rules)) = wanted(&service).zip(service.spec.failover.exclusive.as_ref())
-        else {
+        let unknown = service.writer.as_ref().filter(|it| it.unknown).map(|it| &it.endpoint);
+        let holder = unknown.or(service.wanted_writer());
+        let Some((holder, rules)) = holder.zip(service.spec.failover.exclusive.as_ref()) else {
             return;
         };
-        let grant = Authorization {
+        let mut grant = Authorization {
             epoch: Epoch(self.entry_number()),
             holder: holder.clone(),
             since: self.data.at,
             lease: rules.lease,
             guarded: rules.guarded,
             withdrawal: None,
+            generation: service.writer.as_ref().map_or(0, |writer| writer.generation),
         };
+        if unknown.is_some() {
+            self.withdraw_grant(work, id, &mut grant);
+            grant.withdrawal.iter_mut().for_each(|open| open.restored = true);
+            return self.put_authorization(id, Some(grant));
+        }
+        self.note_grant(work, id, holder);
         work.say_of_itself(Some(id), event(&grant, AuthorizationStep::Granted));
         self.change_service(id, |service, _| {
             service.automatic.active = Some(grant.holder.pool.clone());
             service.automatic.detour = None;
         });
         self.put_authorization(id, Some(grant));
+    }
+
+    /// Returns a grant to withdraw from a writer that lost its own without a fence, as in a
+    /// deletion, and is now to be replaced.
+    fn unfenced_grant(&self, service: &ServiceState) -> Option<Authorization> {
+        let rules = service.spec.failover.exclusive.as_ref().filter(|rules| !rules.guarded)?;
+        let writer = service.writer.as_ref().filter(|it| !it.stopped && !it.unknown)?;
+        rules.fence.as_ref().or(writer.fence.as_ref())?;
+        service.wanted_writer().filter(|next| !is_same(next, &writer.endpoint))?;
+        Some(Authorization {
+            epoch: Epoch(self.entry_number()),
+            holder: writer.endpoint.clone(),
+            since: self.data.at,
+            lease: rules.lease,
+            guarded: false,
+            withdrawal: None,
+            generation: writer.generation,
+        })
     }
 
     fn withdraw_grant(&self, work: &mut Work<'_>, id: &ServiceId, grant: &mut Authorization) {
@@ -122,21 +154,36 @@ impl State {
         if open.restored && service.is_some() {
             return true;
         }
-        let rules = service.and_then(|service| service.spec.failover.exclusive.as_ref());
-        let has_fence = rules.is_some_and(|rules| rules.fence.is_some());
-        let next = service.and_then(wanted);
-        let stays = next.is_some_and(|next| is_same(next, holder));
-        if !*guarded && (!has_fence || stays && open.fence.is_none()) {
+        let writer = service.and_then(|service| service.writer.as_ref());
+        let is_demoted = writer.and_then(|it| it.switchover.as_ref()).is_some_and(|it| it.demoted);
+        let fence = service.and_then(|it| it.spec.fence()).or_else(|| writer?.fence.as_ref());
+        let fence = fence.filter(|_| !is_demoted);
+        let next = service.and_then(ServiceState::wanted_writer);
+        let is_renamed = |next: &Served| {
+            writer.is_some_and(|it| it.endpoint == *next)
+                && (&next.address, next.port) == (&holder.address, holder.port)
+        };
+        let stays = next.is_some_and(|next| is_same(next, holder) || is_renamed(next));
+        if !*guarded && (fence.is_none() || stays && open.fence.is_none()) {
             open.endpoint = false;
+        } else if !*guarded && writer.is_some_and(|it| !it.stopped) {
+            // The wait was waived for a writer that was to stay, or for a deleted service.
+            open.endpoint = true;
         }
         if !open.endpoint {
             // A late fence could stop the endpoint after its next grant.
             open.fence.take().into_iter().for_each(|call| self.cancel_call(work, call));
         } else if let Some((service, next)) = service.zip(next)
+            && let Some(hook) = fence
+            && writer.is_none_or(|it| it.fence_after <= self.data.at)
             && open.fence.is_none()
             && !stays
         {
-            open.fence = self.call_fence(work, &service.spec, (*epoch, holder), next);
+            open.fence = self.call_fence(work, &service.spec, hook.clone(), (*epoch, holder), next);
+            // Even a fence that fails may have stopped its writes.
+            if writer.is_some_and(|it| it.state == WriterState::Writable) {
+                self.change_writer(&service.spec.id, |writer| writer.state = WriterState::Demoted);
+            }
         }
         open.endpoint || !open.agents.is_empty()
     }
@@ -146,10 +193,10 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         spec: &Service,
+        hook: ResourceName,
         (epoch, former): (Epoch, &Served),
         next: &Served,
     ) -> Option<CallId> {
-        let hook = spec.fence()?.clone();
         // It may have been changed into a query, which succeeds and stops nobody.
         Hook::named(&self.data.resources, &hook)
             .filter(|one| one.r#type != HookType::Prometheus)?;
@@ -171,6 +218,12 @@ impl State {
         for ended in work.take_calls(|owner| matches!(owner, CallOwner::Fence(_))) {
             let CallOwner::Fence(id) = &ended.owner else { continue };
             if !ended.result.succeeded() {
+                let is_awaited = self.withdrawal(id).is_some_and(|it| it.fence == Some(ended.id));
+                if is_awaited && self.writer_of(id).is_some() {
+                    let problem = format!("{FAILED_FENCE} {} {}", ended.hook, ended.result);
+                    self.change_writer(id, |writer| writer.refusal = problem);
+                    work.touch(id, Touch::Observed);
+                }
                 continue;
             }
             let fenced = self.change_withdrawal(work, (id, ended.epoch), |_, open| {
@@ -239,13 +292,39 @@ impl State {
                 "{endpoint} is still the writer of {id}; move the service to another pool first"
             )));
         }
+        let promotes_until = self.writer_of(id).map(|writer| writer.fence_after);
+        if let Some(until) = promotes_until.filter(|until| !grant.guarded && *until > self.data.at)
+        {
+            return Err(Rejection::Unsafe {
+                problem: format!(
+                    "a cancelled promotion may make {endpoint} writable until {until}"
+                ),
+                next_step: format!(
+                    "check after that time that {endpoint} is stopped, and try again"
+                ),
+            });
+        }
+        let was_restored = grant.withdrawal.as_ref().is_some_and(|open| open.restored);
         let is_person = work.entry.actor.kind == ActorKind::Person;
         let released = self.change_withdrawal(work, (id, epoch), |_, open| {
             let confirms = is_person && core::mem::take(&mut open.restored);
             (core::mem::take(&mut open.endpoint) || confirms).then_some(AuthorizationStep::Released)
         });
         released.into_iter().for_each(|event| work.say(Some(id), event));
+        if is_person && was_restored {
+            self.confirm_writer(id);
+        }
         Ok(Reply::Done)
+    }
+
+    /// Records that an operator has named the writer.
+    pub(super) fn confirm_writer(&mut self, id: &ServiceId) {
+        self.change_writer(id, |writer| writer.unknown = false);
+        if let Some(mut grant) = self.data.authorizations.get(id).map(|it| Authorization::clone(it))
+        {
+            grant.withdrawal.iter_mut().for_each(|open| open.restored = false);
+            self.put_authorization(id, Some(grant));
+        }
     }
 
     /// Withdraws every grant after a recovery by force, because lost entries may have had others.
@@ -257,7 +336,11 @@ impl State {
             if grant.withdrawal.is_none() {
                 self.withdraw_grant(work, id, &mut grant);
             }
-            grant.withdrawal.iter_mut().for_each(|open| open.agents.extend(left_out));
+            let is_unknown = self.doubt_promoted_writer(work, id);
+            if let Some(open) = &mut grant.withdrawal {
+                open.agents.extend(left_out);
+                open.restored |= is_unknown;
+            }
             self.put_authorization(id, Some(grant));
         }
     }
@@ -275,7 +358,15 @@ impl State {
             let holder = service.selection.served.first().cloned().or_else(first);
             if let Some(holder) = holder.filter(|_| !grants.contains_key(id)) {
                 let (lease, guarded) = (rules.lease, rules.guarded);
-                let none = Authorization { epoch, holder, since, lease, guarded, withdrawal: None };
+                let none = Authorization {
+                    epoch,
+                    holder,
+                    since,
+                    lease,
+                    guarded,
+                    withdrawal: None,
+                    generation: 0,
+                };
                 grants.insert(id.clone(), Arc::new(none));
             }
         }
@@ -304,6 +395,9 @@ impl State {
         let grant = self.data.authorizations.get(id).filter(|grant| grant.epoch == epoch)?;
         let mut grant = Authorization::clone(grant);
         let step = change(grant.guarded, grant.withdrawal.as_mut()?);
+        if matches!(step, Some(AuthorizationStep::Fenced | AuthorizationStep::Released)) {
+            self.change_writer(id, |writer| writer.stopped = true);
+        }
         let event = step.map(|step| event(&grant, step));
         self.put_authorization(id, Some(grant));
         match self.data.services.contains_key(id) {

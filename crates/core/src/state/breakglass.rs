@@ -152,6 +152,7 @@ mod tests {
                 actor: Actor::new(ActorKind::Person, "eve"),
                 request_id: None,
                 command,
+                digest: None,
             };
             state.apply(state.index() + 1, &entry).outcome.result.expect("allowed");
             assert_eq!(firing(&state.data).count(), uses.min(MOST_ALERTS));

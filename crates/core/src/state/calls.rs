@@ -96,6 +96,7 @@ impl State {
     /// Ends a call without a result for its owner; its agent stops the attempt.
     pub(super) fn cancel_call(&mut self, work: &mut Work<'_>, id: CallId) {
         if let Some(call) = self.data.calls.open.get(&id).cloned() {
+            self.delay_fences(&call);
             self.end_call(work, &call, CallResult::new(CallStatus::Cancelled, ""));
         }
         work.calls.retain(|call| call.id != id);

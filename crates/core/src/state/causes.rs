@@ -27,6 +27,8 @@ pub(super) fn own_causes(
     use AlertFamily as F;
     let id = service.spec.id.to_string();
     let whole: &[F] = match family {
+        // Diverging data is worse than a missing standby.
+        F::ServiceDegraded if labels.get("cause") == "several_primaries" => &[],
         F::EndpointDown | F::PoolDown | F::ServiceDegraded => &[F::ServiceDown, F::RedundancyLost],
         F::AllDown | F::FailoverBlocked | F::RedundancyLost => &[F::ServiceDown],
         _ => &[],

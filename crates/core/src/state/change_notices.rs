@@ -13,7 +13,7 @@ use crate::alert::{ChangeNotice, Destination};
 use crate::decision::{Cause, Selection};
 use crate::event::{Event, Happening};
 use crate::id::{ResourceName, ServiceId};
-use crate::resource::ResourceSpec;
+use crate::resource::{ResourceKind, ResourceSpec};
 
 /// Most services that a notice names.
 const MOST_NAMED: usize = 3;
@@ -31,7 +31,8 @@ impl State {
             ResourceSpec::Receiver(receiver) => receiver.change_events,
             _ => false,
         };
-        let receivers = self.data.resources.iter().filter(|(_, stored)| wants(&stored.spec));
+        let receivers = ResourceKind::Receiver.among(&self.data.resources);
+        let receivers = receivers.filter(|(_, stored)| wants(&stored.spec));
         let receivers: Vec<ResourceName> = receivers.map(|(key, _)| key.name.clone()).collect();
         for receiver in receivers {
             let outbox = Arc::make_mut(self.data.unindexed().outbox);
@@ -132,7 +133,13 @@ mod tests {
             weight: 1,
         });
         let served = served.collect();
-        Selection { active: Some(pool), served, refused: false, basis: Basis::Healthy }
+        Selection {
+            active: Some(pool),
+            served,
+            refused: false,
+            basis: Basis::Healthy,
+            family: None,
+        }
     }
 
     #[test]
@@ -186,7 +193,8 @@ mod tests {
         let mut apply = |command: Command| {
             let index = state.index() + 1;
             let actor = Actor::system();
-            let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+            let entry =
+                Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
             state.apply(index, &entry).outcome.result.expect("possible");
         };
         apply(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });

@@ -31,7 +31,7 @@ use crate::overrides::{Order, Override, Pause};
 use crate::pauses::PausedPart;
 use crate::quorum::Verdict;
 use crate::resource::alert_rules;
-use crate::spec::{Pool, Service};
+use crate::spec::{AddressFamily, Pool, Service};
 use crate::time::Timestamp;
 
 /// Logic version from which a service has lost its redundancy if all that is up is in one place.
@@ -151,16 +151,21 @@ struct OfService<'a> {
 }
 
 /// Returns the alerts that say that clients of a service do not get what they should.
-pub(super) fn failures(service: &ServiceState) -> impl Iterator<Item = AlertFamily> {
-    let outage = outage_of(service);
+pub(super) fn failures(
+    data: &Snapshot,
+    service: &ServiceState,
+) -> impl Iterator<Item = AlertFamily> {
+    let outage = outage_of(data, service);
     // A service without endpoints has nothing that could be up.
     let chose = service.selection.refused || !service.selection.served.is_empty();
     let blocked = service.blocked.as_ref();
     // A brake can keep the answer of an outage that is over.
     let is_over = blocked.is_some()
         && service.endpoints.values().any(|endpoint| endpoint.verdict == Verdict::Up);
-    // Whoever declares observe mode wants no moves.
-    let is_held = blocked.is_some_and(|blocked| blocked.reason != BlockReason::ObserveMode);
+    // Whoever declares observe mode wants no moves, and a switchover goes on by itself.
+    let is_held = blocked.is_some_and(|blocked| {
+        !matches!(blocked.reason, BlockReason::ObserveMode | BlockReason::Switchover)
+    });
     let all = [
         (AlertFamily::ServiceDown, outage == Outage::Major),
         (AlertFamily::AllDown, chose && service.selection.basis == Basis::AllDown && !is_over),
@@ -179,14 +184,35 @@ pub(super) fn of_service<'a>(
 ) -> Conditions {
     let mut about = OfService { data, regions, service, above, holding: Conditions::new() };
     let orders: Vec<&Override> = orders.collect();
-    for family in failures(service) {
-        about.holds(family, "", &[]);
+    let failing = service.failing_family(data);
+    let label = failing.map(|family| ("family", family.label()));
+    let cause = service.lacks_primary().then_some(("cause", "no_primary")).or(label);
+    for family in failures(data, service) {
+        about.holds(family, "", cause.as_slice());
+    }
+    if failing == Some(AddressFamily::Ipv6) {
+        about.holds(AlertFamily::ServiceDegraded, "ipv6", label.as_slice());
+    }
+    let names = service.selection.served.iter().filter_map(|one| one.address.host_name());
+    let mut hosts = names.filter_map(|name| service.hosts.0.get(name));
+    if hosts.any(|host| host.agent.is_none()) && !service.allows_cname(data) {
+        about.holds(AlertFamily::ServiceDegraded, "unresolved", &[]);
     }
     let grant = data.authorizations.get(&service.spec.id);
     let is_unfenced = grant.and_then(|it| it.withdrawal.as_ref()).is_some_and(|open| open.overdue);
     let placed = grant.and(service.guidance.placement.as_ref());
     let run = placed.and_then(|placed| data.runs.get(&RunId(placed.run)));
-    if is_unfenced || run.is_some_and(|run| run.left_undone(&service.spec.id).is_some()) {
+    if service.has_several_primaries() {
+        about.holds(AlertFamily::ServiceDegraded, "primaries", &[("cause", "several_primaries")]);
+    }
+    if service.has_only_lagging_standbys()
+        || service.writer.as_ref().is_some_and(|it| it.failed_rejoin().is_some())
+    {
+        about.holds(AlertFamily::RedundancyLost, "", &[]);
+    }
+    let is_half_moved = service.spec.switchover().is_none()
+        && run.is_some_and(|run| run.left_undone(&service.spec.id).is_some());
+    if is_unfenced || is_half_moved || service.switchover_refusal().is_some() {
         about.holds(AlertFamily::FailoverBlocked, "", &[]);
     }
     if super::drills::lacks_drill(data, &service.spec) {
@@ -264,8 +290,27 @@ impl OfService<'_> {
             let region = pool.region.as_ref().map_or("", RegionName::as_str);
             self.holds(family, name, &[("pool", name), ("region", region)]);
         }
+        if let Some(pool) = serving {
+            self.judge_family(pool, orders);
+        }
         if up > 0 && up < down {
             self.holds(AlertFamily::ServiceDegraded, "", &[]);
+        }
+    }
+
+    /// Judges an address family that has left the pool in charge because its endpoints failed.
+    fn judge_family(&mut self, pool: &Pool, orders: &[&Override]) {
+        let service = self.service;
+        let Some(answer) = service.selection.family.as_ref().filter(|it| it.pool.is_some()) else {
+            return;
+        };
+        let mut own = pool.clone();
+        own.endpoints.retain(|one| service.hosts.has(&one.address, answer.family));
+        if let (0, 1..) = self.count(&own, orders) {
+            let name = pool.name.as_str();
+            let region = pool.region.as_ref().map_or("", RegionName::as_str);
+            let labels = [("pool", name), ("region", region), ("family", answer.family.label())];
+            self.holds(AlertFamily::FailedOver, name, &labels);
         }
     }
 
@@ -369,7 +414,9 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
         }
         let reported = state.conditions.iter().flat_map(|reported| &reported.conditions);
         // A quorum at risk has one alert, whoever reports it.
-        let reported = reported.filter(|one| one.trouble != AgentTrouble::Quorum);
+        let reported = reported.filter(|one| {
+            !matches!(one.trouble, AgentTrouble::Quorum | AgentTrouble::RegionQuorum)
+        });
         holding.extend(reported.map(|one| of_agent(state, one.trouble.family(), one.severity)));
     }
     let pause = data.pause.as_ref();
@@ -402,6 +449,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     holding.extend(breakglass::conditions(data));
     holding.extend(super::runs::conditions(data));
     holding.extend(super::backups::conditions(data));
+    holding.extend(super::ownership::quorum::conditions(data));
     holding.extend(super::drills::conditions(data));
     holding
 }

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use super::guidance::GUIDES;
 use super::reroutes::Surroundings;
+use super::writers::Proposal;
 use super::{EndpointState, OpinionState, ServiceState, State, Touch, Work};
 use crate::decision::{Basis, BlockReason, Cause, Footing, Selection};
 use crate::event::Event;
@@ -14,8 +15,10 @@ use crate::id::{EndpointName, Epoch, OverrideId, PoolName, ServiceId};
 use crate::observation::ObserverState;
 use crate::overrides::{Order, Override};
 use crate::quorum::Verdict;
-use crate::selection::{Admission, Blocked, Brakes, Decision, Guide, Inputs, decide};
-use crate::spec::{AllDown, Service, Settings};
+use crate::selection::{
+    Admission, Blocked, Brakes, Decision, Families, Guide, Inputs, PER_FAMILY, decide,
+};
+use crate::spec::{AddressFamily, AllDown, Service, Settings};
 use crate::time::Timestamp;
 
 /// Logic version from which only a change of pool counts as a move.
@@ -43,6 +46,7 @@ impl State {
             }
             self.decide(work, id, *touch, &stale);
             self.settle_authorization(work, id);
+            self.keep_writer(work, id);
             self.settle_ttl(work, id);
             self.published.mark(id);
         }
@@ -60,35 +64,39 @@ impl State {
         let at = self.data.at;
         let group_full_until = self.group_full_until();
         let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
-        let version_8 = self.data.logic_version >= 8;
-        let version_9 = self.data.logic_version >= 9;
-        let version_15 = self.data.logic_version >= 15;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
         let mut covered = self.covered(id);
+        covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
         let mut recheck = None;
         if self.data.logic_version >= GUIDES {
             recheck = self.admit_window_drains(work, id, &mut covered.drained);
             self.end_yielding_fault(work, id);
         }
         let leader = self.leader_of_moves(id);
-        let hold = self.hold_of(id, leader).filter(|_| touch != Touch::Approved);
+        let is_approved = touch == Touch::Approved
+            || self.data.services.get(id).is_some_and(|it| it.has_approved_switchover());
+        let hold = self.hold_of(id, leader).filter(|_| !is_approved);
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
         let room = self.removal_room();
+        let version = self.data.logic_version;
+        let allows_cname = self.data.services.get(id).is_some_and(|it| it.allows_cname(&self.data));
         let decision = self.change_service(id, |service, data| {
             forget_old_moves(service, at);
             let mut footings = footings_of(service, &orders, stale);
             for (name, footing) in &mut footings {
                 footing.drained |= covered.drained.contains(name);
             }
+            service.apply_roles(&mut footings);
             let pin = pin_of(&service.spec, &orders);
             service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), leader);
+            service.prefer_ready_standbys(&mut footings);
             if paused_until.is_none() {
                 service.lead_to_placed_pool(&footings);
             }
-            let held = service.blocked.as_ref().filter(|_| touch == Touch::Approved);
-            let approved = held.and_then(|blocked| blocked.wanted.active.as_ref());
+            let held = service.blocked.as_ref().filter(|_| is_approved);
+            let approved = held.and_then(|blocked| service.selection.destination(&blocked.wanted));
             let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
             let decision = decide(&Inputs {
                 spec: &service.spec,
@@ -99,9 +107,11 @@ impl State {
                 current: &service.selection,
                 last_good: service.last_good.as_ref(),
                 departures: pools_only.then_some(&service.departures),
-                version_8,
-                version_9,
-                version_15,
+                version_8: version >= 8,
+                version_9: version >= 9,
+                version_15: version >= 15,
+                families: (version >= PER_FAMILY)
+                    .then_some(Families { hosts: &service.hosts, allows_cname }),
                 brakes: Brakes {
                     at,
                     paused_until,
@@ -110,13 +120,15 @@ impl State {
                     group_full_until,
                     held_pools: &covered.held,
                 },
-                guide: Guide { hold, stays, approved, room, ..service.guide() },
+                guide: Guide { hold, stays, approved, room, ..service.guide(version) },
             });
-            (decision, footings)
+            (service.with_role_cause(decision), footings)
         });
         let Some((mut decision, footings)) = decision else { return };
         decision.recheck = [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
+        self.follow_writer(work, id, &Proposal { footings: &footings, is_approved }, &mut decision);
         self.take(work, id, touch, decision);
+        self.settle_readers(work, id, &footings);
         self.settle_routes(work, id, &Surroundings { footings, held_pools: covered.held });
     }
 
@@ -129,10 +141,15 @@ impl State {
             decision;
         self.count_removals(removed);
         let cause = cause.unwrap_or(match touch {
-            Touch::Declared => Cause::Declared,
+            Touch::Declared | Touch::Resolved => Cause::Declared,
             // Without a cause of its own the answer follows only an order, even one that had to wait for a verdict.
             Touch::Ordered | Touch::Approved | Touch::Observed => Cause::Ordered,
         });
+        let reported = if cause == Cause::Ordered && self.is_failover_by_plan(id, &selection) {
+            Cause::Failed
+        } else {
+            cause
+        };
         let changed = self.change_service(id, |service, data| {
             if !settled {
                 work.say_of_itself(Some(id), Event::DecisionUnsettled);
@@ -164,11 +181,11 @@ impl State {
             }
             let event = Event::SelectionChanged {
                 epoch: service.epoch,
-                trouble_since: trouble_since(service, &from, cause),
+                trouble_since: trouble_since(service, &from, reported),
                 all_down: all_down(service),
                 from,
                 to: service.selection.clone(),
-                cause,
+                cause: reported,
             };
             if cause.is_automatic() && counts {
                 service.moves.push(at);
@@ -224,6 +241,7 @@ fn is_good(service: &ServiceState) -> bool {
         service.endpoints.get(name).is_some_and(|e: &EndpointState| e.verdict == Verdict::Up)
     };
     service.selection.basis != Basis::AllDown
+        && !service.selection.is_all_down_in(AddressFamily::Ipv4)
         && service.selection.served.iter().any(|one| up(&one.endpoint))
 }
 
@@ -333,7 +351,7 @@ mod tests {
     use crate::spec::tests::{service, zone};
 
     fn entry(command: Command) -> Entry {
-        Entry { at: Timestamp(1), actor: Actor::system(), request_id: None, command }
+        Entry { at: Timestamp(1), actor: Actor::system(), request_id: None, command, digest: None }
     }
 
     /// Returns the events that a decision leaves, which changes nothing.

@@ -10,7 +10,7 @@ use crate::alert::{Destination, FollowUpEvent, FollowUpNotice};
 use crate::event::Event;
 use crate::id::{IncidentId, ResourceName};
 use crate::incident::{FollowUp, Incident, IncidentChange};
-use crate::resource::ResourceSpec;
+use crate::resource::{ResourceKind, ResourceSpec};
 use crate::time::Timestamp;
 
 /// Returns what a change of an incident did to a follow-up, if it did anything.
@@ -52,7 +52,8 @@ impl State {
             ResourceSpec::Receiver(receiver) => receiver.follow_ups,
             _ => false,
         };
-        let receivers = self.data.resources.iter().filter(|(_, stored)| wants(&stored.spec));
+        let receivers = ResourceKind::Receiver.among(&self.data.resources);
+        let receivers = receivers.filter(|(_, stored)| wants(&stored.spec));
         let receivers: Vec<ResourceName> = receivers.map(|(key, _)| key.name.clone()).collect();
         for receiver in receivers {
             let to = Destination::of_follow_up(&receiver, &notice);

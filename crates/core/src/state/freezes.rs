@@ -13,27 +13,74 @@ use crate::access::Ask;
 use crate::alert::{Labels, labels_of_service, labels_of_zone};
 use crate::command::{Actor, ActorKind, Command, Rejection};
 use crate::id::{ResourceName, ServiceId};
+use crate::name::DnsName;
 use crate::plan::under_way;
-use crate::resource::{Freeze, Resource, ResourceKind, ResourceSpec, Risk, Verb, Waiver};
+use crate::regions::ZoneMove;
+use crate::resource::{
+    Freeze, Resource, ResourceKey, ResourceKind, ResourceSpec, Risk, Verb, Waiver,
+};
 use crate::revision::DeclarationKey;
 use crate::time::Timestamp;
+
+/// Logic version from which freezes also cover moves to another manifest set or group, and from
+/// which a refusal suggests a waiver for one namespace only.
+pub(super) const FREEZES_MOVES: u32 = 18;
 
 impl State {
     /// Checks that no freeze refuses a declared change. Errors: the freeze, its end and whom to ask.
     pub(super) fn check_freezes(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
+        if let Command::MoveZone(ZoneMove::Release { apex, to }) = command
+            && *to != self.data.group
+        {
+            return self.check_leaving(actor, apex);
+        }
         let Some(key) = command.declaration() else { return Ok(()) };
-        if matches!(key, DeclarationKey::Resource(_)) || self.freezes().next().is_none() {
+        if matches!(key, DeclarationKey::Resource(_)) {
             return Ok(());
         }
-        let Some((risk, labels)) = self.risk_of(&key, command.change()) else { return Ok(()) };
-        let needs_others = self.data.logic_version >= WARNS_EARLY;
+        let freezes: Vec<_> = self.freezes().collect();
+        if freezes.is_empty() {
+            return Ok(());
+        }
+        let Some(change) = self.risk_of(&key, command) else { return Ok(()) };
+        self.check_against(&freezes, actor, &key, change)
+    }
+
+    /// Checks a zone's move against the region's own freezes, for which the move is a deletion.
+    fn check_leaving(&self, actor: &Actor, apex: &DnsName) -> Result<(), Rejection> {
+        if self.data.logic_version < FREEZES_MOVES || !self.data.group.is_regional() {
+            return Ok(());
+        }
+        let is_own = |name: &ResourceName| {
+            let key = ResourceKey { kind: ResourceKind::Freeze, name: name.clone() };
+            self.data.inheritance.as_ref().is_none_or(|had| !had.keys.contains(&key))
+        };
+        let own: Vec<_> = self.freezes().filter(|(name, ..)| is_own(name)).collect();
+        for key in self.declarations_within(apex) {
+            let Some(labels) = self.stored_labels(&key) else { continue };
+            self.check_against(&own, actor, &key, (Risk::High, labels))?;
+        }
+        Ok(())
+    }
+
+    fn check_against(
+        &self,
+        freezes: &[(&ResourceName, &Freeze, Timestamp)],
+        actor: &Actor,
+        key: &DeclarationKey,
+        (risk, labels): (Risk, Labels),
+    ) -> Result<(), Rejection> {
+        let version = self.data.logic_version;
+        let needs_others = version >= WARNS_EARLY;
         let by = if needs_others { actor.name.as_str() } else { "" };
         let refuses = |freeze: &Freeze| freeze.refuses(&labels, risk, self.data.at, by);
-        let refusing = self.freezes().find(|(_, freeze, _)| refuses(freeze));
+        let refusing = freezes.iter().copied().find(|(_, freeze, _)| refuses(freeze));
         let Some((name, Freeze { reason, ask, .. }, until)) = refusing else { return Ok(()) };
         let problem = format!("freeze {name} refuses this change of {key} until {until}: {reason}");
         let next_step = match needs_others {
-            true => format!("wait, or have somebody else ({ask}) run `{}`", waive(name, &key)),
+            true => {
+                format!("wait, or have somebody else ({ask}) run `{}`", waive(name, key, version))
+            }
             false => format!("wait, or ask {ask} for a `holdfast freeze waive {name}`"),
         };
         Err(Rejection::Frozen { problem, next_step })
@@ -105,8 +152,7 @@ impl State {
 
     /// Returns the freezes that are under way, each with its end.
     fn freezes(&self) -> impl Iterator<Item = (&ResourceName, &Freeze, Timestamp)> {
-        let plans = self.data.plans.iter().filter(|(key, _)| key.kind == ResourceKind::Freeze);
-        plans.filter_map(move |(key, plan)| {
+        ResourceKind::Freeze.among(&self.data.plans).filter_map(move |(key, plan)| {
             let span = under_way(&plan.spans, self.data.at)?;
             let freeze = freeze_in(&self.data.resources.get(key)?.spec)?;
             Some((&key.name, freeze, span.until))
@@ -116,21 +162,23 @@ impl State {
     /// Returns the risk of a declared change, with the labels of what it is about.
     ///
     /// `None` means that the command changes nothing.
-    fn risk_of(&self, key: &DeclarationKey, change: &Command) -> Option<(Risk, Labels)> {
-        let (risk, new) = match change {
+    fn risk_of(&self, key: &DeclarationKey, command: &Command) -> Option<(Risk, Labels)> {
+        let set = self.new_set(key, command);
+        let stays = set.is_none();
+        let (risk, new) = match command.change() {
             Command::ApplyService { service, .. } => match self.data.services.get(&service.id) {
-                Some(stored) if *stored.spec == *service => return None,
+                Some(stored) if stays && *stored.spec == *service => return None,
                 Some(_) => (Risk::Medium, None),
-                None => (Risk::Low, Some(labels_of_service(service, None))),
+                None => (Risk::Low, Some(labels_of_service(service, set))),
             },
             Command::ApplyZone { zone, .. } => match self.data.zones.get(&zone.name) {
-                Some(stored) if *stored.zone == *zone => return None,
+                Some(stored) if stays && *stored.zone == *zone => return None,
                 Some(_) => (Risk::Medium, None),
-                None => (Risk::Low, Some(labels_of_zone(zone, None))),
+                None => (Risk::Low, Some(labels_of_zone(zone, set))),
             },
             Command::PatchZone { patch, .. } => {
                 let stored = &self.data.zones.get(&patch.head.name)?.zone;
-                if patch.applied_to(stored).is_some_and(|zone| zone == **stored) {
+                if stays && patch.applied_to(stored).is_some_and(|zone| zone == **stored) {
                     return None;
                 }
                 (Risk::Medium, None)
@@ -140,6 +188,15 @@ impl State {
         };
         // The stored labels count, so that no change takes itself out of a freeze.
         Some((risk, new.or_else(|| self.stored_labels(key))?))
+    }
+
+    /// Returns the manifest set into which a command moves a declaration. Freezes match it as `owner`.
+    fn new_set<'a>(&self, key: &DeclarationKey, command: &'a Command) -> Option<&'a String> {
+        let Command::Noted { note, .. } = command else { return None };
+        let stored = self.data.owners.get(&key.to_string());
+        let moves = stored.is_none_or(|set| note.takes_over && *set != note.owner);
+        let counts = self.data.logic_version >= FREEZES_MOVES && !note.owner.is_empty();
+        (counts && moves).then_some(&note.owner)
     }
 
     fn stored_labels(&self, key: &DeclarationKey) -> Option<Labels> {
@@ -157,8 +214,11 @@ impl State {
 }
 
 /// Returns the command that lets others change one declaration, and no other.
-fn waive(freeze: &ResourceName, key: &DeclarationKey) -> String {
+fn waive(freeze: &ResourceName, key: &DeclarationKey, version: u32) -> String {
     let matcher = match key {
+        DeclarationKey::Service(id) if version >= FREEZES_MOVES => {
+            format!("namespace={} --match service={}", id.namespace(), id.name())
+        }
         DeclarationKey::Service(id) => format!("service={}", id.name()),
         DeclarationKey::Zone(name) => format!("zone={name}"),
         DeclarationKey::Resource(key) => key.to_string(),
@@ -180,9 +240,11 @@ mod tests {
     use super::*;
     use crate::alert::Span;
     use crate::command::{Entry, Reply};
+    use crate::event::Event;
     use crate::id::GroupId;
     use crate::plan::Plan;
     use crate::resource::{Period, RoleBinding};
+    use crate::revision::Note;
     use crate::spec::tests::{service, zone};
     use crate::time::Moment;
 
@@ -190,7 +252,7 @@ mod tests {
     fn apply(state: &mut State, by: &str, command: Command) -> Result<Reply, Rejection> {
         let person = (!by.is_empty()).then(|| Actor::new(ActorKind::Person, by));
         let (index, actor) = (state.index() + 1, person.unwrap_or_else(Actor::system));
-        let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+        let entry = Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result
     }
 
@@ -204,10 +266,10 @@ mod tests {
         let waiver = |by: &&str| Waiver {
             approved_by: String::from(*by),
             until: Moment(Timestamp(1_000)),
-            matchers: Vec::new(),
+            matchers: Vec::new().into(),
         };
         let freeze = Freeze {
-            matchers: Vec::new(),
+            matchers: Vec::new().into(),
             risk: Risk::Low,
             reason: "the best weeks".into(),
             ask: "releases".into(),
@@ -222,8 +284,11 @@ mod tests {
 
     /// A frozen service, with ann as admin, bob as approver and cat as deployer.
     fn frozen() -> State {
+        frozen_under(State::LOGIC_VERSION)
+    }
+
+    fn frozen_under(version: u32) -> State {
         let mut state = State::new(GroupId(1));
-        let version = State::LOGIC_VERSION;
         let mut must = |command| apply(&mut state, "", command).expect("possible");
         must(Command::RaiseLogicVersion { version });
         must(Command::ApplyZone { zone: zone(), if_revision: None });
@@ -234,6 +299,7 @@ mod tests {
                 subjects: Vec::from([format!("user:{name}")]),
                 on: Vec::new(),
                 until: None,
+                limit_reads: false,
             };
             must(declare(name, ResourceSpec::Binding(binding)));
         }
@@ -256,10 +322,9 @@ mod tests {
             |result: &Result<Reply, Rejection>| matches!(result, Err(Rejection::Frozen { .. }));
         let refused = apply(&mut state, "cat", delete());
         let Err(Rejection::Frozen { next_step, .. }) = &refused else { panic!("{refused:?}") };
-        let id = service().id;
         let command =
-            format!("`holdfast freeze waive peak --for 1h --match service={}`", id.name());
-        assert!(next_step.ends_with(&command), "{next_step}");
+            "`holdfast freeze waive peak --for 1h --match namespace=default --match service=shop`";
+        assert!(next_step.ends_with(command), "{next_step}");
         apply(&mut state, "ann", freeze(&["ann"])).expect("an admin may approve");
         assert!(is_frozen(&apply(&mut state, "ann", delete())), "ann approved it herself");
         assert_eq!(apply(&mut state, "cat", delete()), Ok(Reply::Done));
@@ -283,5 +348,74 @@ mod tests {
         let end = Command::DeleteResource { key, if_revision: None };
         let refused = apply(&mut state, "bob", end).expect_err("bob gives no orders");
         assert!(refused.to_string().contains("`order` on freeze/peak"), "{refused}");
+    }
+
+    /// Replaces the freeze, and keeps its times.
+    fn edit(state: &mut State, approved_by: &[&str], change: impl FnOnce(&mut Freeze)) {
+        let Command::ApplyResource { resource, .. } = freeze(approved_by) else { unreachable!() };
+        let mut freeze = freeze_in(&resource.spec).expect("a freeze").clone();
+        change(&mut freeze);
+        apply(state, "", declare("peak", ResourceSpec::Freeze(freeze))).expect("possible");
+    }
+
+    fn cover(state: &mut State, matcher: &str) {
+        edit(state, &[], |freeze| freeze.matchers = Vec::from([String::from(matcher)]).into());
+    }
+
+    fn new_service(namespace: &str) -> Command {
+        let mut service = service();
+        service.id = format!("{namespace}/shop").parse().expect("an id");
+        service.dns.name = format!("{namespace}-shop.example.test").parse().expect("a name");
+        Command::ApplyService { service, if_revision: None }
+    }
+
+    fn in_set(set: &str, command: &Command) -> Command {
+        command.clone().noted(Note { owner: set.into(), takes_over: true, ..Note::default() })
+    }
+
+    fn refusal(state: &mut State, command: Command) -> Option<&'static str> {
+        apply(state, "cat", command).err().map(|refused| refused.reason())
+    }
+
+    #[test]
+    fn a_move_to_another_set_is_frozen() {
+        for (version, expected) in [(17, None), (18, Some("FROZEN"))] {
+            let mut state = frozen_under(version);
+            cover(&mut state, "owner=pay");
+            for same in [
+                Command::ApplyService { service: service(), if_revision: None },
+                Command::ApplyZone { zone: zone(), if_revision: None },
+            ] {
+                assert_eq!(refusal(&mut state, in_set("pay", &same)), None, "not yet covered");
+                assert_eq!(refusal(&mut state, in_set("pay", &same)), None, "no change");
+                assert_eq!(refusal(&mut state, in_set("other", &same)), expected);
+            }
+            assert_eq!(refusal(&mut state, in_set("pay", &new_service("a"))), expected);
+        }
+    }
+
+    #[test]
+    fn a_move_to_another_set_is_audited() {
+        let mut state = frozen();
+        cover(&mut state, "namespace=b");
+        apply(&mut state, "cat", in_set("pay", &new_service("a"))).expect("it is not covered");
+        let (actor, command) = (Actor::system(), in_set("other", &new_service("a")));
+        let entry = Entry { at: Timestamp(0), actor, request_id: None, command, digest: None };
+        let records = state.apply(state.index() + 1, &entry).records;
+        let reason = "service/a/shop moved from the set pay to the set other".into();
+        let expected = Event::ChangeExplained { reason, ticket: String::new() };
+        assert!(records.iter().any(|record| record.content.event == expected), "{records:?}");
+    }
+
+    #[test]
+    fn the_suggested_waiver_covers_one_namespace() {
+        let mut state = frozen();
+        let refused = apply(&mut state, "cat", new_service("a"));
+        let Err(Rejection::Frozen { next_step, .. }) = &refused else { panic!("{refused:?}") };
+        let matchers = next_step.trim_end_matches('`').split(" --match ").skip(1);
+        let matchers: Vec<String> = matchers.map(String::from).collect();
+        edit(&mut state, &["bob"], |freeze| freeze.waivers[0].matchers = matchers.into());
+        assert_eq!(refusal(&mut state, new_service("a")), None);
+        assert_eq!(refusal(&mut state, new_service("b")), Some("FROZEN"));
     }
 }

@@ -24,7 +24,7 @@ use crate::overrides::Order;
 use crate::quorum::Verdict;
 use crate::safety::Shift;
 use crate::selection::{Admission, Guide};
-use crate::spec::{Endpoint, Mode, Policy, Pool};
+use crate::spec::{AddressFamily, Endpoint, Mode, Policy, Pool};
 use crate::time::Timestamp;
 
 /// Logic version that has placements, faults and safety rules.
@@ -202,7 +202,11 @@ impl State {
     }
 
     /// Returns `true` if an order, a window or the placement takes an endpoint out.
-    fn is_taken_out(&self, service: &ServiceState, (pool, endpoint): (&Pool, &Endpoint)) -> bool {
+    pub(super) fn is_taken_out(
+        &self,
+        service: &ServiceState,
+        (pool, endpoint): (&Pool, &Endpoint),
+    ) -> bool {
         let takes_out = |order: &Order| match order {
             Order::Drain(scope) | Order::ForceDown(scope) => {
                 scope.covers(&endpoint.name, Some(&pool.name))
@@ -267,11 +271,13 @@ impl State {
                 matches!(step, Step::Pool { pool: name, standing: Standing::Down, .. } if *name == pool.name)
             });
             let lives = |one: &Endpoint| service.verdict_of(&one.name) != Verdict::Down;
-            let is_dead = !suffice(pool, lives);
+            let lacks_ipv4 = service.selection.is_all_down_in(AddressFamily::Ipv4)
+                && service.has_lost_ipv4(pool);
+            let is_dead = lacks_ipv4 || !suffice(pool, lives);
             let injected =
                 !is_dead && !suffice(pool, |one| lives(one) && !service.guidance.fails(&one.name));
             let region = pool.region.clone();
-            (injected || is_dead && was_found_down).then(|| FailedPool {
+            (injected || lacks_ipv4 || is_dead && was_found_down).then(|| FailedPool {
                 pool: pool.name.clone(),
                 region,
                 injected,
@@ -329,6 +335,7 @@ impl ServiceState {
             GuidanceChange::FaultWithdrawn { .. } => guidance.fault = None,
             GuidanceChange::MoveApproved { .. }
             | GuidanceChange::RuleOverridden { .. }
+            | GuidanceChange::SwitchoverRequested { .. }
             | GuidanceChange::DrainWithheld { .. } => return,
         }
         self.recheck = Some(at);
@@ -381,14 +388,14 @@ impl ServiceState {
     }
 
     /// Returns what the placement means for the selection.
-    pub(super) fn guide(&self) -> Guide<'_> {
+    pub(super) fn guide(&self, version: u32) -> Guide<'_> {
         let Some(placed) = &self.guidance.placement else { return Guide::default() };
         let Some(pool) = &placed.layout.pool else { return Guide::default() };
         let (share, is_whole) = (placed.layout.share, placed.is_whole());
         let (preferred, share) = match self.spec.policy {
             Policy::Failover if is_whole => (Some(pool), None),
             // The service was declared anew during a ramp, and takes no share any more.
-            _ if !is_whole && placed.layout.check(&self.spec).is_err() => {
+            _ if !is_whole && placed.layout.check(&self.spec, version).is_err() => {
                 (placed.from.as_ref(), None)
             }
             // During a ramp, the rest stays where it was.

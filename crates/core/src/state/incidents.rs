@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 use super::alerts::WARNS_EARLY;
 use super::{State, Work};
-use crate::alert::{Alert, AlertKey, AlertSilence, Destination, cause_of};
+use crate::alert::{Alert, AlertKey, Destination, cause_of};
 use crate::command::Actor;
 use crate::event::Event;
 use crate::id::{IncidentId, ResourceName};
@@ -56,11 +56,9 @@ impl State {
                 }
                 continue;
             }
-            let is_silenced =
-                |one: &Arc<AlertSilence>| one.has_begun(at) && one.matchers.matches(&alert.labels);
-            let is_muted =
-                || rules.silences.values().any(is_silenced) || self.has_window_for(&alert.labels);
-            if !key.is_never_muted() && is_muted() {
+            let has_begun = |name| rules.silences.get(name).is_some_and(|one| one.has_begun(at));
+            let is_silenced = self.index.groups.silenced.rules_of(key).any(has_begun);
+            if !key.is_never_muted() && (is_silenced || self.has_window_for(key)) {
                 continue;
             }
             let rule = rules.incidents.iter().find(|(_, rule)| rule.matches(&alert.labels));
@@ -244,7 +242,7 @@ mod tests {
 
     fn apply(state: &mut State, at: u64, command: Command) {
         let actor = Actor::system();
-        let entry = Entry { at: Timestamp(at), actor, request_id: None, command };
+        let entry = Entry { at: Timestamp(at), actor, request_id: None, command, digest: None };
         state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
     }
 

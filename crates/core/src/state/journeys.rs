@@ -58,7 +58,7 @@ pub(super) fn of_journey(
     journey: &Journey,
 ) -> Conditions {
     let mut holding = Conditions::new();
-    let state = |id: &ServiceId| data.services.get(id).map(|service| fails(service));
+    let state = |id: &ServiceId| data.services.get(id).map(|service| fails(data, service));
     if journey.alerts != AlertLevel::Journey || journey.state(state) != Some(true) {
         return holding;
     }
@@ -68,7 +68,7 @@ pub(super) fn of_journey(
     let tier = tiers.min_by_key(|tier| tier.map_or(1, Tier::number)).flatten();
     let number = tier.map(|tier| tier.number().to_string()).unwrap_or_default();
     let mut failing: Vec<&ServiceState> = services().map(|service| &**service).collect();
-    failing.retain(|service| fails(service));
+    failing.retain(|service| fails(data, service));
     let labels = [
         ("journey", name.as_str()),
         ("tier", number.as_str()),
@@ -84,8 +84,8 @@ pub(super) fn of_journey(
 }
 
 /// Returns `true` if a service has an alert that its clients do not get what they should.
-fn fails(service: &ServiceState) -> bool {
-    failures(service).next().is_some()
+fn fails(data: &Snapshot, service: &ServiceState) -> bool {
+    failures(data, service).next().is_some()
 }
 
 /// Returns the label `owner` of a service.
@@ -109,7 +109,7 @@ fn causes(
 ) -> Vec<AlertKey> {
     let own: BTreeSet<&ServiceId> = failing.iter().map(|service| &service.spec.id).collect();
     let is_down = |id: &ServiceId| {
-        data.services.get(id).is_some_and(|service| outage_of(service) == Outage::Major)
+        data.services.get(id).is_some_and(|service| outage_of(data, service) == Outage::Major)
     };
     let others = failing.iter().flat_map(|service| needed(&service.spec));
     let others = others.filter(|id| !own.contains(id) && is_down(id));
@@ -167,7 +167,9 @@ impl State {
 
     /// Records the outage of a journey, if it changed.
     fn note_outage_of_journey(&mut self, name: &ResourceName) {
-        let state = |id: &ServiceId| self.data.services.get(id).map(|service| outage_of(service));
+        let state = |id: &ServiceId| {
+            self.data.services.get(id).map(|service| outage_of(&self.data, service))
+        };
         let present = journey_of(&self.data, name).and_then(|journey| journey.state(state));
         let at = self.data.at;
         let journeys = self.data.unindexed().journeys;
@@ -189,7 +191,9 @@ impl State {
         let name = key.as_str().split_once('/').and_then(|(_, name)| ResourceName::new(name).ok());
         let journey = name.and_then(|name| journey_of(&self.data, &name));
         let services = journey.into_iter().flat_map(|journey| &journey.services);
-        for id in services.filter(|id| self.data.services.get(id).is_some_and(|one| fails(one))) {
+        for id in services
+            .filter(|id| self.data.services.get(id).is_some_and(|one| fails(&self.data, one)))
+        {
             if incident.services.len() < Incident::MOST_NAMED {
                 incident.services.insert(id.clone());
             }

@@ -13,13 +13,15 @@ use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
 use crate::observation::{ObserverState, Target};
 use crate::quorum::{self, Evidence, LOOK_BACK, Tally, Verdict, Voice};
-use crate::spec::{CheckKind, Service};
+use crate::spec::{CheckKind, Quorum, Service};
 use crate::time::Timestamp;
 
 /// Logic version from which only observers with an opinion are counted.
 pub(crate) const HEARD_DECIDE: u32 = 2;
 /// Logic version from which a verdict has the time of its first probe.
 const DATES_VERDICTS: u32 = 12;
+/// Logic version from which an endpoint whose first verdict is down is marked.
+const MARKS_NEVER_UP: u32 = 18;
 
 /// Observers that have a vote in verdicts, with the rule for counting them.
 #[derive(Clone, Copy)]
@@ -47,10 +49,13 @@ impl State {
                 if bench.is_stale(after) {
                     stale.insert(name.clone());
                 }
+                endpoint.judge_role(&service.spec, after, observers);
                 if after == before {
                     continue;
                 }
                 endpoint.verdict = after;
+                endpoint.never_up = logic_version >= MARKS_NEVER_UP
+                    && (before, after) == (Verdict::Unknown, Verdict::Down);
                 endpoint.since = *data.at;
                 let probed_at = probed_at(&service.spec, endpoint, logic_version);
                 let probed_at = probed_at.filter(|_| logic_version >= DATES_VERDICTS);
@@ -158,22 +163,28 @@ impl<'a> Observers<'a> {
     ///
     /// Until Raft's log has named the voters, every observer counts as one.
     pub(super) fn tally(self, spec: &Service, check: &CheckState) -> Tally {
+        self.tally_by(&spec.quorum, &|agent| check.opinions.get(agent).map(|one| one.state))
+    }
+
+    /// Counts the opinions that `opinion_of` gives for the observers.
+    pub(super) fn tally_by(
+        self,
+        rule: &Quorum,
+        opinion_of: &dyn Fn(&AgentId) -> Option<ObserverState>,
+    ) -> Tally {
         let observers = || self.agents.values().filter(|state| state.agent.observer);
-        let voices = observers().map(|AgentState { agent, .. }| {
-            let opinion = check.opinions.get(&agent.id);
-            Voice {
-                region: &agent.region,
-                votes: self.voters.is_empty() || self.voters.contains(&agent.id),
-                state: opinion.map_or(ObserverState::Unknown, |opinion| opinion.state),
-            }
+        let voices = observers().map(|AgentState { agent, .. }| Voice {
+            region: &agent.region,
+            votes: self.voters.is_empty() || self.voters.contains(&agent.id),
+            state: opinion_of(&agent.id).unwrap_or_default(),
         });
         if self.logic_version < HEARD_DECIDE {
-            return quorum::tally_of_configured(&spec.quorum, voices);
+            return quorum::tally_of_configured(rule, voices);
         }
         let voters = if self.voters.is_empty() { observers().count() } else { self.voters.len() };
         let is_idle = |id: &&AgentId| self.agents.get(*id).is_some_and(AgentState::declines_probes);
         let idle = self.voters.iter().filter(is_idle).count();
-        quorum::tally_with_stand_ins(&spec.quorum, (voters, idle), voices)
+        quorum::tally_with_stand_ins(rule, (voters, idle), voices)
     }
 }
 

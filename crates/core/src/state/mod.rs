@@ -26,6 +26,7 @@ mod change_notices;
 mod conditions;
 mod credentials;
 mod drills;
+mod endpoint_roles;
 mod evaluate;
 mod follow_ups;
 mod freezes;
@@ -46,6 +47,7 @@ mod ownership;
 mod preview;
 mod provisional;
 mod publish;
+mod quotas;
 mod readiness;
 mod receivers;
 mod regions;
@@ -65,6 +67,7 @@ mod ttl;
 mod undelivered;
 mod unjudged;
 mod windows;
+mod writers;
 mod zone_changes;
 
 pub use apply::Declared;
@@ -74,6 +77,7 @@ pub use opinions::{
 };
 pub use preview::AnswerChange;
 pub use publish::dead_aliases;
+pub use replies::StoredReply;
 pub use safety::{check_order_rules, check_placement, rule_against_move};
 pub use snapshot::{
     AgentState, CheckState, EndpointState, OpinionState, ServiceState, Snapshot, ZoneState,
@@ -99,7 +103,7 @@ use index::{Guarded, Index, Owner, indexed, zone_records};
 pub(crate) use judge::HEARD_DECIDE;
 pub(crate) use outages::outage_of;
 use publish::Published;
-pub(crate) use publish::service_sets;
+pub(crate) use publish::SetBuilder;
 
 /// Result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -157,6 +161,8 @@ enum By {
 enum Touch {
     /// Time passed, or opinions changed.
     Observed,
+    /// A host name has other addresses.
+    Resolved,
     /// An order began or ended.
     Ordered,
     /// An operator approved the held move.
@@ -272,7 +278,9 @@ impl State {
         let run = self.next_run_due().into_iter().chain(self.next_trigger());
         let orders = orders.chain(run.map(|at| Deadline { at, reason: "a run goes on" }));
         let check = self.data.readiness.due.map(|at| Deadline { at, reason: "plans are checked" });
-        let orders = orders.chain(check);
+        let lost = self.data.writers.incomplete.values();
+        let lost = lost.map(|at| Deadline { at: *at, reason: "a lost zone counts as complete" });
+        let orders = orders.chain(check).chain(lost);
         let orders = orders.chain(used).chain(reminder).chain(burn);
         let orders = orders.chain(notice).chain(window).chain(outside).chain(failure).chain(late);
         service.into_iter().chain(orders).chain(key).chain(end).min_by_key(|deadline| deadline.at)
@@ -299,8 +307,8 @@ impl State {
         *data.index = index;
         *data.at = entry.at.max(*data.at);
         self.forget_replies();
-        if let Some(known) = entry.request_id.and_then(|id| self.data.replies.get(&id)) {
-            return Applied { outcome: known.clone(), records: Vec::new(), opinions: Vec::new() };
+        if let Some(outcome) = self.replay(entry) {
+            return Applied { outcome, records: Vec::new(), opinions: Vec::new() };
         }
         let mut work = Work::new(index, entry);
         self.expire(&mut work);
@@ -318,6 +326,7 @@ impl State {
         let (index, entry) = (work.index, work.entry);
         self.settle_calls(&mut work);
         self.take_fences(&mut work);
+        Self::touch_writers(&mut work);
         self.evaluate_touched(&mut work);
         if self.published.take_zone_marked() {
             self.touch_led_away(index);
@@ -466,6 +475,9 @@ impl State {
             Command::AcknowledgeAlert { key, comment, withdraw } => {
                 self.acknowledge_alert(work, key, (comment, *withdraw))
             }
+            Command::RecordAddresses { agent, lookups } => {
+                Ok(self.record_addresses(work, *agent, lookups))
+            }
             Command::DeclareRoles { agent, roles } => self.declare_roles(work, *agent, *roles),
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
             Command::ChangeOutbox { to, change } => self.change_outbox(work, to, change),
@@ -508,6 +520,7 @@ impl State {
         self.tell_ready_keys(work);
         self.start_due_drills(work);
         self.forget_schedules();
+        self.complete_zones(work);
         for (_, id) in self.index.due.iter().take_while(|(due, _)| *due <= at) {
             work.touch(id, Touch::Observed);
         }

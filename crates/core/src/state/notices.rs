@@ -12,13 +12,17 @@
 //!
 //! An Alertmanager gets no letters. The leader repeats all its alerts to it each minute.
 
+mod failovers;
+mod pages;
+
 use alloc::collections::BTreeSet;
 use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::slice;
 use core::time::Duration;
 
-use super::alerts::{ALERTS, WARNS_EARLY};
+use super::alerts::{ALERTS, PAGES_OUTAGES, WARNS_EARLY};
 use super::{State, Work};
 use crate::alert::{
     Alert, AlertGroup, AlertKey, Destination, Due, GroupKey, GroupState, LastNotice, Letter,
@@ -70,6 +74,7 @@ impl State {
         for key in &due {
             self.tell_group(work, key);
         }
+        self.announce_failovers(work);
     }
 
     /// Has a later entry look at a group.
@@ -92,21 +97,30 @@ impl State {
 
     /// Marks the alerts that a declared silence mutes, because it can free those that they explain.
     pub(super) fn uncheck_silenced(&mut self, name: &ResourceName) {
-        let silence = self.index.groups.rules.silences.get(name).cloned();
-        let Some(silence) = silence.filter(|_| self.data.logic_version >= WARNS_EARLY) else {
-            return;
+        if self.data.logic_version >= WARNS_EARLY {
+            let hit = self.silenced_by(name);
+            self.unchecked.muted.extend(hit);
+        }
+    }
+
+    /// Returns the firing alerts that a silence mutes while it lasts.
+    fn silenced_by(&self, name: &ResourceName) -> Vec<AlertKey> {
+        let (index, alerts) = (&self.index.groups, &self.data.alerts);
+        let Some(silence) = index.rules.silences.get(name) else { return Vec::new() };
+        let is_hit = |key: &&AlertKey| {
+            alerts.get(key).is_some_and(|one| one.is_firing() && silence.mutes(alerts, key, one))
         };
-        let hit: Vec<AlertKey> = silence.hits(&self.data.alerts).cloned().collect();
-        self.unchecked.muted.extend(hit);
+        index.silenced.alerts_of(slice::from_ref(name)).filter(is_hit).cloned().collect()
     }
 
     /// Notes at each alert that a silence ends, so that people are told again if it still fires.
     pub(super) fn end_silence(&mut self, key: &ResourceKey) {
-        let rules = self.index.groups.rules.clone();
-        let silence = rules.silences.get(&key.name).filter(|_| key.kind == ResourceKind::Silence);
-        let Some(silence) = silence.filter(|one| one.has_begun(self.data.at)) else { return };
-        let hit = silence.hits(&self.data.alerts).cloned().collect();
-        self.unmute(hit);
+        let silence = self.index.groups.rules.silences.get(&key.name);
+        if key.kind == ResourceKind::Silence
+            && silence.is_some_and(|one| one.has_begun(self.data.at))
+        {
+            self.unmute(self.silenced_by(&key.name));
+        }
     }
 
     /// Notes at each of these alerts that nothing mutes it since now.
@@ -118,8 +132,16 @@ impl State {
         }
     }
 
-    /// Writes the notices of a group, and the time of the next look at it.
+    /// Splits pages off a group, and writes the notices of all parts.
     fn tell_group(&mut self, work: &mut Work<'_>, key: &GroupKey) {
+        for page in self.split_pages(key) {
+            self.write_notices(work, &page);
+        }
+        self.write_notices(work, key);
+    }
+
+    /// Writes the notices of a group, and the time of the next look at it.
+    fn write_notices(&mut self, work: &mut Work<'_>, key: &GroupKey) {
         let mut state = self.data.groups.get(key).map(|state| GroupState::clone(state));
         let mut due = self.due_of(key, state.as_ref());
         for _ in 0..MOST_LOOKS {
@@ -161,19 +183,30 @@ impl State {
         let (no_group, no_state) = (AlertGroup::default(), GroupState::default());
         let group = self.index.groups.get(key).unwrap_or(&no_group);
         let stand_in = group.is_about_receivers().then(|| self.first_working_receiver());
-        let by_receiver = self.data.logic_version >= WARNS_EARLY;
         let situation = Situation {
+            stand_in: stand_in.flatten(),
+            is_own_page: key.is_own_page(),
+            ..self.alert_situation()
+        };
+        group.due(&state.unwrap_or(&no_state).told, situation)
+    }
+
+    fn alert_situation(&self) -> Situation<'_> {
+        let by_receiver = self.data.logic_version >= WARNS_EARLY;
+        Situation {
             alerts: &self.data.alerts,
             silences: &self.index.groups.rules.silences,
+            silenced: &self.index.groups.silenced,
             sorted: by_receiver.then(|| self.index.groups.sorted()),
             heeds_waits: self.data.logic_version >= HEEDS_WAITS,
             calendars: &self.index.windows.calendars,
             mutes: &self.index.windows.mutes,
             failing: &self.data.outbox.failing,
-            stand_in: stand_in.flatten(),
+            mutes_pools: self.data.logic_version >= PAGES_OUTAGES,
+            is_own_page: false,
+            stand_in: None,
             at: self.data.at,
-        };
-        group.due(&state.unwrap_or(&no_state).told, situation)
+        }
     }
 
     /// Puts a notice into the outbox, where it replaces the one before.
@@ -185,8 +218,14 @@ impl State {
             firing: notice.firing.keys().cloned().collect(),
             acknowledged: notice.acknowledged,
         };
+        let reserves = self.data.logic_version >= PAGES_OUTAGES;
         let outbox = Arc::make_mut(self.data.unindexed().outbox);
-        if let Some(Destination { receiver, group }) = outbox.write(&to, letter) {
+        let dropped = if reserves {
+            outbox.write_with_reserve(&to, letter)
+        } else {
+            outbox.write(&to, letter)
+        };
+        if let Some(Destination { receiver, group }) = dropped {
             work.say_of_itself(None, Event::NoticeDropped { receiver, group: group.to_string() });
         }
     }

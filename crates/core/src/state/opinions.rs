@@ -257,8 +257,13 @@ mod tests {
         let mut log = OpinionLog::new(state.snapshot());
         let mut apply = |command, changes: usize| {
             let index = state.index() + 1;
-            let entry =
-                Entry { at: Timestamp(index), request_id: None, actor: Actor::system(), command };
+            let entry = Entry {
+                at: Timestamp(index),
+                request_id: None,
+                actor: Actor::system(),
+                command,
+                digest: None,
+            };
             state.apply(index, &entry).outcome.result.expect("possible");
             let target = Target {
                 service: "other".parse().expect("an id"),

@@ -2,21 +2,46 @@
 
 use alloc::sync::Arc;
 
-use super::{ServiceState, State};
+use super::{ServiceState, Snapshot, State};
 use crate::id::{EndpointName, ServiceId};
 use crate::outages::{Outage, Outages};
 use crate::quorum::Verdict;
+use crate::selection::PER_FAMILY;
+use crate::spec::{AddressFamily, Pool};
 
-/// Returns the outage that clients of a service have.
-pub(crate) fn outage_of(service: &ServiceState) -> Outage {
-    let served = &service.selection.served;
-    let is_dead = |endpoint: &EndpointName| {
-        service.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
-    };
-    let dead = served.iter().filter(|one| is_dead(&one.endpoint)).count();
-    if service.selection.refused || dead > 0 && dead == served.len() {
+impl ServiceState {
+    fn is_down(&self, endpoint: &EndpointName) -> bool {
+        self.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
+    }
+
+    /// Returns the address family whose clients get no working address, unless all is down.
+    pub(super) fn failing_family(&self, data: &Snapshot) -> Option<AddressFamily> {
+        let failing = self.selection.failing_family(&self.spec, &self.hosts, |name| {
+            self.is_down(name) || self.excludes_by_role(name)
+        });
+        failing.filter(|_| data.logic_version >= PER_FAMILY)
+    }
+
+    /// Returns `true` if a pool has IPv4 endpoints, and all of them are down.
+    pub(super) fn has_lost_ipv4(&self, pool: &Pool) -> bool {
+        let own =
+            pool.endpoints.iter().filter(|one| self.hosts.has(&one.address, AddressFamily::Ipv4));
+        own.clone().next().is_some() && own.clone().all(|one| self.is_down(&one.name))
+    }
+}
+
+/// Returns the outage that clients of a service have. Most clients of IPv6 can fall back to IPv4.
+pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
+    let (served, family) = (&service.selection.served, service.failing_family(data));
+    let fails = |name| service.is_down(name) || service.excludes_by_role(name);
+    let dead = served.iter().filter(|one| fails(&one.endpoint)).count();
+    let is_whole = service.selection.refused || dead > 0 && dead == served.len();
+    if is_whole
+        || service.write_outage().is_some_and(|it| it.alerts)
+        || family == Some(AddressFamily::Ipv4)
+    {
         Outage::Major
-    } else if dead > 0 {
+    } else if dead > 0 || family.is_some() {
         Outage::Partial
     } else {
         Outage::None
@@ -27,7 +52,7 @@ impl State {
     /// Records the outage of a service, if it changed.
     pub(super) fn note_outage(&mut self, id: &ServiceId) {
         let at = self.data.at;
-        let present = self.data.services.get(id).map(|service| outage_of(service));
+        let present = self.data.services.get(id).map(|service| outage_of(&self.data, service));
         let outages = self.data.unindexed().outages;
         let Some(present) = present else {
             outages.remove(id);

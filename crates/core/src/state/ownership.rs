@@ -11,6 +11,8 @@ mod content;
 mod guard;
 mod heritage_room;
 mod learn;
+mod pauses;
+pub(super) mod quorum;
 mod register;
 mod release;
 #[cfg(test)]

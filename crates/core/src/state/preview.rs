@@ -12,7 +12,7 @@ use core::time::Duration;
 
 use super::apply::not_found;
 use super::publish::zone_of;
-use super::{Snapshot, State, ZoneState};
+use super::{Snapshot, State, Work, ZoneState};
 use crate::command::{Actor, Command, Entry, Rejection};
 use crate::decision::BlockReason;
 use crate::guidance::SteerRequest;
@@ -36,6 +36,21 @@ pub struct AnswerChange {
 }
 
 impl AnswerChange {
+    /// Returns the change of a name between two views, if there is one.
+    fn between(name: &DnsName, before: &View, after: &View, is_uncached: bool) -> Option<Self> {
+        let mut now = before.answers.names.get(name)?.clone();
+        let mut then = after.answers.names.get(name)?.clone();
+        if is_uncached {
+            let sets = [&mut now, &mut then].map(|answers| &mut Arc::make_mut(answers).sets);
+            let uncached = |sets: &mut Vec<RecordSet>| {
+                sets.iter_mut().for_each(|set| set.ttl = Duration::ZERO)
+            };
+            sets.into_iter().for_each(|sets| sets.change(uncached));
+        }
+        let same = now.sets == then.sets && now.refused == then.refused;
+        (!same).then(|| Self { name: name.clone(), now, then })
+    }
+
     /// Returns the records that lead clients to endpoints, such as `A 203.0.113.1`.
     ///
     /// There are none if clients get SERVFAIL.
@@ -58,26 +73,29 @@ impl State {
         order: &Order,
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
-        let mut alone = Self::restore(self.all_about(service)?);
-        let before = alone.view();
-        let after = self.order_in(&mut alone, (service, order), lasting)?;
-        // The names of endpoints always lead to their own addresses.
-        let status = before.services.get(service);
-        let change = status.and_then(|status| {
-            let name = status.spec.dns.name.clone();
-            let mut now = before.answers.names.get(&name)?.clone();
-            let mut then = after.answers.names.get(&name)?.clone();
-            if self.data.services.get(service)?.spec.is_exclusive() {
-                let sets = [&mut now, &mut then].map(|answers| &mut Arc::make_mut(answers).sets);
-                let uncached = |sets: &mut Vec<RecordSet>| {
-                    sets.iter_mut().for_each(|set| set.ttl = Duration::ZERO)
-                };
-                sets.into_iter().for_each(|sets| sets.change(uncached));
+        self.check_writer_override(service, order)?;
+        let state = self.data.services.get(service).ok_or_else(|| not_found("service", service))?;
+        let (dns, is_exclusive) = (&state.spec.dns, state.spec.is_exclusive());
+        let change_at = |name: &DnsName| -> Result<Option<AnswerChange>, Rejection> {
+            let mut data = self.all_about(service)?;
+            if is_exclusive
+                && *name == dns.name
+                && let Some(mut copy) = data.services.get(service).cloned()
+            {
+                Arc::make_mut(&mut copy).assume_promotion();
+                data.services.insert(service.clone(), copy);
             }
-            let same = now.sets == then.sets && now.refused == then.refused;
-            (!same).then_some(AnswerChange { name, now, then })
-        });
-        Ok(change.into_iter().collect())
+            let mut alone = Self::restore(data);
+            let before = alone.view();
+            let after = self.order_in(&mut alone, (service, order), lasting)?;
+            Ok(AnswerChange::between(name, &before, &after, is_exclusive))
+        };
+        // The names of endpoints always lead to their own addresses.
+        let own = change_at(&dns.name)?.filter(|_| state.writer.iter().all(|it| !it.unknown));
+        // After a switchover, the readers depend on the roles that the hook leaves.
+        let read_name = dns.read_name.as_ref().filter(|_| !is_exclusive || own.is_none());
+        let reads = read_name.map(change_at).transpose()?.flatten();
+        Ok(own.into_iter().chain(reads).collect())
     }
 
     /// Applies an order to a copy of what decides for its service. Errors: the order is refused.
@@ -94,8 +112,19 @@ impl State {
             reason: "a preview".into(),
             overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
         };
-        let entry = Entry { at: self.data.at, request_id: None, actor: Actor::system(), command };
-        alone.apply(self.data.index + 1, &entry).outcome.result?;
+        let entry = Entry {
+            at: self.data.at,
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        };
+        // Only the stages that decide answers run, so offline overrides survive a bug in monitoring.
+        let mut work = Work::new(self.data.index + 1, &entry);
+        *alone.data.unindexed().index = work.index;
+        alone.expire(&mut work);
+        alone.execute(&mut work)?;
+        alone.evaluate_touched(&mut work);
         Ok(alone.view())
     }
 
@@ -105,6 +134,7 @@ impl State {
         let mut service = data.services.get(id).ok_or_else(|| not_found("service", id))?.clone();
         // People ask where the answer ends up, and not for the withdrawal on the way.
         Arc::make_mut(&mut Arc::make_mut(&mut service).spec).failover.exclusive = None;
+        Arc::make_mut(&mut service).writer = None;
         let apex = zone_of(data, &service.spec.dns.name);
         let zone = apex.and_then(|apex| {
             let zone = without_records(data.zones.get(&apex)?);

@@ -256,6 +256,17 @@ impl State {
         }
     }
 
+    /// Returns those of the wanted declarations that a revert would restore.
+    pub(super) fn restorable(&self, is_wanted: &dyn Fn(&Declaration) -> bool) -> Vec<&Declaration> {
+        let (pending, revisions) = (&self.data.pending, &self.data.revisions);
+        let changes = pending.values().flat_map(|run| &run.changes);
+        let found = changes.filter_map(|undo| {
+            let before = undo.before.as_ref()?;
+            (is_wanted(before) && is_waiting(undo, pending, revisions)).then_some(before)
+        });
+        found.collect()
+    }
+
     /// Returns the time at which the first provisional changes are reverted.
     pub(super) fn first_pending(&self) -> Option<Timestamp> {
         let waiting = self.data.pending.values().filter(|run| !is_closed(run));
@@ -334,7 +345,7 @@ impl State {
     ) {
         let sender = if actor == Actor::system() { By::Group } else { By::Sender };
         let command = Command::AdvanceTime.noted(Note { reason: why.into(), ..Note::default() });
-        let entry = Entry { at: self.data.at, request_id: None, actor, command };
+        let entry = Entry { at: self.data.at, request_id: None, actor, command, digest: None };
         let (index, touched) = (work.index, take(&mut work.touched));
         let mut own = Work { touched, ..Work::new(index, &entry) };
         act(self, &mut own);
@@ -413,6 +424,13 @@ impl State {
     }
 }
 
+impl Work<'_> {
+    /// Returns `true` if the declaration at hand is restored by a revert, which no entry contains.
+    pub(super) fn is_revert(&self) -> bool {
+        matches!(self.entry.command.change(), Command::AdvanceTime)
+    }
+}
+
 impl View {
     /// Returns the changes of a run that are reverted unless somebody confirms them.
     ///
@@ -473,7 +491,7 @@ mod tests {
     fn apply(state: &mut State, command: Command) -> Result<Reply, Rejection> {
         let index = state.index() + 1;
         let (at, actor) = (Timestamp(index), Actor::system());
-        let entry = Entry { at, actor, request_id: None, command };
+        let entry = Entry { at, actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result
     }
 

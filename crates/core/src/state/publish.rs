@@ -1,7 +1,9 @@
 //! Publishes the state as a view: copies what changed since the last publication, and shares the
 //! rest.
 
+mod read_name;
 mod service_names;
+mod service_sets;
 mod supposed;
 mod zone_names;
 
@@ -11,11 +13,12 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 use core::time::Duration;
 
-pub(crate) use self::service_names::service_sets;
-pub(super) use self::service_names::{HINTS_ONCE, records_of_service};
+pub(super) use self::service_names::records_of_service;
 use self::service_names::{answers_as, names_of_service};
+pub(super) use self::service_sets::HINTS_ONCE;
+pub(crate) use self::service_sets::SetBuilder;
 pub use self::supposed::dead_aliases;
-use self::zone_names::{answers_at, static_names};
+use self::zone_names::{answers_at, refuse_missing, static_names};
 use super::judge::{Observers, evidence_of, is_heartbeat};
 use super::zone_records::ZoneRecords;
 use super::{ServiceState, Snapshot, ZoneState};
@@ -294,7 +297,10 @@ impl Published {
                 let of_service = |name: &DnsName| owners.contains_key(name);
                 let names =
                     served.map(|(state, zone)| static_names(zone, &state.dynamic, of_service));
-                let names = names.unwrap_or_default();
+                let mut names = names.unwrap_or_default();
+                if served.is_some() && data.writers.incomplete.contains_key(&apex) {
+                    refuse_missing(&apex, &mut names, of_service);
+                }
                 renaming.replace(&self.view.answers, old, names);
             }
             match served {
@@ -478,6 +484,8 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
             partial: probed.clone().any(|check| check.tally.partial),
             since: endpoint.since,
             checks,
+            role: endpoint.role,
+            serves_reads: endpoint.serves_reads,
         }
     });
     ServiceStatus {
@@ -490,6 +498,7 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         steps: state.steps.clone(),
         decided_at: state.decided_at,
         authorization: data.authorizations.get(&state.spec.id).cloned(),
+        writer: state.writer.clone(),
         blocked: state.blocked.clone(),
         moves: state.moves.clone(),
         endpoints: endpoints.collect(),
@@ -497,6 +506,8 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         convergence: state.convergence.clone(),
         guidance: state.guidance.clone(),
         rerouting: state.rerouting.clone(),
+        hosts: state.hosts.clone(),
+        allows_cname: state.allows_cname(data),
     }
 }
 

@@ -174,6 +174,7 @@ impl State {
             (check.index, check.at, check.due) = (index, at, at + PlanCheck::EVERY);
             check.unknown = "a run is moving its services".into();
             check.inquiries.iter_mut().for_each(|inquiry| inquiry.open = false);
+            self.judge_start(&mut check, name);
             return check;
         }
         let questions = questions::of_plan(&self.data, (name, plan), &moves);

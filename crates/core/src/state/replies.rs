@@ -13,16 +13,55 @@
 use alloc::collections::VecDeque;
 use core::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::State;
 use crate::command::{Command, Entry, Outcome, Rejection, Reply};
 use crate::id::RequestId;
 use crate::shared_map::SharedMap;
+use crate::stored;
 use crate::time::Timestamp;
 
 type Order = VecDeque<(Timestamp, RequestId)>;
-type Replies = SharedMap<RequestId, Outcome>;
+type Replies = SharedMap<RequestId, StoredReply>;
+
+/// The remembered result of a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredReply {
+    /// Log index at which the request was applied.
+    pub index: u64,
+    /// Its result.
+    pub result: Result<Reply, Rejection>,
+    /// Hash of its actor and content; absent before logic version [`Entry::BINDS_REQUESTS`].
+    pub request: Option<u64>,
+}
+
+impl StoredReply {
+    /// Returns what a repetition of the request gets.
+    pub fn outcome(&self) -> Outcome {
+        Outcome { index: self.index, result: self.result.clone() }
+    }
+}
+
+/// Hashes who asks for what.
+fn identity(entry: &Entry) -> u64 {
+    let parts = (entry.actor.kind, &entry.actor.name, entry.command.label(), entry.digest);
+    stored::hash(&parts, Entry::BINDS_REQUESTS).prefix()
+}
 
 impl State {
+    /// Returns the result for an entry whose request id is known: the first result if the entry
+    /// repeats that request, and otherwise a refusal.
+    pub(super) fn replay(&self, entry: &Entry) -> Option<Outcome> {
+        let id = entry.request_id?;
+        let known = self.data.replies.get(&id)?;
+        if known.request.is_none_or(|request| request == identity(entry)) {
+            return Some(known.outcome());
+        }
+        let refusal = Rejection::RequestIdReused(known.index);
+        Some(Outcome { index: self.data.index, result: Err(refusal) })
+    }
+
     /// Remembers the result of an entry that has a request id.
     pub(super) fn remember(&mut self, entry: &Entry, outcome: &Outcome) {
         let Some(id) = entry.request_id else { return };
@@ -30,7 +69,9 @@ impl State {
             return;
         }
         let data = self.data.unindexed();
-        data.replies.insert(id, outcome.clone());
+        let request = (*data.logic_version >= Entry::BINDS_REQUESTS).then(|| identity(entry));
+        let Outcome { index, result } = outcome.clone();
+        data.replies.insert(id, StoredReply { index, result, request });
         let order = match entry.command {
             Command::UpdateZone(_)
             | Command::RecordEvents { .. }

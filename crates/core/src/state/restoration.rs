@@ -14,6 +14,7 @@
 //! | opinions | none; verdicts stay, and move nothing until observers confirm them |
 //! | runs, calls of hooks, a drill | ended, and nothing is undone |
 //! | notifications that wait | held, until a person has them tried again |
+//! | delivered alerts that nobody acknowledged | sent again, because the lost group may have resolved them |
 //! | writers of exclusive services | none, until a person releases the former one |
 //! | waits of a key rollover | begin again |
 //! | tokens for joining | void |
@@ -26,12 +27,14 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::alerts::PAGES_OUTAGES;
 use super::{Snapshot, State, Touch, Work};
+use crate::alert::{Alert, AlertKey};
 use crate::audit::Record;
 use crate::call::CallOwner;
 use crate::command::{Command, Entry, Reply};
 use crate::event::Event;
-use crate::id::{AgentId, CallId, Epoch, RunId, ServiceId};
+use crate::id::{AgentId, CallId, Epoch, GroupId, RunId, ServiceId};
 use crate::membership::{Former, Membership};
 use crate::name::DnsName;
 use crate::resource::ResourceKind;
@@ -45,6 +48,33 @@ const RESTORED: &str = "the cluster was restored from a backup";
 const FIRST_BINDINGS: [&str; 2] = ["people", "programs"];
 
 impl Snapshot {
+    /// Returns the name of the group: `global`, or the region of its members.
+    pub fn group_name(&self) -> &str {
+        if !self.group.is_regional() {
+            return crate::regions::GLOBAL_NAME;
+        }
+        self.membership.members.values().next().map_or("unknown", |member| member.region.as_str())
+    }
+
+    /// Gives a region's backup the id that the region's group has now.
+    ///
+    /// The ids of other regions may have changed too, so their zones are left to the global group.
+    #[must_use]
+    pub fn renumbered(mut self, group: GroupId) -> Self {
+        let former = core::mem::replace(&mut self.group, group);
+        if former == group {
+            return self;
+        }
+        let ownership = Arc::make_mut(&mut self.ownership);
+        let owners = Arc::make_mut(&mut ownership.owners);
+        owners.retain(|_, owner| owner.group == former || !owner.group.is_regional());
+        for owner in owners.values_mut().filter(|owner| owner.group == former) {
+            owner.group = group;
+        }
+        ownership.releases.values_mut().for_each(|release| release.proof.from = group);
+        self
+    }
+
     /// Says what is declared, such as `zones: 1, services: 20`; `None` for a group that is as new.
     pub fn declared_summary(&self) -> Option<String> {
         let others = self.resources.keys().filter(|key| {
@@ -86,16 +116,19 @@ impl State {
 
         // For objectives and hooks, a restore is the start of a group that was off.
         let command = Command::BeginTerm { term: 0, leader: AgentId(0) };
-        let entry = Entry { at, request_id: None, actor: order.actor.clone(), command };
+        let entry =
+            Entry { at, request_id: None, actor: order.actor.clone(), command, digest: None };
         let mut work = Work::new(index, &entry);
         work.say(None, Event::GroupRestored(order.backup.clone()));
         // It is refused only if the backup has these rules already.
         let _in_force = state.raise_logic_version(&mut work, order.logic_version);
+        state.repeat_delivered_alerts();
         state.restart_key_waits();
         state.drop_drills(&mut work, RESTORED);
         state.stop_effects(&mut work);
         state.expire(&mut work);
         state.doubt_writers(&mut work);
+        state.forget_writers(&mut work);
         if let Some(lasting) = order.pause
             && state.data.pause.as_ref().is_none_or(|pause| pause.expires_at < at + lasting)
         {
@@ -107,6 +140,22 @@ impl State {
         }
         let records = state.conclude(work, Ok(Reply::Done)).records;
         (state, records)
+    }
+
+    /// Sends open alerts again under their keys, as a withdrawn acknowledgement does.
+    fn repeat_delivered_alerts(&mut self) {
+        if self.data.logic_version < PAGES_OUTAGES {
+            return;
+        }
+        let notices = self.data.groups.iter().flat_map(|(_, group)| group.told.values());
+        let delivered = notices.filter(|last| last.reached).flat_map(|last| last.firing.keys());
+        for key in delivered.cloned().collect::<Vec<AlertKey>>() {
+            let Some(alert) = self.data.alerts.get(&key) else { continue };
+            if alert.is_firing() && alert.acknowledged.is_none() {
+                let alert = Alert { withdrawn_at: Some(self.data.at), ..Alert::clone(alert) };
+                self.put_alert(&key, alert);
+            }
+        }
     }
 
     /// Aborts every run, and cancels every call of a hook that may have an effect.

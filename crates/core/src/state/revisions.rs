@@ -6,6 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::freezes::FREEZES_MOVES;
 use super::provisional::REVERTS_FAILURES;
 use super::{State, Work};
 use crate::command::{Command, Rejection, Reply};
@@ -75,10 +76,18 @@ impl State {
                 .filter(|undo| undo.first == work.index)
                 .for_each(|undo| undo.was_up = true);
         }
-        let may_move =
-            note.provisional.is_none() || matches!(reply, Reply::Stored { changed: true, .. });
+        let changed = matches!(reply, Reply::Stored { changed: true, .. });
+        let may_move = note.provisional.is_none() || changed;
         if may_move && !note.owner.is_empty() && self.stored_revision(&key).is_some() {
-            self.data.unindexed().owners.insert(name, note.owner.clone());
+            let former = self.data.unindexed().owners.insert(name, note.owner.clone());
+            let moved = former.as_ref().map_or(!changed, |former| *former != note.owner);
+            if moved && self.data.logic_version >= FREEZES_MOVES {
+                let from =
+                    former.map_or(String::new(), |set| alloc::format!(" from the set {set}"));
+                let reason = alloc::format!("{key} moved{from} to the set {}", note.owner);
+                let ticket = note.ticket.clone();
+                work.say(key.service(), Event::ChangeExplained { reason, ticket });
+            }
         }
         Ok(reply)
     }

@@ -160,6 +160,11 @@ impl State {
             // Its writer may be half moved, which is an alert.
             self.unchecked.add_service(id);
         }
+        for id in run.targets.keys() {
+            if self.writer_of(id).is_some_and(|writer| writer.outage.is_some()) {
+                self.change_service(id, |service, _| service.recheck = Some(at));
+            }
+        }
         let runs = self.data.unindexed().runs;
         if let Some(parent) = run.parent.and_then(|id| runs.get_mut(&id)) {
             Arc::make_mut(parent).due = Some(at);

@@ -52,7 +52,10 @@ pub(super) fn allows_placement(
     request: &PlaceRequest<'_>,
 ) -> Result<Vec<RuleRefusal>, Unplaceable> {
     let situation = situation.ok_or_else(|| missing(id))?;
-    request.layout.check(situation.spec).map_err(Unplaceable::Impossible)?;
+    request
+        .layout
+        .check(situation.spec, situation.logic_version)
+        .map_err(Unplaceable::Impossible)?;
     if let Some(until) = situation.paused_until {
         return Err(Unplaceable::Paused(until));
     }
@@ -95,6 +98,7 @@ impl State {
         Some(Situation {
             spec: &service.spec,
             selection: &service.selection,
+            logic_version: self.data.logic_version,
             guidance: &service.guidance,
             verdicts: service.endpoints.iter().map(|(name, one)| (name, one.verdict)).collect(),
             orders: self.orders_of(id).map(|order| &order.order).collect(),
@@ -148,7 +152,7 @@ impl State {
         command: &Command,
     ) -> Result<Option<ResourceName>, Rejection> {
         let Some((id, _)) = self.ask_rules_of_declaration(command)?.pop() else { return Ok(None) };
-        Ok(self.index.rights.check(actor, &Ask::new(Verb::Order, "service", id))?.cloned())
+        Ok(self.check_right(actor, &Ask::new(Verb::Order, "service", id))?.cloned())
     }
 
     /// Checks endpoints that come or go by themselves, and so name no rule. Errors: a rule refuses.

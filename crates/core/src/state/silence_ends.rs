@@ -13,6 +13,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::ToString;
 use alloc::vec::Vec;
+use core::ops::Bound;
 
 use super::alerts::WARNS_EARLY;
 use super::conditions::{Condition, near_end};
@@ -80,42 +81,54 @@ fn near_end_of(data: &Snapshot, name: &ResourceName, span: Span) -> Option<Times
 impl State {
     /// Returns the next time at which a silence gets near its end.
     pub(super) fn next_silence_warning(&self) -> Option<Timestamp> {
-        let mut near = self.near_ends().map(|(near, _)| near);
-        near.find(|near| *near > self.data.warned_at && self.data.logic_version >= WARNS_EARLY)
+        let later = self.near_ends().filter(|(near, _)| *near > self.data.warned_at);
+        let mut warned = later.filter(|(_, name)| self.is_long(name)).map(|(near, _)| near);
+        warned.next().filter(|_| self.data.logic_version >= WARNS_EARLY)
     }
 
-    /// Returns the long silences in the order of their ends, each with the time of its warning.
+    /// Returns the silences in the order of their ends, each with the time for a warning.
     fn near_ends(&self) -> impl Iterator<Item = (Timestamp, &ResourceName)> {
-        let silences = &self.index.groups.rules.silences;
         let ends = self.index.ends.iter().filter(|(_, key)| key.kind == ResourceKind::Silence);
-        ends.filter_map(move |(_, key)| {
-            let span = silences.get(&key.name)?.span;
-            Some((near_end_of(&self.data, &key.name, span)?, &key.name))
-        })
+        ends.filter_map(|(end, key)| Some((near_end(Timestamp(0), *end)?, &key.name)))
+    }
+
+    /// Returns `true` if a silence lasts long enough for a warning.
+    fn is_long(&self, name: &ResourceName) -> bool {
+        let silence = self.index.groups.rules.silences.get(name);
+        silence.and_then(|silence| near_end_of(&self.data, name, silence.span)).is_some()
     }
 
     /// Begins and ends the warnings about alerts whose silence is near its end.
     pub(super) fn compare_hidden(&mut self, work: &mut Work<'_>) {
-        let (at, warned_at) = (self.data.at, self.data.warned_at);
-        let near = self.near_ends().take_while(|(near, _)| *near <= at);
-        let near: Vec<_> = near.map(|(near, name)| (near, name.clone())).collect();
         let changed = core::mem::take(&mut self.unchecked.silences);
-        let changed = changed || near.iter().any(|(near, _)| *near > warned_at);
-        if near.is_empty() && !changed {
-            return;
-        }
-        let rules = self.index.groups.rules.clone();
-        let alerts = &self.data.alerts;
-        let mut hidden: BTreeSet<AlertKey> = self.unchecked.alerts.clone();
-        if changed {
-            hidden.extend(alerts.keys().filter_map(AlertKey::hidden));
-            let silences = near.iter().filter_map(|(_, name)| rules.silences.get(name));
-            hidden.extend(silences.flat_map(|silence| silence.hits(alerts)).cloned());
-        }
-        for key in hidden {
-            let holding = of_hidden(&self.data, &rules.silences, &key).into_iter().collect();
+        for key in self.hidden_to_compare(changed) {
+            let index = &self.index.groups;
+            let named =
+                |name: &ResourceName| Some((name.clone(), index.rules.silences.get(name)?.clone()));
+            let silences = index.silenced.rules_of(&key).filter_map(named).collect();
+            let holding = of_hidden(&self.data, &silences, &key).into_iter().collect();
             self.compare(work, &format!("alert/{key}"), holding);
         }
+    }
+
+    /// Returns the alerts whose warning may begin or end; `changed` says that a silence did.
+    fn hidden_to_compare(&self, changed: bool) -> BTreeSet<AlertKey> {
+        let near = || self.near_ends().take_while(|(near, _)| *near <= self.data.at);
+        let changed =
+            changed || near().any(|(near, name)| near > self.data.warned_at && self.is_long(name));
+        let mut long = near().map(|(_, name)| name).filter(|name| self.is_long(name));
+        if !changed && (self.unchecked.alerts.is_empty() || long.next().is_none()) {
+            return BTreeSet::new();
+        }
+        let mut hidden = self.unchecked.alerts.clone();
+        if changed {
+            let first = AlertKey::new(AlertFamily::SilenceEnds.label(), "");
+            let warnings = self.data.alerts.iter_from(Bound::Included(&first));
+            hidden.extend(warnings.map_while(|(key, _)| key.hidden()));
+            let long: Vec<ResourceName> = long.cloned().collect();
+            hidden.extend(self.index.groups.silenced.alerts_of(&long).cloned());
+        }
+        hidden
     }
 }
 

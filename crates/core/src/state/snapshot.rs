@@ -16,12 +16,12 @@ use crate::alert::{AgentConditions, AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
 use crate::authorization::Authorizations;
 use crate::call::HookCalls;
-use crate::command::Outcome;
 use crate::copied::{Copied, is_newer};
 use crate::credentials::Credentials;
 use crate::decision::{Selection, Step};
 use crate::drill::Drills;
 use crate::guidance::Guidance;
+use crate::hosts::Hosts;
 use crate::id::{
     AgentId, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RequestId, ResourceName,
     ServiceId,
@@ -45,12 +45,13 @@ use crate::resource::Resources;
 use crate::retention::Retention;
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
-use crate::sample::{Abstention, Failure};
+use crate::sample::{Abstention, EndpointRole, Failure};
 use crate::selection::{Automatic, Blocked, Departures};
 use crate::shared_map::SharedMap;
 use crate::signing::Signing;
 use crate::small_map::SmallMap;
 use crate::spec::{Record, Service, Settings, Zone};
+use crate::state::StoredReply;
 use crate::time::{Timestamp, for_certain};
 use crate::tsig::TsigKey;
 use crate::ttl::Ttl;
@@ -96,7 +97,7 @@ pub struct Snapshot {
     /// Times of all automatic moves within the group's window, oldest first.
     pub moves: VecDeque<Timestamp>,
     /// Results of remembered requests, by request id.
-    pub replies: SharedMap<RequestId, Outcome>,
+    pub replies: SharedMap<RequestId, StoredReply>,
     /// Remembered requests except those below, oldest first.
     pub reply_order: VecDeque<(Timestamp, RequestId)>,
     /// Remembered dynamic updates and reports of events, oldest first.
@@ -177,6 +178,8 @@ pub struct Snapshot {
     pub inheritance: Option<Arc<crate::heritage::Inheritance>>,
     /// What the brakes on removals remember.
     pub removals: Removals,
+    /// Last writers of deleted services, and the losses that may have erased others.
+    pub writers: Arc<crate::writer::WriterHistory>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -341,6 +344,10 @@ pub struct ServiceState {
     pub guidance: Guidance,
     /// Blind spots of regions, and the routes around them.
     pub rerouting: Rerouting,
+    /// Resolved addresses of the host-name endpoints.
+    pub hosts: Hosts,
+    /// Writer of an exclusive service.
+    pub writer: Option<Arc<crate::writer::Writer>>,
 }
 
 /// Replicated data of one endpoint.
@@ -354,6 +361,12 @@ pub struct EndpointState {
     pub checks: SmallMap<CheckName, CheckState>,
     /// Time of the first probe that showed the verdict, if one did.
     pub probed_at: Option<Timestamp>,
+    /// Role on which the observers last agreed; only an endpoint that is up has one.
+    pub role: Option<EndpointRole>,
+    /// `true` if the endpoint was chosen for the read name.
+    pub serves_reads: bool,
+    /// `true` if the endpoint is down, and has never been up with its present address and checks.
+    pub never_up: bool,
 }
 
 /// Replicated data of one check of an endpoint.
@@ -392,6 +405,8 @@ pub struct OpinionState {
     pub latency_us: Option<u32>,
     /// The observer's latest signature of this opinion; only one of down has any.
     pub vote: Option<Arc<crate::ballot::SignedVote>>,
+    /// Role of the endpoint, if the opinion is up and the check reports roles.
+    pub role: Option<EndpointRole>,
 }
 
 impl Snapshot {
@@ -456,6 +471,7 @@ impl Snapshot {
             authorizations: Authorizations::new(),
             retention: Arc::default(),
             drills: Arc::default(),
+            writers: Arc::default(),
         }
     }
 }

@@ -21,7 +21,6 @@ use serde::Serialize;
 use super::{ServiceState, Snapshot, ZoneState};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState};
 use crate::audit::Hash;
-use crate::command::Outcome;
 use crate::id::{IncidentId, RequestId, ResourceName, ServiceId};
 use crate::incident::Incident;
 use crate::name::DnsName;
@@ -33,6 +32,7 @@ use crate::revision::{Revision, Revisions, Undo};
 use crate::run::PlanRun;
 use crate::shared_map::SharedMap;
 use crate::spec::{Record, Zone};
+use crate::state::StoredReply;
 use crate::stored;
 
 /// Sum of a state, updated from one state to the next.
@@ -53,7 +53,7 @@ enum Change {
     Zone(Pair<ZoneState>),
     /// Records that updates made at a name of a zone.
     Updated(Pair<(DnsName, DnsName, Vec<Record>)>),
-    Reply(Pair<(RequestId, Outcome)>),
+    Reply(Pair<(RequestId, StoredReply)>),
     Revisions(Pair<(String, Revisions)>),
     Owner(Pair<(String, String)>),
     Alert(Pair<(AlertKey, Arc<Alert>)>),
@@ -86,7 +86,7 @@ impl Sum {
             self.open.push(Change::Service([old.cloned(), new.cloned()]));
         }
         for (id, old, new) in before.replies.differences(&next.replies) {
-            let with_id = |outcome: Option<&Outcome>| Some((*id, outcome?.clone()));
+            let with_id = |outcome: Option<&StoredReply>| Some((*id, outcome?.clone()));
             self.open.push(Change::Reply([with_id(old), with_id(new)]));
         }
         for (name, old, new) in before.revisions.differences(&next.revisions) {
@@ -284,7 +284,7 @@ mod tests {
         let index = state.index() + 1;
         let command = Command::ApplyZone { zone, if_revision: None };
         let at = Timestamp(1000 * index);
-        let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+        let entry = Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
 

@@ -11,7 +11,7 @@ use crate::time::Timestamp;
 
 /// Applies a command of the group itself, which must be possible.
 pub(super) fn apply(state: &mut State, at: Timestamp, command: Command) {
-    let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+    let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
     state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
 }
 

@@ -107,24 +107,24 @@ mod tests {
 
     #[test]
     fn an_attempt_leaves_out_what_is_over_and_its_return_is_news() {
-        let [warning, critical] = [Severity::Warning, Severity::Critical];
+        let [warning, error] = [Severity::Warning, Severity::Error];
         let keys = |all: &[Severity]| -> BTreeSet<AlertKey> {
             all.iter().map(|severity| outside(*severity, second(0)).key()).collect()
         };
         let mut state = with_route(second(1));
-        report(&mut state, second(1), &[warning, critical], true);
-        report(&mut state, second(2), &[critical], false);
+        report(&mut state, second(1), &[warning, error], true);
+        report(&mut state, second(2), &[error], false);
         change(&mut state, second(3), OutboxChange::Begin(1));
         let attempt = place(&state).attempt.as_ref().expect("it has begun");
         assert_eq!(attempt.letter.firing, keys(&[warning]));
         assert_eq!(attempt.letter.severity, warning, "nobody is called for what is over");
-        report(&mut state, second(4), &[critical], true);
+        report(&mut state, second(4), &[error], true);
         change(&mut state, second(5), OutboxChange::End(1, DONE));
         assert_eq!((&place(&state).letter, &place(&state).known), (&None, &keys(&[warning])));
         // The group interval separates two notices.
         apply(&mut state, second(301), Command::AdvanceTime);
         let letter = place(&state).letter.as_ref().expect("the alert returned");
-        assert_eq!((letter.severity, &letter.firing), (critical, &keys(&[warning, critical])));
+        assert_eq!((letter.severity, &letter.firing), (error, &keys(&[warning, error])));
     }
 
     #[test]

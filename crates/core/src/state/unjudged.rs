@@ -127,6 +127,7 @@ fn at_best(state: &CheckState, agents: &BTreeMap<AgentId, AgentState>) -> CheckS
         boot: BootId(0),
         recorded_at: Timestamp(0),
         abstention: None,
+        role: None,
     };
     let others = agents.keys().filter(|agent| !abstains(agent));
     let opinions = others.map(|agent| (*agent, opinion.clone())).collect();

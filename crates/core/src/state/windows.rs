@@ -13,6 +13,7 @@ use alloc::vec::Vec;
 use core::slice;
 
 use super::alerts::WARNS_EARLY;
+use super::index::BOUNDS_MONITORING;
 use super::{State, Touch, Work};
 use crate::alert::{AlertKey, Labels, labels_of_endpoint};
 use crate::id::{EndpointName, PoolName, ResourceName, ServiceId};
@@ -70,7 +71,14 @@ impl State {
         }
         self.unmute_covered(&key.name);
         // Routes can name the window as their quiet time.
-        self.touch_groups();
+        if self.data.logic_version < BOUNDS_MONITORING {
+            self.touch_groups();
+        } else {
+            for alert in self.index.groups.quiet_in(slice::from_ref(&key.name)) {
+                self.unchecked.groups.extend(self.index.groups.of(alert).cloned());
+                self.unchecked.muted.insert(alert.clone());
+            }
+        }
         self.touch_covered(work, slice::from_ref(&key.name));
     }
 
@@ -82,10 +90,9 @@ impl State {
         }
     }
 
-    /// Returns `true` if a window mutes alerts with these labels now.
-    pub(super) fn has_window_for(&self, labels: &Labels) -> bool {
-        let mut mutes = self.index.windows.mutes.iter();
-        mutes.any(|(name, muted)| muted.matches(labels) && self.is_on(name))
+    /// Returns `true` if a window that mutes matches this alert now.
+    pub(super) fn has_window_for(&self, alert: &AlertKey) -> bool {
+        self.index.windows.mutes.rules_of(alert).any(|name| self.is_on(name))
     }
 
     fn is_under_way(&self, key: &ResourceKey) -> bool {
@@ -102,21 +109,17 @@ impl State {
         if names.is_empty() || self.data.logic_version < WARNS_EARLY {
             return;
         }
-        let mutes = names.iter().filter_map(|name| self.index.windows.mutes.get(name));
-        let mutes: Vec<_> = mutes.collect();
-        let is_covered = |labels: &Labels| mutes.iter().any(|covers| covers.matches(labels));
-        let covered = self.data.alerts.iter().filter(|(_, alert)| is_covered(&alert.labels));
+        let covered = self.index.windows.mutes.alerts_of(names);
         let quiet = self.index.groups.quiet_in(names);
-        let muted: Vec<AlertKey> = covered.map(|(key, _)| key).chain(quiet).cloned().collect();
+        let muted: Vec<AlertKey> = covered.chain(quiet).cloned().collect();
         self.unchecked.muted.extend(muted);
     }
 
     /// Notes at each alert that a window muted that it does so no longer.
     fn unmute_covered(&mut self, name: &ResourceName) {
-        let Some(muted) = self.index.windows.mutes.get(name) else { return };
-        let firing = self.data.alerts.iter().filter(|(_, alert)| alert.is_firing());
-        let hit = firing.filter(|(_, alert)| muted.matches(&alert.labels));
-        let hit = hit.map(|(key, _)| key).filter(|key| !key.is_never_muted());
+        let fires = |key: &&AlertKey| self.data.alerts.get(key).is_some_and(|one| one.is_firing());
+        let hit = self.index.windows.mutes.alerts_of(slice::from_ref(name));
+        let hit = hit.filter(fires).filter(|key| !key.is_never_muted());
         let hit = hit.cloned().collect();
         self.unmute(hit);
     }

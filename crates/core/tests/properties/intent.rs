@@ -210,7 +210,7 @@ fn beginning(declared: Declared) -> Vec<Intent> {
     whats.into_iter().map(plain).collect()
 }
 
-fn intent() -> impl Strategy<Value = Intent> {
+pub(crate) fn intent() -> impl Strategy<Value = Intent> {
     let request = prop::option::weighted(0.15, 0u8..8);
     (passing(), request, what()).prop_map(|(passing, request, what)| Intent {
         passing,

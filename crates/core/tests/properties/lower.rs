@@ -46,10 +46,11 @@ pub(crate) fn lower(intent: &Intent, state: &State, clock: &mut Timestamp) -> En
         request_id: intent.request.map(|number| RequestId(number.into())),
         actor: Actor::new(kind, "somebody"),
         command,
+        digest: None,
     }
 }
 
-fn command(what: &What, state: &State, at: Timestamp) -> Command {
+pub(crate) fn command(what: &What, state: &State, at: Timestamp) -> Command {
     match what {
         What::Zone { zone, records, secondary, revision } => {
             let zone = match secondary {
@@ -193,6 +194,7 @@ fn report(said: &Said, state: &State, at: Timestamp) -> Report {
             since: Timestamp(at.0.wrapping_sub(said.since)),
             abstention: (reasons && *opinion == 1 && said.since % 2 == 1)
                 .then(|| Abstention::new(AbstentionKind::NoRoute, "")),
+            role: None,
         })
     };
     Report {
@@ -234,17 +236,17 @@ fn zone_name(number: u8) -> DnsName {
     DnsName::new(names[usize::from(number) % names.len()]).expect("a name")
 }
 
-fn endpoint(number: u8, address: u8) -> Endpoint {
+pub(crate) fn endpoint(number: u8, address: u8) -> Endpoint {
     let address = match address {
         0 => Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, number))),
         1 => Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 1, number))),
         2 => Address::Ip(IpAddr::V6(Ipv6Addr::new(0xfd00, 0, 0, 0, 0, 0, 0, number.into()))),
         _ => Address::Name(DnsName::new(&format!("name-{number}.example.org")).expect("a name")),
     };
-    Endpoint { name: endpoint_name(number), address, port: 80, weight: 1 }
+    Endpoint { name: endpoint_name(number), address, port: 80, weight: 1, probe: None }
 }
 
-fn zone(number: u8, records: u8) -> Zone {
+pub(crate) fn zone(number: u8, records: u8) -> Zone {
     let name = zone_name(number);
     let label = |label: &str| name.child(label).expect("a short label");
     let record = |number: u8| Record {
@@ -270,7 +272,7 @@ fn zone(number: u8, records: u8) -> Zone {
     }
 }
 
-fn secondary(number: u8) -> Zone {
+pub(crate) fn secondary(number: u8) -> Zone {
     let bare = zone(number, 0);
     let primaries = Some(Primaries { addresses: vec![primary()], key: None });
     Zone { name_servers: Vec::new(), records: Vec::new(), primaries, ..bare }
@@ -334,7 +336,7 @@ fn come(apex: &DnsName, kind: u8, number: u8) -> Record {
     Record { name, ttl: Duration::from_secs(60), data }
 }
 
-fn service(declared: &Declared) -> Service {
+pub(crate) fn service(declared: &Declared) -> Service {
     let zone = zone_name(declared.name / 3);
     let name = zone.child(&format!("name-{}", declared.name)).expect("a short label");
     Service {

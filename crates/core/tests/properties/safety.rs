@@ -48,7 +48,7 @@ impl Careful {
             Self::Rule { min_regions, switch, wait } => {
                 let (switch, wait) =
                     (switch.then(|| name.clone()), wait.then_some(Period(lasting)));
-                let rule = SafetyRule { matchers: Vec::new(), min_regions, switch, wait };
+                let rule = SafetyRule { matchers: Vec::new().into(), min_regions, switch, wait };
                 declare(ResourceSpec::SafetyRule(rule))
             }
             Self::Mode(mode) => {

@@ -8,6 +8,7 @@ use holdfast_core::alert::{
     AgentCondition, AgentConditions, AgentTrouble, Alert, AlertKey, AttemptResult, Destination,
     Labels, OutboxChange, OutboxPlace, OutsideAlert, OutsideReport, Severity,
 };
+use holdfast_core::failed_endpoints::failed_endpoints;
 use holdfast_core::outages::Outages;
 use holdfast_core::state::conditions;
 use holdfast_core::view::View;
@@ -92,8 +93,11 @@ pub(crate) fn outages(view: &View, words: &Words, now: Timestamp) -> Vec<String>
     lines
 }
 
-/// `advice KEY`: what an alert means, and the next command.
+/// `advice KEY`: what an alert means, and the next command; with `part=cause`, what failed.
 pub(crate) fn advised(view: &View, words: &Words) -> Vec<String> {
+    if words.key("part") == Some("cause") {
+        return failed_endpoints(view, &parse(words.nth(0))).into_iter().collect();
+    }
     let advice = advice(view, &parse(words.nth(0)));
     vec![advice.summary, advice.next_step]
 }

@@ -126,10 +126,14 @@ pub(crate) fn service(words: &Words) -> Service {
     let name =
         words.key("name").map_or_else(|| format!("{}.example.test", id.name()), str::to_owned);
     Service {
-        dns: ServiceDns::new(
-            parse(&name),
-            words.duration("ttl").unwrap_or(Duration::from_secs(30)),
-        ),
+        dns: ServiceDns {
+            txt: words.key("txt").map(str::to_owned).into_iter().collect(),
+            flatten: words.key("flatten").is_some_and(parse),
+            ..ServiceDns::new(
+                parse(&name),
+                words.duration("ttl").unwrap_or(Duration::from_secs(30)),
+            )
+        },
         policy: policy(words.key("policy").unwrap_or("failover")),
         pools: words.key("pools").map(pools).unwrap_or_default(),
         checks: words.key("checks").unwrap_or("tcp").split(' ').map(check).collect(),
@@ -172,6 +176,7 @@ fn redundancy(text: &str) -> Redundancy {
 fn policy(text: &str) -> Policy {
     match text.split_once(':') {
         None if text == "failover" => Policy::Failover,
+        None if text == "sticky" => Policy::Sticky,
         None if text == "weighted" => Policy::Weighted,
         Some(("multivalue", max)) => Policy::Multivalue { max: parse(max) },
         _ => panic!("{text:?} is no policy"),
@@ -294,5 +299,5 @@ pub(crate) fn endpoint(text: &str, otherwise: &str) -> Endpoint {
         Ok(ip) => Address::Ip(ip),
         Err(_) => Address::Name(parse(address)),
     };
-    Endpoint { name: parse(name), address, port: 80, weight: parse(weight) }
+    Endpoint { name: parse(name), address, port: 80, weight: parse(weight), probe: None }
 }

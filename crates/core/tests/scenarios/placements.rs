@@ -166,7 +166,7 @@ fn decided(group: &State, case: &Case<'_>) -> Outcome {
     let fingerprint = service.endpoints[&target.endpoint].checks[&target.check].fingerprint;
     let mut apply = |command| {
         let at = state.snapshot().at;
-        let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+        let entry = Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
         let applied = state.apply(state.index() + 1, &entry);
         assert!(applied.outcome.result.is_ok(), "{:?}", applied.outcome);
     };
@@ -185,6 +185,7 @@ fn decided(group: &State, case: &Case<'_>) -> Outcome {
             latency: std::time::Duration::from_millis(1),
             since: Timestamp(1),
             abstention: (said == ObserverState::Unknown).then(cut_off),
+            role: None,
         };
         apply(Command::RecordObservations(Report {
             agent,

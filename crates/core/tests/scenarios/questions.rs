@@ -21,6 +21,7 @@ impl World {
                     "A" => Kind::A,
                     "AAAA" => Kind::AAAA,
                     "SRV" => Kind::SRV,
+                    "TXT" => Kind::TXT,
                     "CNAME" => Kind::CNAME,
                     other => panic!("{other:?} is not asked for here"),
                 };

@@ -134,7 +134,7 @@ impl World {
             self.actor = actor.into();
         }
         match words.verb.as_str() {
-            "zone" | "delete_zone" | "service" | "delete" | "register" | "deregister" => {
+            "zone" | "alias" | "delete_zone" | "service" | "delete" | "register" | "deregister" => {
                 self.declare(words)
             }
             "pin" | "force_up" | "force_down" | "drain" | "lower_ttl" | "clear" | "pause"
@@ -252,6 +252,7 @@ impl World {
                     boot,
                 }
             }
+            "resolve" => super::hosts::lookup(self.observers[words.nth(0)].id, words),
             "converged" => self.converged(words),
             "remove" => Command::RemoveAgent { id: self.observers[words.nth(0)].id },
             "beats" => self.beats(words),
@@ -319,6 +320,7 @@ impl World {
         let service = || parse::parse::<ServiceId>(words.nth(0));
         let command = match words.verb.as_str() {
             "zone" => Command::ApplyZone { zone: keys::zone(words), if_revision },
+            "alias" => super::hosts::alias(words),
             "delete_zone" => Command::DeleteZone { name: parse::parse(words.nth(0)) },
             "service" => Command::ApplyService { service: parse::service(words), if_revision },
             "delete" => Command::DeleteService { id: service(), if_revision },
@@ -546,6 +548,7 @@ impl World {
             latency: Duration::from_millis(1),
             since: self.now,
             abstention: abstention.clone(),
+            role: None,
         };
         self.targets(what).into_iter().map(observation).collect()
     }
@@ -613,7 +616,7 @@ impl World {
     fn apply(&mut self, actor: Actor, command: Command) {
         self.index += 1;
         let ticked = command == Command::AdvanceTime;
-        let entry = Entry { at: self.now, request_id: self.request, actor, command };
+        let entry = Entry { at: self.now, request_id: self.request, actor, command, digest: None };
         self.log.iter_mut().for_each(|log| log.push((self.index, entry.clone())));
         let applied = self.state.apply(self.index, &entry);
         let view = self.state.view();

@@ -62,6 +62,7 @@ pub(crate) fn service(at: &str) -> Service {
         address: Address::Ip(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 80))),
         port: 80,
         weight: 1,
+        probe: None,
     };
     let pool = Pool {
         name: "main".parse().expect("a label"),
@@ -122,7 +123,7 @@ impl Group {
         let actor = Actor::new(ActorKind::Workload, "tsig:k.test");
         let at = Timestamp(1000 * self.index);
         let request_id = request_id.map(RequestId);
-        self.state.apply(self.index, &Entry { at, request_id, actor, command })
+        self.state.apply(self.index, &Entry { at, request_id, actor, command, digest: None })
     }
 
     pub(crate) fn apply(&mut self, command: Command) -> Applied {

@@ -70,7 +70,8 @@ fn no_update_takes_the_last_endpoint_of_a_region_that_a_safety_rule_needs() {
     spare.endpoints[0].port += 1;
     shop.pools.push(spare);
     group.done(Command::ApplyService { service: shop, if_revision: None });
-    let rule = SafetyRule { matchers: Vec::new(), min_regions: Some(2), switch: None, wait: None };
+    let rule =
+        SafetyRule { matchers: Vec::new().into(), min_regions: Some(2), switch: None, wait: None };
     let name = "careful".parse().expect("a name");
     let resource = Resource { name, spec: ResourceSpec::SafetyRule(rule) };
     let key = resource.key();
@@ -124,7 +125,7 @@ fn with_another_pool() -> Service {
     let mut two = service("shop");
     let name = "two".parse().expect("a label");
     let address = Address::Ip([192, 0, 2, 90].into());
-    let endpoints = vec![Endpoint { name, address, port: 80, weight: 1 }];
+    let endpoints = vec![Endpoint { name, address, port: 80, weight: 1, probe: None }];
     two.pools.push(Pool {
         name: "other".parse().expect("a label"),
         endpoints,
@@ -254,4 +255,21 @@ fn a_service_has_room_for_so_many_and_no_more() {
     assert_eq!(group.update(&add(1000, Service::MAX_ENDPOINTS + 1)), Err(UpdateCode::Refused));
     assert_eq!(group.update(&add(1000, Service::MAX_ENDPOINTS)), Ok(true));
     assert_eq!(endpoints(&group).len(), Service::MAX_ENDPOINTS);
+}
+
+#[test]
+fn the_services_of_one_update_share_their_quota() {
+    use holdfast_core::resource::{Quota, Resource, ResourceSpec};
+
+    let (mut group, mut cart) = (group(), service("cart"));
+    cart.id = "cart".parse().expect("an id");
+    group.done(Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+    group.done(Command::ApplyService { service: cart, if_revision: None });
+    let spec = ResourceSpec::Quota(Quota { endpoints: Some(3), ..Quota::default() });
+    let resource = Resource { name: "default".parse().expect("a name"), spec };
+    group.done(Command::ApplyResource { resource, if_revision: None });
+    let both = "+ shop 60 A 192.0.2.81; + cart 60 A 192.0.2.82";
+    assert_eq!(group.update(both), Err(UpdateCode::Refused));
+    assert_eq!(group.update("+ shop 60 A 192.0.2.81"), Ok(true));
+    assert_eq!(group.update("- shop A 192.0.2.81; + cart 60 A 192.0.2.82"), Ok(true));
 }

@@ -194,7 +194,7 @@ impl Presigner {
         if !is_signed(newest, name) {
             return;
         }
-        for set in here.sets.all().iter() {
+        for set in here.sets.all().iter().chain(&here.flattened) {
             self.note_alias(name, set);
             self.sign_set(newest, name, set);
         }

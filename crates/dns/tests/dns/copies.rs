@@ -140,8 +140,13 @@ impl Follower {
 
     fn apply(&mut self, command: Command) {
         let index = self.state.index() + 1;
-        let entry =
-            Entry { at: Timestamp(index), actor: Actor::system(), request_id: None, command };
+        let entry = Entry {
+            at: Timestamp(index),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
         self.state.apply(index, &entry).outcome.result.expect("possible");
     }
 

@@ -28,6 +28,7 @@ fn endpoint(label: &str, last: u8) -> Endpoint {
         address: Address::Ip(Ipv4Addr::new(192, 0, 2, last).into()),
         port: 443,
         weight: 1,
+        probe: None,
     }
 }
 
@@ -153,6 +154,7 @@ impl Group {
                     latency: Duration::ZERO,
                     since: Timestamp(0),
                     abstention: None,
+                    role: None,
                 });
             }
         }
@@ -165,7 +167,7 @@ impl Group {
     fn apply(&mut self, command: Command) {
         let index = self.state.index() + 1;
         let at = Timestamp(1_800_000_000_000 + index * 1000) + self.passed;
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         self.state.apply(index, &entry).outcome.result.expect("possible");
     }
 

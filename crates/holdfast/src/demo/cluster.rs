@@ -82,8 +82,8 @@ impl Cluster {
         let now = SystemClock.now();
         let authority = create_authority(dir, now)?;
         let mut agents = Vec::new();
-        for (place, &(name, region)) in seats.iter().enumerate() {
-            let addresses = addresses(place).context("no free port on loopback")?;
+        let addresses = addresses(seats.len()).context("no free port on loopback")?;
+        for (&(name, region), addresses) in seats.iter().zip(addresses) {
             let config = dir.join(format!("{name}.toml"));
             let barrier = Barrier::default();
             agents.push(Agent { name, region, addresses, barrier, config, running: None });
@@ -202,24 +202,23 @@ impl Drop for Cluster {
     }
 }
 
-/// The preferred ports of the agent in this place, or free ones.
-fn addresses(place: usize) -> Option<Addresses> {
-    let offset = u16::try_from(place).ok()?;
-    let preferred = PREFERRED.map(|port| port + offset);
-    Some(Addresses {
-        peer: free(0)?,
-        dns: free(preferred[0]).or_else(|| free(0))?,
-        api: free(preferred[1]).or_else(|| free(0))?,
-        http: free(preferred[2]).or_else(|| free(0))?,
-    })
-}
-
-/// A port that is free over TCP and UDP.
-fn free(port: u16) -> Option<SocketAddr> {
-    let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
-    let address = tcp.local_addr().ok()?;
-    UdpSocket::bind(address).ok()?;
-    Some(address)
+/// Returns distinct addresses for so many agents: the preferred ports, or other free ones.
+fn addresses(agents: usize) -> Option<Vec<Addresses>> {
+    // The kernel may offer a port again once its listener is closed.
+    let mut reserved = Vec::new();
+    let mut free = |preferred: u16| {
+        std::iter::once(preferred).chain([0; 8]).find_map(|port| {
+            let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()?;
+            let address = tcp.local_addr().ok()?;
+            reserved.push(tcp);
+            UdpSocket::bind(address).is_ok().then_some(address)
+        })
+    };
+    let all = (0..).take(agents).map(|offset: u16| {
+        let [dns, api, http] = PREFERRED.map(|port| free(port + offset));
+        Some(Addresses { peer: free(0)?, dns: dns?, api: api?, http: http? })
+    });
+    all.collect()
 }
 
 /// Makes the demo's authority. Its key stays there, so that people can try `holdfast ca issue`.
@@ -318,6 +317,14 @@ fn context_text(all: &[Agent]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_port_is_chosen_twice() {
+        // With so many agents, even the ranges of the preferred ports overlap.
+        let all = addresses(90).expect("free ports");
+        let ports = all.iter().flat_map(|one| [one.peer, one.api, one.dns, one.http]);
+        assert_eq!(ports.collect::<std::collections::BTreeSet<_>>().len(), 360);
+    }
 
     #[test]
     fn people_can_make_certificates_that_the_demo_trusts() {

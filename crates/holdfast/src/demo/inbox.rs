@@ -134,6 +134,8 @@ async fn take(
     };
     let mut response = Response::new(Full::default());
     door.taken.send_modify(|taken| match arrival {
+        // The demo follows the state of an alert, which other events do not change.
+        Ok(arrival) if !arrival.event.starts_with("holdfast.alert.") => {}
         Ok(arrival) => {
             let receiver = head.uri.path().trim_start_matches('/');
             taken.last.insert(receiver.to_owned(), arrival);

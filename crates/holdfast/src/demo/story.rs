@@ -456,6 +456,7 @@ fn service(id: &ServiceId, eu: SocketAddr, us: SocketAddr) -> Result<Service> {
             address: Address::Ip(site.ip()),
             port: site.port(),
             weight: 1,
+            probe: None,
         };
         let (name, endpoints) = (name.parse()?, vec![endpoint]);
         Ok(Pool { name, region: None, priority, weight: 1, min_up: 1, endpoints })
@@ -473,6 +474,7 @@ fn service(id: &ServiceId, eu: SocketAddr, us: SocketAddr) -> Result<Service> {
         max_latency: None,
         follow_redirects: 0,
         reuse_connection: false,
+        standby_status: Vec::new(),
     };
     Ok(Service {
         id: id.clone(),

@@ -101,6 +101,9 @@ impl Sandbox {
             .args(line.split(' '))
             .current_dir(self.dir.path())
             .env("HOLDFAST_CONTEXT", "context.toml");
+        for name in ["HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY"] {
+            command.env_remove(name).env_remove(name.to_lowercase());
+        }
         command
     }
 

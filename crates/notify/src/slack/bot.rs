@@ -17,6 +17,16 @@ const URL: &str = "https://slack.com/api";
 const LONGEST_KEY: usize = 1000;
 /// The errors for a message that is deleted, or may not be edited any more.
 const UNEDITABLE: [&str; 3] = ["message_not_found", "cant_update_message", "edit_window_closed"];
+/// The errors after which the same call may succeed.
+const TRANSIENT: [&str; 7] = [
+    "ratelimited",
+    "rate_limited",
+    "service_unavailable",
+    "request_timeout",
+    "team_added_to_org",
+    "org_login_required",
+    "message_limit_exceeded",
+];
 
 /// A bot of Slack with the scope `chat:write`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,7 +110,9 @@ impl Instance for Call<'_> {
         }
         let is_edit = matches!(self.act, Act::Edit(_));
         match said["error"].as_str() {
-            Some("ratelimited") => answer.later(),
+            Some(error) if TRANSIENT.contains(&error) => answer.later(),
+            // Slack may have done a part of the work.
+            Some("internal_error" | "fatal_error") => answer.later().after_a_part(),
             Some("invalid_auth" | "channel_not_found" | "is_archived") => answer.broken(),
             Some(error) if is_edit && UNEDITABLE.contains(&error) => Delivery::Done(None),
             None if answer.status == 200 && !answer.is_whole => answer.later(),
@@ -112,7 +124,7 @@ impl Instance for Call<'_> {
 
 /// Adds the button that acknowledges an alert, while nobody has. Slack sends its value to the agents.
 fn with_button(mut message: Value, notification: &Notification) -> Value {
-    let waits = notification.status == NotificationStatus::Firing;
+    let waits = notification.status == NotificationStatus::Firing && notification.event.is_none();
     let blocks = message["blocks"].as_array_mut();
     if let Some(blocks) = blocks.filter(|_| waits && notification.key.len() <= LONGEST_KEY) {
         let button = json!({

@@ -1,16 +1,18 @@
 //! Notifications, receivers and certificates for the tests.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use holdfast_core::Timestamp;
 use holdfast_notify::{
-    Alertmanager, Courier, Delivery, Notification, OpenReceiver, PagerDuty, Secret, SlackBot,
-    SlackWebhook, Teams, Webhook,
+    Alertmanager, Courier, Delivery, Notification, OpenReceiver, Origin, Outbound, OutboundServer,
+    PagerDuty, Secret, SlackBot, SlackWebhook, Teams, Webhook,
 };
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd,
 };
-use rustls::ServerConfig;
+use rustls::server::WebPkiClientVerifier;
+use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::PrivateKeyDer;
 
 /// A part of each receiver's secrets.
@@ -69,7 +71,7 @@ pub(crate) fn teams(base: &str) -> OpenReceiver {
 
 pub(crate) fn webhook(base: &str) -> OpenReceiver {
     let secrets = vec![Secret::new(SECRET)];
-    OpenReceiver::Webhook(Webhook { url: url(base), secrets, ca_pem: None })
+    OpenReceiver::Webhook(Webhook::new(url(base), secrets, None))
 }
 
 pub(crate) fn alertmanager(base: &str) -> OpenReceiver {
@@ -106,6 +108,33 @@ pub(crate) fn issued(name: &str, years: (i32, i32)) -> (String, Arc<ServerConfig
     let (key, params) = subject(name, years);
     let own = params.signed_by(&key, &Issuer::new(authority, issuing)).expect("valid");
     (pem, showing(&own, &key))
+}
+
+/// A server at `127.0.0.1` that demands its own certificate of clients, which it writes to `dir`.
+pub(crate) fn mutual(dir: &Path) -> Arc<ServerConfig> {
+    let (key, params) = subject("127.0.0.1", (2000, 2100));
+    let own = params.self_signed(&key).expect("valid");
+    std::fs::write(dir.join("cert"), own.pem()).expect("it is writable");
+    std::fs::write(dir.join("key"), key.serialize_pem()).expect("it is writable");
+    let mut roots = RootCertStore::empty();
+    roots.add(own.der().clone()).expect("it parses");
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+    let config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("ring supports them")
+        .with_client_cert_verifier(clients.build().expect("there is a root"))
+        .with_cert_resolver(showing(&own, &key).cert_resolver.clone());
+    Arc::new(config)
+}
+
+/// A courier that trusts the certificate of [`mutual`], and presents it at this URL.
+pub(crate) fn presenting(dir: &Path, url: &str) -> Courier {
+    let origin = Origin::parse(url).expect(url);
+    let identity = Some((dir.join("cert"), dir.join("key")));
+    let servers =
+        vec![OutboundServer { origin, identity, headers: Vec::new(), used_by: Vec::new() }];
+    courier().with_outbound(Outbound { ca: Some(dir.join("cert")), servers, ..Outbound::default() })
 }
 
 fn subject(name: &str, (from, until): (i32, i32)) -> (KeyPair, CertificateParams) {

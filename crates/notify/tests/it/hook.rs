@@ -200,3 +200,15 @@ async fn only_one_finite_number_of_prometheus_without_a_warning_counts() {
         assert_eq!(courier().query_hook(&hook, &call(), NOW).await.to_string(), said);
     }
 }
+
+#[tokio::test]
+async fn grpc_passes_a_proxy_in_a_tunnel() {
+    let (pem, config) = issued("far.test", VALID);
+    let url = serve_grpc(&config, (200, MESSAGE.into(), Some("0"))).await;
+    let (courier, _proxy) = crate::outbound::tunnel_to(&url).await;
+    let read =
+        |bytes: &[u8]| CallResult::new(CallStatus::Succeeded, &String::from_utf8_lossy(bytes));
+    let (hook, sent) = (hook("grpc", "https://far.test", &pem), ("/Hook/Call", b"".as_slice()));
+    let result = courier.ask_hook((&hook, &call()), sent, read, NOW).await;
+    assert_eq!(result.to_string(), "succeeded: ok");
+}

@@ -39,6 +39,17 @@ const OUTCOMES: &[(At, &str, Answers)] = &[
     (slack_webhook, "broken", &[(403, "invalid_token"), (404, "no_service"), (410, "")]),
     (slack_bot, "done", &[(200, r#"{"ok":true,"channel":"C012","ts":"1.2"}"#)]),
     (slack_bot, "later", &[(429, ""), (500, ""), (200, r#"{"ok":false,"error":"ratelimited"}"#)]),
+    (
+        slack_bot,
+        "later",
+        &[
+            (200, r#"{"ok":false,"error":"internal_error"}"#),
+            (200, r#"{"ok":false,"error":"fatal_error"}"#),
+            (200, r#"{"ok":false,"error":"service_unavailable"}"#),
+            (200, r#"{"ok":false,"error":"request_timeout"}"#),
+            (200, r#"{"ok":false,"error":"rate_limited"}"#),
+        ],
+    ),
     (slack_bot, "refused", &[(200, r#"{"ok":false,"error":"no_text"}"#), (200, ""), (404, "")]),
     (
         slack_bot,
@@ -309,11 +320,8 @@ async fn a_certificate_is_judged_by_its_authority_and_at_the_time_of_the_attempt
         [(&pem, valid, "done"), (&pem, expired, "later"), (&other, valid, "later")]
     {
         let server = Server::start_tls(answer(204, ""), config.clone()).await;
-        let receiver = OpenReceiver::Webhook(Webhook {
-            url: Secret::new(&*server.url),
-            secrets: vec![Secret::new(SECRET)],
-            ca_pem: Some(ca_pem.clone()),
-        });
+        let (url, secrets) = (Secret::new(&*server.url), vec![Secret::new(SECRET)]);
+        let receiver = OpenReceiver::Webhook(Webhook::new(url, secrets, Some(ca_pem.clone())));
         let at = Timestamp(at);
         let notification = Notification { at, ..notification() };
         let delivery = courier().deliver(&notification, &receiver, None).await;

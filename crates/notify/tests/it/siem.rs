@@ -77,3 +77,25 @@ async fn a_server_that_ends_with_unread_messages_or_answers_has_not_taken_them()
     };
     assert!(syslog(None, answers).await.0.is_err_and(|why| why.reason.contains("check the url")));
 }
+
+#[tokio::test]
+async fn a_server_that_closes_first_has_not_taken_the_messages() {
+    let at_once = async |mut stream: TcpStream| {
+        stream.shutdown().await?;
+        stream.read_to_end(&mut Vec::new()).await
+    };
+    let after_reading = async |mut stream: TcpStream| stream.read_exact(&mut [0; 23]).await;
+    let (trusted, config) = certificate(2000, 2100);
+    let with_tls = async |stream: TcpStream| {
+        let mut stream = TlsAcceptor::from(config.clone()).accept(stream).await?;
+        stream.read_exact(&mut [0; 23]).await
+    };
+    for (sent, _) in [
+        syslog(None, at_once).await,
+        syslog(None, after_reading).await,
+        syslog(Some(trusted), with_tls).await,
+    ] {
+        let reason = sent.expect_err("it closed first").reason;
+        assert!(reason.contains("closed the connection first"), "{reason}");
+    }
+}

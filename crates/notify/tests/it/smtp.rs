@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use data_encoding::BASE64;
-use holdfast_notify::{Delivery, Notification, OpenReceiver, Secret, Smtp};
+use holdfast_notify::{Delivery, Notification, OauthClient, OpenReceiver, Secret, Smtp};
 use rustls::ServerConfig;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
 
-use super::fixture::{SECRET, certificate, courier, notification, word};
+use super::fixture::{SECRET, certificate, courier, mutual, notification, presenting, word};
+use super::server::{Server, answer};
 
 /// A command or a whole line, such as the end of the mail, with the reply that it gets instead of
 /// success. An empty reply ends the connection.
@@ -51,7 +52,7 @@ async fn relay(config: Arc<ServerConfig>, tls: Tls, fault: Fault) -> (u16, Lines
                         stream
                     }
                 };
-                converse(stream, "AUTH PLAIN LOGIN", fault, &tell).await.map(drop)
+                converse(stream, "AUTH PLAIN LOGIN XOAUTH2", fault, &tell).await.map(drop)
             });
         }
     });
@@ -104,6 +105,7 @@ fn receiver(port: u16, ca_pem: String) -> OpenReceiver {
         host: "127.0.0.1".into(),
         port,
         implicit_tls: false,
+        oauth: None,
         login: Some(("holdfast".into(), Secret::new(SECRET))),
         from: "Holdfast <ha@example.com>".into(),
         to: vec!["Ops <ops@example.com>".into(), "duty@example.com".into()],
@@ -162,6 +164,7 @@ async fn a_server_with_tls_from_the_first_byte_gets_the_mail_and_cannot_answer_w
 async fn a_wrong_address_takes_the_mail_from_nobody_else() {
     let (delivery, heard) = delivered(("RCPT TO:<duty@example.com>", "550 5.1.1 nobody")).await;
     assert!(matches!(&delivery, Delivery::Partly(why) if why.contains("nobody")), "{delivery:?}");
+    assert!(format!("{delivery:?}").contains("recipient duty@example.com: "), "{delivery:?}");
     assert_eq!(heard.iter().filter(|line| *line == ".").count(), 1);
 }
 
@@ -241,7 +244,7 @@ async fn text_of_users_is_no_command_and_no_header() {
         ends += usize::from(line == ".");
         assert!(!["RCPT TO:<all@example.com>", "Bcc: all@example.com"].contains(&line.as_str()));
     }
-    assert_eq!(ends, 2, "one for each recipient");
+    assert_eq!(ends, 1, "one for all recipients");
 }
 
 #[tokio::test]
@@ -253,5 +256,71 @@ async fn a_server_with_another_certificate_gets_no_password() {
     assert_eq!(word(&delivery), "later", "{delivery:?}");
     while let Ok(line) = lines.try_recv() {
         assert!(!line.starts_with("AUTH"), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn all_recipients_share_one_connection_and_one_mail() {
+    let (_, heard) = delivered(("", "")).await;
+    let count = |verb: &str| heard.iter().filter(|line| line.starts_with(verb)).count();
+    assert_eq!(["STARTTLS", "MAIL FROM", "RCPT TO"].map(count), [1, 1, 2]);
+}
+
+#[tokio::test]
+async fn a_server_without_passwords_leads_to_oauth() {
+    let (delivery, _) = delivered_over(Tls::Implicit, ("EHLO", "250-a\r\n250 AUTH XOAUTH2")).await;
+    assert!(format!("{delivery:?}").contains("use oauth"), "{delivery:?}");
+}
+
+#[tokio::test]
+async fn a_token_of_oauth_takes_the_place_of_the_password() {
+    for (refresh, grant) in [(None, "client_credentials"), (Some("again"), "refresh_token")] {
+        let refused = answer(401, &format!("{SECRET} is wrong"));
+        let mut issuer = Server::start([answer(200, r#"{"access_token":"t0k"}"#), refused]).await;
+        let (pem, config) = certificate(2020, 2040);
+        let (port, mut lines) = relay(config, Tls::Asked, ("", "")).await;
+        let OpenReceiver::Smtp(smtp) = receiver(port, pem) else { panic!("it is mail") };
+        let oauth = Some(Box::new(OauthClient {
+            token_url: issuer.url.clone(),
+            client_id: "app".into(),
+            client_secret: Secret::new(SECRET),
+            scope: None,
+            refresh_token: refresh.map(Secret::new),
+        }));
+        let login = Some(("ha".to_owned(), Secret::new("")));
+        let to = OpenReceiver::Smtp(Smtp { oauth, login, ..smtp });
+        assert_eq!(courier().deliver(&notification(), &to, None).await, Delivery::Done(None));
+        let form = format!("grant_type={grant}&client_id=app&client_secret={SECRET}");
+        assert!(issuer.heard().await.body.starts_with(&form));
+        let login = BASE64.encode(b"user=ha\x01auth=Bearer t0k\x01\x01");
+        let heard: Vec<String> = std::iter::from_fn(|| lines.try_recv().ok()).collect();
+        assert!(heard.contains(&format!("AUTH XOAUTH2 {login}")), "{heard:#?}");
+        let failed = format!("{:?}", courier().deliver(&notification(), &to, None).await);
+        assert!(failed.contains("oauth.token_url") && !failed.contains(SECRET), "{failed}");
+    }
+}
+
+#[tokio::test]
+async fn mail_has_the_authority_and_the_client_certificate_of_the_agent() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (port, _lines) = relay(mutual(dir.path()), Tls::Asked, ("", "")).await;
+    let courier = presenting(dir.path(), &format!("tls://127.0.0.1:{port}"));
+    let to = receiver(port, super::fixture::issued("other.test", (2020, 2040)).0);
+    assert_eq!(courier.deliver(&notification(), &to, None).await, Delivery::Done(None));
+}
+
+#[tokio::test]
+async fn the_receivers_of_one_account_share_three_connections() {
+    let (pem, config) = certificate(2020, 2040);
+    let (port, mut lines) = relay(config, Tls::Asked, ("", "")).await;
+    let (shared, to, page) = (courier(), receiver(port, pem), notification());
+    let couriers = ["a", "b", "c", "d", "e", "f"].map(|name| shared.on_behalf_of("receiver", name));
+    let sent = couriers.iter().map(|courier| courier.deliver(&page, &to, None));
+    let sent = futures_util::future::join_all(sent).await;
+    assert!(sent.iter().all(|one| *one == Delivery::Done(None)), "{sent:?}");
+    let mut open = 0;
+    while let Ok(line) = lines.try_recv() {
+        open += i32::from(line == "STARTTLS") - i32::from(line == "QUIT");
+        assert!(open <= 3, "{open} connections are open");
     }
 }

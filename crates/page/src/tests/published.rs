@@ -36,6 +36,7 @@ fn service() -> Service {
         address: Address::Ip(Ipv4Addr::new(192, 0, 2, last).into()),
         port: 443,
         weight: 1,
+        probe: None,
     };
     Service {
         id: shop(),
@@ -84,7 +85,8 @@ impl Told {
     fn apply(&mut self, clock: &str, by: (ActorKind, &str), command: Command) -> u64 {
         let index = self.0.index() + 1;
         let at = time(&format!("2026-11-21T{clock}:00Z"));
-        let entry = Entry { at, actor: Actor::new(by.0, by.1), request_id: None, command };
+        let entry =
+            Entry { at, actor: Actor::new(by.0, by.1), request_id: None, command, digest: None };
         self.0.apply(index, &entry).outcome.result.expect("it is right");
         index
     }
@@ -264,7 +266,7 @@ fn an_incident_is_not_on_the_page_of_other_services() {
     told.note("14:10", ZOE, (id, NewNote { public: true, ..note("We look.") }));
     let search = PageComponent {
         name: "Search".into(),
-        matchers: vec!["service=search".into()],
+        matchers: vec!["service=search".into()].into(),
         ..PageComponent::default()
     };
     let (page, name) = (declared(search), "search".parse().expect("valid"));
@@ -286,7 +288,7 @@ fn a_component_has_the_services_of_the_team_that_keeps_them_running() {
     for (team, groups, empty) in [("team-pay", 1, vec![]), ("team-shop", 0, vec!["Payments"])] {
         let page = declared(PageComponent {
             name: "Payments".into(),
-            matchers: vec![format!("owner={team}")],
+            matchers: vec![format!("owner={team}")].into(),
             ..PageComponent::default()
         });
         assert_eq!(public_page(&view, (&name, &page), now()).groups.len(), groups, "{team}");

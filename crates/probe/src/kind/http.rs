@@ -14,7 +14,7 @@ use std::io::Write as _;
 use bytes::Bytes;
 use holdfast_core::DnsName;
 use holdfast_core::observation::Target;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_core::sample::{AbstentionKind, EndpointRole, FailureKind, Phase};
 use holdfast_core::spec::{Address, BodyExpectation, Endpoint, HttpCheck, HttpVersion, TlsOptions};
 use http_body_util::Full;
 use hyper::header::{
@@ -39,7 +39,7 @@ use crate::tls::{Alpn, Peer, usual_names};
 use crate::trace::{Step, Stop, abstained, failed};
 
 pub(crate) async fn probe(course: &mut Course<'_>, spec: &ProbeSpec, check: &HttpCheck) -> Step {
-    let first = Hop::first(&spec.endpoint, check, Some(course.service));
+    let first = Hop::first(&spec.endpoint, check, Some(&course.spec.service));
     let first = first.map_err(|why| abstained(AbstentionKind::Invalid, why))?;
     let reuses = check.reuse_connection && spec.check.interval < LIFETIME;
     let (mut later, mut followed) = (None, 0);
@@ -79,7 +79,14 @@ pub(crate) fn possible(endpoint: &Endpoint, check: &HttpCheck) -> Result<(), Str
 
 fn judge(course: &mut Course<'_>, check: &HttpCheck, mut answer: Answer) -> Step {
     let Course { net, trace, .. } = course;
-    expect::status(trace, answer.status.as_u16(), &check.expect_status)?;
+    let code = answer.status.as_u16();
+    if check.standby_status.iter().any(|range| (range.from..=range.to).contains(&code)) {
+        trace.note(|| format!("status {code} is that of a standby"));
+        trace.role = Some(EndpointRole::Standby);
+    } else {
+        expect::status(trace, code, &check.expect_status)?;
+        trace.role = (!check.standby_status.is_empty()).then_some(EndpointRole::Primary);
+    }
     if let Some(expected) = &check.expect_body {
         let body = decoded(&answer.headers, answer.body, &mut answer.cut);
         let body = body.map_err(|why| failed(Phase::Assert, FailureKind::Content, why))?;

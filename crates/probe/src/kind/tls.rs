@@ -8,7 +8,7 @@ use crate::trace::Step;
 
 pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &TlsCheck) -> Step {
     let port = check.port.unwrap_or(endpoint.port);
-    let asked: Vec<_> = usual_names(&endpoint.address, Some(course.service)).collect();
+    let asked: Vec<_> = usual_names(&endpoint.address, Some(&course.spec.service)).collect();
     let peer = Peer { host: &endpoint.address, asked: &asked, options: &check.options };
     course.connect_tls(port, peer, Alpn::Nothing).await?;
     Ok(())

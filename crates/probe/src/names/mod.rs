@@ -176,6 +176,28 @@ impl Names {
         entry.borrow().outcome(Instant::now())
     }
 
+    /// Returns the addresses of a name, or none if the last lookup did not confirm them.
+    ///
+    /// If only the AAAA lookup failed, its last addresses are returned beside the new IPv4 ones.
+    pub(crate) async fn current(self: &Arc<Self>, name: &DnsName) -> Vec<IpAddr> {
+        if let Some(listed) = self.sources().listed(name) {
+            return in_order(&listed, None);
+        }
+        let entry = self.entry(name, Instant::now());
+        let Ok(_) = self.addresses(name, PATIENCE).await else { return Vec::new() };
+        let known = entry.borrow();
+        // Half an answer would withdraw the other family, but some resolvers never answer for AAAA.
+        let awaits_v6 = known.v6.answered.is_none()
+            && known.v6.trouble.is_none()
+            && known.asking.is_some_and(|begun| begun.elapsed() < SHORTEST_FRESH);
+        let is_confirmed = !known.from_before
+            && known.gone_since.is_none()
+            && known.v4.answered.is_some()
+            && known.v4.trouble.is_none()
+            && !awaits_v6;
+        if is_confirmed { known.sorted() } else { Vec::new() }
+    }
+
     /// Records the address that accepted a connection, so that it is tried first from then on.
     pub(crate) fn prefer(&self, name: &DnsName, ip: IpAddr) {
         self.entry(name, Instant::now()).send_if_modified(|known| {
@@ -334,10 +356,11 @@ impl Known {
         self.asking = None;
     }
 
-    /// Tells whether resolvers say only since recently that the name has no addresses.
+    /// Tells whether resolvers say only since recently that the name has no addresses, or no IPv4 ones.
     fn is_doubtful(&mut self, answers: &[ResolverAnswer; 2], now: Instant) -> bool {
         let known = self.families().into_iter().any(|family| family.is_usable(now));
-        let gone = known && answers.iter().all(|answer| *answer == ResolverAnswer::Nothing);
+        let gone = known && answers.iter().all(|answer| *answer == ResolverAnswer::Nothing)
+            || self.v4.is_usable(now) && answers[1] == ResolverAnswer::Nothing;
         self.from_before &= gone;
         // A restart does not begin the time anew.
         let answered = self.families().into_iter().filter_map(|family| family.answered).max();

@@ -23,6 +23,8 @@ enum Does {
     Tell(u8, u8),
     /// It answers for IPv4, and says nothing for IPv6.
     TellHalf(u8),
+    /// It answers for IPv4, and with SERVFAIL for IPv6.
+    FailAaaa(u8),
     Say(ResponseCode),
     /// As one that knows nothing of EDNS.
     TellWithoutEdns(u8),
@@ -82,7 +84,8 @@ fn answer(does: Does, question: &Message) -> Option<Message> {
     answer.add_query(query.clone());
     answer.metadata.recursion_available = does != Does::Refer;
     let (last, code) = match does {
-        Does::Tell(v4, _) if !v6 => (v4, ResponseCode::NoError),
+        Does::Tell(v4, _) | Does::FailAaaa(v4) if !v6 => (v4, ResponseCode::NoError),
+        Does::FailAaaa(_) => (0, ResponseCode::ServFail),
         Does::Tell(_, last) => (last, ResponseCode::NoError),
         Does::TellHalf(last) | Does::TellLate(last) if !v6 => (last, ResponseCode::NoError),
         Does::TellWithoutEdns(_) if question.edns.is_some() => (0, ResponseCode::FormErr),
@@ -230,7 +233,7 @@ async fn the_last_addresses_go_on_after_a_restart() {
 }
 
 /// What a TCP check says of the endpoint `web.test` with this port.
-async fn probed(names: Arc<Names>, port: u16) -> Finding {
+async fn probed(names: Arc<Names>, port: u16, needs_ipv4: bool) -> Finding {
     let (check, endpoint) =
         (CheckName::new("c").expect("valid"), EndpointName::new("e").expect("valid"));
     let policy = AddressPolicy { allow_loopback: true, ..AddressPolicy::default() };
@@ -244,11 +247,13 @@ async fn probed(names: Arc<Names>, port: u16) -> Finding {
             check: check.clone(),
         },
         service: name("shop.test"),
+        needs_ipv4,
         endpoint: Endpoint {
             name: endpoint,
             address: Address::Name(name("web.test")),
             port,
             weight: 1,
+            probe: None,
         },
         check: Check {
             name: check,
@@ -273,7 +278,7 @@ async fn an_endpoint_does_not_fail_because_of_the_resolver() {
         Does::Say(ResponseCode::Refused),
     ] {
         let resolver = Resolver::new(does).await;
-        let said = probed(asking(&[&resolver]), 1).await;
+        let said = probed(asking(&[&resolver]), 1, false).await;
         let kind = match &said {
             Finding::Abstain(why) => Some(why.kind),
             Finding::Pass | Finding::Fail(_) => None,
@@ -291,7 +296,7 @@ async fn an_endpoint_is_up_though_only_one_of_its_addresses_answers() {
     let hosts = BTreeMap::from([("web.test".to_owned(), addresses)]);
     let sources = Sources { hosts, ..Sources::default() };
     let names = Arc::new(Names::reading(Origin::Given(Arc::new(sources))));
-    assert_eq!(probed(names, port).await, Finding::Pass);
+    assert_eq!(probed(names, port, false).await, Finding::Pass);
 }
 
 /// A clock that is set.
@@ -349,4 +354,32 @@ async fn wait_for(condition: impl AsyncFn() -> bool) {
         }
     };
     timeout(AMPLE, look).await.expect("it comes to that");
+}
+
+#[tokio::test]
+async fn ipv6_does_not_hide_the_dead_ipv4_address_of_a_flattened_name() {
+    let listener = TcpListener::bind("[::1]:0").await.expect("a port");
+    let port = listener.local_addr().expect("bound").port();
+    for (ips, needs_ipv4, passes) in
+        [("::1 127.0.9.9", false, true), ("::1 127.0.9.9", true, false), ("::1", true, true)]
+    {
+        let addresses = ips.split(' ').map(|ip| ip.parse().expect("an address")).collect();
+        let sources =
+            Sources { hosts: [("web.test".to_owned(), addresses)].into(), ..Sources::default() };
+        let names = Arc::new(Names::reading(Origin::Given(Arc::new(sources))));
+        assert_eq!(probed(names, port, needs_ipv4).await == Finding::Pass, passes, "{ips}");
+    }
+}
+
+#[tokio::test]
+async fn a_fault_in_one_family_neither_freezes_nor_removes_the_ipv4_addresses() {
+    let resolver = Resolver::new(Does::Tell(1, 2)).await;
+    let names = asking(&[&resolver]);
+    let current = async || format!("{:?}", names.current(&name("web.test")).await);
+    wait_for(async || current().await == "[192.0.2.1, 2001:db8::2]").await;
+    resolver.now(Does::FailAaaa(3));
+    wait_for(async || current().await == "[192.0.2.3, 2001:db8::2]").await;
+    resolver.now(Does::Tell(0, 2));
+    wait_for(async || current().await == "[]").await;
+    assert_eq!(found(&names, AMPLE).await.as_deref(), Ok("2001:db8::2 192.0.2.3"));
 }

@@ -36,6 +36,7 @@ pub(crate) fn endpoint(name: &str, at: SocketAddr) -> Endpoint {
         address: Address::Ip(at.ip()),
         port: at.port(),
         weight: 1,
+        probe: None,
     }
 }
 
@@ -69,6 +70,7 @@ pub(crate) fn http() -> HttpCheck {
         max_latency: None,
         follow_redirects: 0,
         reuse_connection: false,
+        standby_status: Vec::new(),
     }
 }
 
@@ -91,6 +93,7 @@ pub(crate) fn spec(endpoint: Endpoint, kind: CheckKind, timeout: Duration) -> Pr
         },
         service: DnsName::new("shop.test").expect("valid"),
         endpoint,
+        needs_ipv4: false,
         check: check(kind),
         timeout,
     }

@@ -118,7 +118,7 @@ impl Prober for Script {
                 Does::Hang => fail(FailureKind::Timeout),
                 Does::Panic => panic!("scripted"),
             };
-            Sample { finding, latency: started.elapsed() }
+            Sample { finding, latency: started.elapsed(), role: None }
         }
         .boxed()
     }
@@ -274,9 +274,12 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
         partial: false,
         since: Timestamp(0),
         checks: spec.checks.iter().map(|check| marked(endpoint, check)).collect(),
+        role: None,
+        serves_reads: false,
     };
     let status = |spec: &Service| {
         Arc::new(ServiceStatus {
+            writer: None,
             authorization: None,
             ttl_floor: Duration::ZERO,
             spec: Arc::new(spec.clone()),
@@ -293,6 +296,8 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             convergence: None,
             guidance: Default::default(),
             rerouting: Default::default(),
+            hosts: Default::default(),
+            allows_cname: true,
         })
     };
     let services = services.iter().map(|spec| (spec.id.clone(), status(spec))).collect();

@@ -17,7 +17,7 @@ pub fn markdown_text(text: &str) -> String {
         }
         plain.push(if one.is_control() { ' ' } else { one });
     }
-    plain
+    super::undirected(&plain)
 }
 
 /// The place of the character that makes the text a list, a line or a heading.

@@ -4,12 +4,14 @@
 
 mod csv;
 mod escape_csv;
+mod escape_direction;
 mod escape_markdown;
 mod html;
 mod json;
 mod markdown;
 
 pub use escape_csv::csv_text;
+pub(crate) use escape_direction::undirected;
 pub use escape_markdown::markdown_text;
 
 use jiff::tz::TimeZone;
@@ -59,8 +61,8 @@ impl AvailabilityReport {
         let recipe = ReportRecipe { request, form, through, others, formulas }.to_string();
         match form {
             ReportForm::Markdown => markdown::written(self, &recipe),
-            ReportForm::Html => html::written(self, &recipe),
-            ReportForm::Csv => csv::written(self, &recipe),
+            ReportForm::Html => undirected(&html::written(self, &recipe)),
+            ReportForm::Csv => undirected(&csv::written(self, &recipe)),
             ReportForm::Json => json::written(self, &recipe),
         }
     }

@@ -153,7 +153,7 @@ fn own_keys(slo: &Slo) -> Value {
     {
         own.insert("windows".to_owned(), json!(more));
     }
-    let source = of(&all["prometheus"], &["scrape", "tenant", "ca_pem"]);
+    let source = of(&all["prometheus"], &["scrape", "delay", "tenant", "ca_pem"]);
     if !source.is_empty() {
         own.insert("prometheus".to_owned(), source.into());
     }

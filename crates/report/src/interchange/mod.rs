@@ -12,6 +12,7 @@ mod window;
 pub use export::export_openslo;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use holdfast_core::alert::Labels;
 use holdfast_core::resource::{Percent, Plain as _, Slo};
@@ -32,6 +33,8 @@ pub struct ImportHints {
     pub prometheus: Option<String>,
     /// Service of all objectives, in place of those in the documents.
     pub service: Option<ServiceId>,
+    /// Scrape interval of Prometheus.
+    pub scrape: Option<Duration>,
 }
 
 /// Result of an import.
@@ -82,6 +85,7 @@ pub fn import_objectives(
             if !names.insert(name.clone()) {
                 return Err(wrong(format!("two objectives are called {name}; rename one")));
             }
+            source::fit_scrape(&mut slo, hints);
             source::follow_slices(&mut slo);
             check(&mut slo, &mut warnings).map_err(wrong)?;
             imported.objectives.push((name, slo));

@@ -183,7 +183,7 @@ impl<'a> Reader<'a> {
             self.warnings
                 .push("write [{{.window}}] in the queries, to count each event once".into());
         }
-        source::scale_rates(slo);
+        source::scale_rates(slo, self.hints);
     }
 
     fn threshold(

@@ -52,7 +52,7 @@ fn objective(
     match (bad.zip(total), query(["/raw/error_ratio_query", "/raw/errorRatioQuery"])) {
         (Some((bad, total)), None) => {
             source::count(&mut slo, source::url(None, hints)?, (Side::Bad, bad), total);
-            source::scale_rates(&mut slo);
+            source::scale_rates(&mut slo, hints);
         }
         (None, Some(ratio)) => {
             source::average(&mut slo, source::url(None, hints)?, (Side::Bad, ratio));

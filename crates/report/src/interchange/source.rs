@@ -30,8 +30,19 @@ pub(super) fn count(slo: &mut Slo, url: String, (side, part): (Side, &str), tota
     slo.prometheus = Some(PrometheusSource { url, total, good, bad, ..Default::default() });
 }
 
+/// Sets the scrape interval of the hints, and a slice that is long enough unless one is declared.
+pub(super) fn fit_scrape(slo: &mut Slo, hints: &ImportHints) {
+    let Some((source, scrape)) = slo.prometheus.as_mut().zip(hints.scrape) else { return };
+    source.scrape = Some(Period(scrape));
+    let least = source.shortest_slice();
+    if least.as_secs() > USUAL_SLICE {
+        slo.slice = slo.slice.or(Some(Period(least)));
+    }
+}
+
 /// Turns queries for events a second into those for the events of a slice.
-pub(super) fn scale_rates(slo: &mut Slo) {
+pub(super) fn scale_rates(slo: &mut Slo, hints: &ImportHints) {
+    fit_scrape(slo, hints);
     let seconds = slo.slice.map_or(USUAL_SLICE, |slice| slice.0.as_secs());
     let Some(source) = slo.prometheus.as_mut().filter(|one| calls(&one.total, "rate")) else {
         return;

@@ -87,6 +87,7 @@ impl Group {
                 latency: Duration::from_millis(1),
                 since: self.now.before(Duration::from_secs(seconds)),
                 abstention: None,
+                role: None,
             }
         };
         let is_first = self.state.snapshot().services.len() == 1;
@@ -112,7 +113,7 @@ impl Group {
 
     pub(super) fn apply_as(&mut self, actor: Actor, command: Command) -> u64 {
         let index = self.state.index() + 1;
-        let entry = Entry { at: self.now, actor, request_id: None, command };
+        let entry = Entry { at: self.now, actor, request_id: None, command, digest: None };
         let applied = self.state.apply(index, &entry);
         assert!(applied.outcome.result.is_ok(), "{:?}: {:?}", entry.command, applied.outcome);
         self.records.extend(applied.records);
@@ -138,6 +139,7 @@ pub(super) fn service(name: &str) -> Service {
             address: Address::Ip(read(&format!("192.0.2.{number}"))),
             port: 80,
             weight: 1,
+            probe: None,
         }],
     };
     let check = Check {

@@ -13,7 +13,10 @@ const URL: &str = "https://other.example.test";
 
 fn import(text: &str) -> Result<ImportedSlos, ImportError> {
     let documents: Vec<Value> = serde_saphyr::from_multiple(text).expect("it is YAML");
-    import_objectives(&documents, &ImportHints { prometheus: Some(URL.into()), service: None })
+    import_objectives(
+        &documents,
+        &ImportHints { prometheus: Some(URL.into()), ..Default::default() },
+    )
 }
 
 fn slo(name: &str, spec: Value) -> (ResourceName, Slo) {

@@ -467,3 +467,21 @@ fn downtime_is_listed_in_intervals_that_end_with_the_period() {
     assert_eq!(listed("2027-04"), json!([row("web", "04-30 23:50:00", "05-01 00:00:00")]));
     assert_eq!(listed("2027-05"), json!([row("web", "05-01 00:00:00", "05-01 00:20:00")]));
 }
+
+#[test]
+fn an_exclusive_service_is_down_until_its_next_writer_is_writable() {
+    let (mut group, mut db) = (Group::new(), service("db"));
+    db.failover.failback = holdfast_core::spec::Failback::Manual;
+    db.failover.exclusive = Some(Default::default());
+    let epoch =
+        holdfast_core::Epoch(group.apply(Command::ApplyService { service: db, if_revision: None }));
+    group.sees("db", "e1 e2", true, 0);
+    group.at("03-02 10:00:00").sees("db", "e1", false, 3);
+    let expiry = Command::ExpireLeases { grants: vec![(read("db"), epoch)] };
+    group.at("03-02 10:00:10").apply_as(Actor::system(), expiry);
+    group.at("04-02 00:00:00").sees("db", "e1", true, 0);
+    has(
+        &data(march(), &group.records)["failures"][0],
+        json!({ "down_ms": 13_000, "detect_ms": 3000 }),
+    );
+}

@@ -38,7 +38,7 @@ use crate::writers;
 const MOVE: Duration = Duration::from_secs(10);
 
 /// The global stage, and then those of the regions.
-fn groups(stage: &Stage) -> impl Iterator<Item = &Stage> {
+pub(crate) fn groups(stage: &Stage) -> impl Iterator<Item = &Stage> {
     std::iter::once(stage).chain(stage.regions.iter().map(Arc::as_ref))
 }
 
@@ -48,7 +48,7 @@ async fn order(stage: &Stage, command: Command) -> Result<(), String> {
 }
 
 /// Declares the zone that a service is in, with the global group.
-async fn declare_zone_of(stage: &Stage, service: &Service) -> Result<(), String> {
+pub(crate) async fn declare_zone_of(stage: &Stage, service: &Service) -> Result<(), String> {
     let zone = catalogue::zone_of(service);
     order(stage, Command::ApplyZone { zone, if_revision: None }).await
 }
@@ -58,7 +58,7 @@ async fn declare_service(stage: &Stage, service: &Service) -> Result<(), String>
 }
 
 /// Forms all groups, and gives each its zone and its service.
-async fn set_up(stage: &Arc<Stage>) -> Result<Nemesis, String> {
+pub(crate) async fn set_up(stage: &Arc<Stage>) -> Result<Nemesis, String> {
     let nemesis = Nemesis::begin(stage).await?;
     liveness::formation(stage).await?;
     for region in &stage.regions {

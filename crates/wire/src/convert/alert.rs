@@ -48,6 +48,12 @@ pub(super) fn alert((key, alert): (&AlertKey, &Arc<Alert>)) -> pb::Alert {
         unmuted_at_ms: alert.unmuted_at.map(|at| at.0),
         outside: alert.outside.as_ref().map(Convert::to_proto),
         withdrawn_at_ms: alert.withdrawn_at.map(|at| at.0),
+        pages: alert
+            .pages
+            .clone()
+            .into_iter()
+            .map(|(name, value)| pb::Label { name, value })
+            .collect(),
     }
 }
 
@@ -66,6 +72,7 @@ pub(super) fn from_alert(proto: pb::Alert) -> Result<(AlertKey, Arc<Alert>), Dec
         unmuted_at: proto.unmuted_at_ms.map(Timestamp),
         outside: optional("outside", proto.outside)?,
         withdrawn_at: proto.withdrawn_at_ms.map(Timestamp),
+        pages: proto.pages.into_iter().map(|page| (page.name, page.value)).collect(),
     };
     Ok((parse("key", &proto.key)?, Arc::new(alert)))
 }
@@ -153,6 +160,7 @@ impl Convert for AgentTrouble {
             Self::Disk => pb::AgentTrouble::Disk as i32,
             Self::DiskHangs => pb::AgentTrouble::DiskHangs as i32,
             Self::SealingKeys => pb::AgentTrouble::SealingKeys as i32,
+            Self::RegionQuorum => pb::AgentTrouble::RegionQuorum as i32,
             Self::Quorum => pb::AgentTrouble::Quorum as i32,
         }
     }
@@ -166,6 +174,7 @@ impl Convert for AgentTrouble {
             Ok(pb::AgentTrouble::Disk) => Ok(Self::Disk),
             Ok(pb::AgentTrouble::DiskHangs) => Ok(Self::DiskHangs),
             Ok(pb::AgentTrouble::SealingKeys) => Ok(Self::SealingKeys),
+            Ok(pb::AgentTrouble::RegionQuorum) => Ok(Self::RegionQuorum),
             Ok(pb::AgentTrouble::Quorum) => Ok(Self::Quorum),
             Ok(pb::AgentTrouble::Unspecified) => Err(DecodeError::missing("")),
             Err(_) => Err(DecodeError::invalid("", format!("there is no value {number}"))),

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use holdfast_core::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
 use holdfast_core::id::CallId;
-use holdfast_core::spec::Exclusive;
+use holdfast_core::spec::{Exclusive, SwitchoverRules};
+use holdfast_core::stored;
+use holdfast_core::writer::{Writer, WriterHistory};
 use holdfast_core::{AgentId, Epoch, ServiceId, Timestamp};
 
 use super::Convert;
@@ -15,7 +17,7 @@ use crate::pb::v1 as pb;
 
 enumeration!(
     AuthorizationStep,
-    AuthorizationStep { Granted, Withdrawn, Released, Fenced, Expired }
+    AuthorizationStep { Granted, Withdrawn, Released, Fenced, Expired, Unwritable, Writable }
 );
 
 impl Convert for Exclusive {
@@ -23,12 +25,68 @@ impl Convert for Exclusive {
 
     fn to_proto(&self) -> pb::Exclusive {
         let fence = self.fence.as_ref().map(ToString::to_string);
-        pb::Exclusive { lease_ms: ms(self.lease), guarded: self.guarded, fence }
+        pb::Exclusive {
+            lease_ms: ms(self.lease),
+            guarded: self.guarded,
+            fence,
+            switchover: self.switchover.as_ref().map(Convert::to_proto),
+        }
     }
 
     fn from_proto(proto: pb::Exclusive) -> Result<Self, DecodeError> {
         let fence = parse_option("fence", proto.fence.as_ref())?;
-        Ok(Self { lease: from_ms(proto.lease_ms), guarded: proto.guarded, fence })
+        Ok(Self {
+            lease: from_ms(proto.lease_ms),
+            guarded: proto.guarded,
+            fence,
+            switchover: optional("switchover", proto.switchover)?,
+        })
+    }
+}
+
+impl Convert for SwitchoverRules {
+    type Proto = pb::SwitchoverRules;
+
+    fn to_proto(&self) -> pb::SwitchoverRules {
+        pb::SwitchoverRules { hook: self.hook.to_string(), max_lag_ms: self.max_lag.map(ms) }
+    }
+
+    fn from_proto(proto: pb::SwitchoverRules) -> Result<Self, DecodeError> {
+        Ok(Self { hook: parse("hook", &proto.hook)?, max_lag: proto.max_lag_ms.map(from_ms) })
+    }
+}
+
+/// Converts types that no client reads, and that therefore need no messages of their own.
+macro_rules! stored_parts {
+    ($($core:ty),+) => {$(
+        impl Convert for $core {
+            type Proto = internal::StoredPart;
+
+            fn to_proto(&self) -> internal::StoredPart {
+                let stored::Encoded { bytes, version, .. } = stored::encode(self, stored::LOGIC_VERSION);
+                internal::StoredPart { version, value: bytes }
+            }
+
+            fn from_proto(proto: internal::StoredPart) -> Result<Self, DecodeError> {
+                stored::decode(&proto.value, proto.version).ok_or_else(|| DecodeError::missing("value"))
+            }
+        }
+    )+};
+}
+
+stored_parts!(Writer, WriterHistory);
+
+/// Returns what clients see of a writer.
+pub fn writer_status(writer: &Writer) -> pb::WriterStatus {
+    let behind = writer.standbys.keys().filter(|name| writer.is_behind(name));
+    pb::WriterStatus {
+        endpoint: writer.endpoint.endpoint.to_string(),
+        pool: writer.endpoint.pool.to_string(),
+        next: writer.switchover.as_ref().map(|it| it.to.to_string()).unwrap_or_default(),
+        refusal: writer.refusal.clone(),
+        outage: writer.outage.as_ref().map(|it| it.cause.clone()).unwrap_or_default(),
+        outage_since_ms: writer.outage.as_ref().map_or(0, |it| it.since.0),
+        behind: behind.map(ToString::to_string).collect(),
     }
 }
 
@@ -42,6 +100,7 @@ impl Convert for Authorization {
             since_ms: self.since.0,
             lease_ms: ms(self.lease),
             guarded: self.guarded,
+            generation: self.generation,
             withdrawal: self.withdrawal.as_ref().map(Convert::to_proto),
         }
     }
@@ -53,6 +112,7 @@ impl Convert for Authorization {
             since: Timestamp(proto.since_ms),
             lease: from_ms(proto.lease_ms),
             guarded: proto.guarded,
+            generation: proto.generation,
             withdrawal: optional("withdrawal", proto.withdrawal)?,
         })
     }

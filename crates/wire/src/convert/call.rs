@@ -66,6 +66,7 @@ impl Convert for CallOwner {
             Self::Test => Owner::Test(true),
             Self::Run(id) => Owner::Run(*id),
             Self::Fence(id) => Owner::Fence(id.to_string()),
+            Self::Writer(id) => Owner::Writer(id.to_string()),
             Self::Drill(name) => Owner::Drill(name.to_string()),
             Self::Readiness(name) => Owner::Readiness(name.to_string()),
         };
@@ -77,6 +78,7 @@ impl Convert for CallOwner {
             Owner::Test(_) => Self::Test,
             Owner::Run(id) => Self::Run(id),
             Owner::Fence(id) => Self::Fence(parse("fence", &id)?),
+            Owner::Writer(id) => Self::Writer(parse("writer", &id)?),
             Owner::Drill(name) => Self::Drill(parse("drill", &name)?),
             Owner::Readiness(name) => Self::Readiness(parse("readiness", &name)?),
         })

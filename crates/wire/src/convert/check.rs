@@ -1,8 +1,8 @@
 //! Checks.
 
 use holdfast_core::spec::{
-    BodyExpectation, Check, CheckKind, DnsCheck, GrpcCheck, HeartbeatCheck, HttpCheck, HttpVersion,
-    StatusRange, TcpCheck, TlsCheck, TlsOptions,
+    BodyExpectation, Check, CheckKind, DatabaseCheck, DatabaseEngine, DnsCheck, GrpcCheck,
+    HeartbeatCheck, HttpCheck, HttpVersion, StatusRange, TcpCheck, TlsCheck, TlsOptions,
 };
 
 use super::Convert;
@@ -14,6 +14,7 @@ use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
 enumeration!(HttpVersion, HttpVersion { Http11, Http2 });
+enumeration!(DatabaseEngine, DatabaseEngine { Postgres, Mysql, Redis });
 
 impl Convert for Check {
     type Proto = pb::Check;
@@ -53,6 +54,7 @@ impl Convert for CheckKind {
             Self::Grpc(check) => pb::check::Kind::Grpc(check.to_proto()),
             Self::Dns(check) => pb::check::Kind::Dns(check.to_proto()),
             Self::Tls(check) => pb::check::Kind::Tls(check.to_proto()),
+            Self::Database(check) => pb::check::Kind::Database(check.to_proto()),
             Self::Heartbeat(check) => {
                 pb::check::Kind::Heartbeat(pb::HeartbeatCheck { ttl_ms: ms(check.ttl) })
             }
@@ -66,6 +68,9 @@ impl Convert for CheckKind {
             pb::check::Kind::Grpc(check) => GrpcCheck::from_proto(check).map(Self::Grpc),
             pb::check::Kind::Dns(check) => DnsCheck::from_proto(check).map(Self::Dns),
             pb::check::Kind::Tls(check) => TlsCheck::from_proto(check).map(Self::Tls),
+            pb::check::Kind::Database(check) => {
+                DatabaseCheck::from_proto(check).map(Self::Database)
+            }
             pb::check::Kind::Heartbeat(check) => {
                 Ok(Self::Heartbeat(HeartbeatCheck { ttl: from_ms(check.ttl_ms) }))
             }
@@ -159,6 +164,7 @@ impl Convert for HttpCheck {
             max_latency_ms: self.max_latency.map(ms),
             follow_redirects: self.follow_redirects.into(),
             reuse_connection: self.reuse_connection,
+            standby_status: list(&self.standby_status),
         }
     }
 
@@ -176,6 +182,35 @@ impl Convert for HttpCheck {
             max_latency: proto.max_latency_ms.map(from_ms),
             follow_redirects: narrow("follow_redirects", proto.follow_redirects)?,
             reuse_connection: proto.reuse_connection,
+            standby_status: from_list("standby_status", proto.standby_status)?,
+        })
+    }
+}
+
+impl Convert for DatabaseCheck {
+    type Proto = pb::DatabaseCheck;
+
+    fn to_proto(&self) -> pb::DatabaseCheck {
+        pb::DatabaseCheck {
+            engine: self.engine.to_proto(),
+            port: self.port.map(Into::into),
+            user: self.user.clone(),
+            password: self.password.clone(),
+            database: self.database.clone(),
+            tls: self.tls.as_ref().map(Convert::to_proto),
+            max_lag_ms: self.max_lag.map(ms),
+        }
+    }
+
+    fn from_proto(proto: pb::DatabaseCheck) -> Result<Self, DecodeError> {
+        Ok(Self {
+            engine: enumerated("engine", proto.engine)?,
+            port: narrow_option("port", proto.port)?,
+            user: proto.user,
+            password: proto.password,
+            database: proto.database,
+            tls: optional("tls", proto.tls)?,
+            max_lag: proto.max_lag_ms.map(from_ms),
         })
     }
 }

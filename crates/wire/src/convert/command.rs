@@ -31,6 +31,7 @@ impl Convert for Entry {
             format: ENTRY_FORMAT,
             at_ms: self.at.0,
             request_id: request_id_bytes(self.request_id),
+            digest: self.digest,
             actor: Some(self.actor.to_proto()),
             command: Some(self.command.to_proto()),
         }
@@ -40,6 +41,7 @@ impl Convert for Entry {
         Ok(Self {
             at: Timestamp(proto.at_ms),
             request_id: from_request_id_bytes(&proto.request_id)?,
+            digest: proto.digest,
             actor: required("actor", proto.actor)?,
             command: required("command", proto.command)?,
         })
@@ -239,6 +241,9 @@ fn to_kind(command: &Command) -> Kind {
         Command::AcknowledgeAlert { key, comment, withdraw } => {
             let (key, comment) = (key.to_string(), comment.clone());
             Kind::AcknowledgeAlert(pb::AcknowledgeAlert { key, comment, withdraw: *withdraw })
+        }
+        Command::RecordAddresses { agent, lookups } => {
+            Kind::RecordAddresses(pb::RecordAddresses { agent: agent.0, lookups: list(lookups) })
         }
         Command::DeclareRoles { agent, roles } => {
             Kind::DeclareRoles(pb::DeclareRoles { agent: agent.0, roles: Some(roles.to_proto()) })
@@ -484,6 +489,12 @@ fn decode(kind: Kind) -> Result<Command, DecodeError> {
         Kind::AcknowledgeAlert(pb::AcknowledgeAlert { key, comment, withdraw }) => {
             Ok(Command::AcknowledgeAlert { key: parse("key", &key)?, comment, withdraw })
         }
+        Kind::RecordAddresses(pb::RecordAddresses { agent, lookups }) => {
+            Ok(Command::RecordAddresses {
+                agent: AgentId(agent),
+                lookups: from_list("lookups", lookups)?,
+            })
+        }
         Kind::DeclareRoles(pb::DeclareRoles { agent, roles }) => {
             Ok(Command::DeclareRoles { agent: AgentId(agent), roles: required("roles", roles)? })
         }
@@ -580,6 +591,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::RaiseLogicVersion(_) => "raise_logic_version",
         Kind::RecoverGroup(_) => "recover_group",
         Kind::AcknowledgeAlert(_) => "acknowledge_alert",
+        Kind::RecordAddresses(_) => "record_addresses",
         Kind::DeclareRoles(_) => "declare_roles",
         Kind::ReportConditions(_) => "report_conditions",
         Kind::ChangeOutbox(_) => "change_outbox",

@@ -136,6 +136,13 @@ impl Convert for GuidanceChange {
             Self::FaultWithdrawn { drill, reason } => {
                 Change::FaultWithdrawn(of::FaultWithdrawn { drill: drill.to_string(), reason })
             }
+            Self::SwitchoverRequested { pool, force, reason } => {
+                Change::SwitchoverRequested(of::SwitchoverRequested {
+                    pool: pool.to_string(),
+                    force,
+                    reason,
+                })
+            }
             Self::MoveApproved { pool, reason } => {
                 Change::MoveApproved(of::MoveApproved { pool: pool.to_string(), reason })
             }
@@ -165,6 +172,9 @@ impl Convert for GuidanceChange {
             Change::FaultWithdrawn(of::FaultWithdrawn { drill, reason }) => {
                 Self::FaultWithdrawn { drill: parse("drill", &drill)?, reason }
             }
+            Change::SwitchoverRequested(of::SwitchoverRequested { pool, force, reason }) => {
+                Self::SwitchoverRequested { pool: parse("pool", &pool)?, force, reason }
+            }
             Change::MoveApproved(of::MoveApproved { pool, reason }) => {
                 Self::MoveApproved { pool: parse("pool", &pool)?, reason }
             }
@@ -190,6 +200,9 @@ impl Convert for SteerRequest {
                 ticket: ticket.clone(),
             }),
             Self::Approve(pool) => Request::Approve(pool.to_string()),
+            Self::Switchover { pool, force } => {
+                Request::Switchover(of::Switchover { pool: pool.to_string(), force: *force })
+            }
             Self::Unplace => Request::Unplace(of::Unplace {}),
         }
     }
@@ -204,6 +217,9 @@ impl Convert for SteerRequest {
             },
             Request::Approve(pool) => Self::Approve(parse("approve", &pool)?),
             Request::Unplace(of::Unplace {}) => Self::Unplace,
+            Request::Switchover(of::Switchover { pool, force }) => {
+                Self::Switchover { pool: parse("pool", &pool)?, force }
+            }
         })
     }
 }

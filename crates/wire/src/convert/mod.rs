@@ -20,6 +20,7 @@ mod drill;
 mod elevation;
 mod guidance;
 mod heritage;
+mod hosts;
 mod incident;
 mod membership;
 mod objective;
@@ -58,6 +59,7 @@ mod ttl;
 mod update;
 mod zone;
 
+pub use authorization::writer_status;
 pub use incident::{change_details, incident, outside_change};
 pub use orders::part_pause;
 pub use primitive::request_id;

@@ -2,7 +2,9 @@
 
 use holdfast_core::ballot::CastBallot;
 use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
+use holdfast_core::sample::{
+    Abstention, AbstentionKind, EndpointRole, Failure, FailureKind, Phase,
+};
 use holdfast_core::{AgentId, BootId, Timestamp};
 
 use super::Convert;
@@ -13,6 +15,7 @@ use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
 
 enumeration!(ObserverState, ObserverState { Unknown, Up, Down });
+enumeration!(EndpointRole, EndpointRole { Primary, Standby, Lagging });
 enumeration!(Phase, Phase { Resolve, Connect, Tls, Send, FirstByte, Body, Assert, Heartbeat });
 enumeration!(
     FailureKind,
@@ -99,6 +102,7 @@ impl Convert for Observation {
             latency_ns: ns(self.latency),
             since_ms: self.since.0,
             fingerprint: self.fingerprint,
+            role: self.role.as_ref().map(Convert::to_proto),
             abstention: self.abstention.as_ref().map(Convert::to_proto),
         }
     }
@@ -107,6 +111,7 @@ impl Convert for Observation {
         Ok(Self {
             target: required("target", proto.target)?,
             fingerprint: proto.fingerprint,
+            role: optional("role", proto.role)?,
             state: enumerated("state", proto.state)?,
             failure: optional("failure", proto.failure)?,
             latency: std::time::Duration::from_nanos(proto.latency_ns),

@@ -57,6 +57,7 @@ impl Convert for Rejection {
             Self::StaleRevision { name, expected, stored } => {
                 Refused::StaleRevision(pb::StaleRevision { name, expected, stored })
             }
+            Self::RequestIdReused(index) => Refused::RequestIdReused(index),
             Self::NameInUse { name, owner, next_step } => {
                 Refused::NameInUse(pb::NameInUse { name, owner, next_step })
             }
@@ -67,6 +68,7 @@ impl Convert for Rejection {
                 Refused::InUse(pb::InUse { name, user, next_step })
             }
             Self::InvalidOrder(problem) => Refused::InvalidOrder(problem),
+            Self::QuotaExceeded(problem) => Refused::QuotaExceeded(problem),
             Self::Superseded(problem) => Refused::Superseded(problem),
             Self::LimitReached { what, limit } => {
                 Refused::LimitReached(pb::LimitReached { what, limit })
@@ -116,6 +118,7 @@ impl Convert for Rejection {
                 Self::InUse { name, user, next_step }
             }
             Refused::InvalidOrder(problem) => Self::InvalidOrder(problem),
+            Refused::QuotaExceeded(problem) => Self::QuotaExceeded(problem),
             Refused::Superseded(problem) => Self::Superseded(problem),
             Refused::LimitReached(pb::LimitReached { what, limit }) => {
                 Self::LimitReached { what, limit }
@@ -138,6 +141,7 @@ impl Convert for Rejection {
             Refused::UnsafeMove(pb::MembershipRefused { problem, next_step }) => {
                 Self::Unsafe { problem, next_step }
             }
+            Refused::RequestIdReused(index) => Self::RequestIdReused(index),
             Refused::Update(refusal) => Self::Update(UpdateRefusal::from_proto(refusal)?),
             Refused::Membership(pb::MembershipRefused { problem, next_step }) => {
                 Self::Membership { problem, next_step }

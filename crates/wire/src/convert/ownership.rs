@@ -9,7 +9,7 @@ use holdfast_core::regions::{
     Ownership, OwnershipNews, OwnershipStep, Parcel, RegionChange, RegionGroup, ReleaseProof,
     ZoneMove, ZoneOwner, ZoneRelease,
 };
-use holdfast_core::{AgentId, DnsName, GroupId, RegionName, Timestamp};
+use holdfast_core::{AgentId, DnsName, GroupId, RegionName, ServiceId, Timestamp};
 
 use super::Convert;
 use super::primitive::{enumerated, enumeration, from_list, parse, required};
@@ -203,6 +203,10 @@ impl Convert for Ownership {
             apex: apex.to_string(),
             reason: reason.clone(),
         });
+        let carried = self.carried_pauses.iter().map(|(service, region)| pb::CarriedPause {
+            service: service.to_string(),
+            region: region.as_ref().map(ToString::to_string),
+        });
         pb::Ownership {
             groups: self.groups.values().map(group).collect(),
             last_group: self.last_group,
@@ -211,6 +215,7 @@ impl Convert for Ownership {
             releases: self.releases.values().map(Convert::to_proto).collect(),
             declined: declined.collect(),
             lead: self.lead,
+            carried_pauses: carried.collect(),
         }
     }
 
@@ -220,6 +225,10 @@ impl Convert for Ownership {
         };
         let declined =
             |one: pb::DeclinedZone| Ok((parse::<DnsName>("apex", &one.apex)?, one.reason));
+        let carried = |one: pb::CarriedPause| {
+            let region = one.region.map(|name| parse::<RegionName>("region", &name)).transpose()?;
+            Ok((parse::<ServiceId>("service", &one.service)?, region))
+        };
         let releases: Vec<ZoneRelease> = from_list("releases", proto.releases)?;
         Ok(Self {
             groups: Arc::new(each("groups", proto.groups, from_group)?),
@@ -229,6 +238,7 @@ impl Convert for Ownership {
             releases: releases.into_iter().map(|one| (one.proof.apex.clone(), one)).collect(),
             declined: each("declined", proto.declined, declined)?,
             lead: proto.lead,
+            carried_pauses: each("carried_pauses", proto.carried_pauses, carried)?,
         })
     }
 }

@@ -90,11 +90,12 @@ impl Convert for StreamCursor {
 
     fn to_proto(&self) -> pb::StreamCursor {
         let (name, problem) = (self.name.to_string(), self.problem.clone());
-        pb::StreamCursor { name, sent: self.sent, problem }
+        pb::StreamCursor { name, sent: self.sent, problem, rewinds: self.rewinds }
     }
 
     fn from_proto(proto: pb::StreamCursor) -> Result<Self, DecodeError> {
-        Ok(Self { name: parse("name", &proto.name)?, sent: proto.sent, problem: proto.problem })
+        let pb::StreamCursor { name, sent, problem, rewinds } = proto;
+        Ok(Self { name: parse("name", &name)?, sent, problem, rewinds })
     }
 }
 
@@ -186,6 +187,9 @@ pub(super) fn change(change: &RetentionChange, reason: &str) -> pb::RetentionCha
         RetentionChange::PlaceHold(scope) => Change::PlaceHold(scope.to_proto()),
         RetentionChange::ReleaseHold(id) => Change::ReleaseHold(*id),
         RetentionChange::ForgetStream(name) => Change::ForgetStream(name.to_string()),
+        RetentionChange::RewindStream { name, from } => {
+            Change::RewindStream(pb::StreamRewind { name: name.to_string(), from_sequence: *from })
+        }
     };
     pb::RetentionChange { change: Some(change), reason: reason.into() }
 }
@@ -199,6 +203,9 @@ pub fn retention_command(proto: pb::RetentionChange) -> Result<Command, DecodeEr
         Change::PlaceHold(scope) => RetentionChange::PlaceHold(HoldScope::from_proto(scope)?),
         Change::ReleaseHold(id) => RetentionChange::ReleaseHold(id),
         Change::ForgetStream(name) => RetentionChange::ForgetStream(parse("name", &name)?),
+        Change::RewindStream(pb::StreamRewind { name, from_sequence }) => {
+            RetentionChange::RewindStream { name: parse("name", &name)?, from: from_sequence }
+        }
     };
     Ok(Command::ChangeRetention { change, reason: proto.reason })
 }
@@ -213,6 +220,7 @@ pub(super) fn changed(news: &RetentionNews, reason: &str) -> pb::RetentionChange
         RetentionNews::HoldPlaced(hold) => News::HoldPlaced(hold.to_proto()),
         RetentionNews::HoldReleased(hold) => News::HoldReleased(hold.to_proto()),
         RetentionNews::StreamForgotten(cursor) => News::StreamForgotten(cursor.to_proto()),
+        RetentionNews::StreamRewound(cursor) => News::StreamRewound(cursor.to_proto()),
     };
     pb::RetentionChanged { news: Some(news), reason: reason.into() }
 }
@@ -227,6 +235,9 @@ pub(super) fn from_changed(proto: pb::RetentionChanged) -> Result<Event, DecodeE
         News::HoldReleased(hold) => RetentionNews::HoldReleased(LegalHold::from_proto(hold)?),
         News::StreamForgotten(cursor) => {
             RetentionNews::StreamForgotten(StreamCursor::from_proto(cursor)?)
+        }
+        News::StreamRewound(cursor) => {
+            RetentionNews::StreamRewound(StreamCursor::from_proto(cursor)?)
         }
     };
     Ok(Event::RetentionChanged { news, reason: proto.reason })

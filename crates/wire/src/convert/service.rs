@@ -1,8 +1,9 @@
 //! Services with their pools, endpoints and rules.
 
 use holdfast_core::spec::{
-    Address, AllDown, Dependency, Endpoint, Failback, FailoverRules, Mode, Pool, Quorum,
-    RecoveryObjectives, Redundancy, RegionRule, Service, ServiceContext, ServiceDns, ServiceOwner,
+    Address, AllDown, Dependency, Endpoint, Failback, FailoverRules, Mode, Pool, ProbeAddress,
+    Quorum, RecoveryObjectives, Redundancy, RegionRule, Service, ServiceContext, ServiceDns,
+    ServiceOwner,
 };
 
 use holdfast_core::spec::{Tier, default_ttl};
@@ -95,6 +96,8 @@ impl Convert for ServiceDns {
             ttl_min_ms: self.ttl_min.map(ms),
             tier: self.tier.map(|tier| tier.number().into()),
             txt: self.txt.clone(),
+            flatten: self.flatten,
+            read_name: self.read_name.as_ref().map(ToString::to_string),
             https: self.https.as_ref().map(Convert::to_proto),
         }
     }
@@ -107,6 +110,8 @@ impl Convert for ServiceDns {
             ttl_min: proto.ttl_min_ms.map(from_ms),
             tier,
             txt: proto.txt,
+            flatten: proto.flatten,
+            read_name: parse_option("read_name", proto.read_name.as_ref())?,
             https: optional("https", proto.https)?,
         })
     }
@@ -156,6 +161,7 @@ impl Convert for Endpoint {
             name: self.name.to_string(),
             address: Some(address),
             port: self.port.into(),
+            probe: self.probe.as_deref().map(Convert::to_proto),
             weight: self.weight.into(),
         }
     }
@@ -170,8 +176,31 @@ impl Convert for Endpoint {
             name: parse("name", &proto.name)?,
             address,
             port: narrow("port", proto.port)?,
+            probe: optional("probe", proto.probe)?.map(Box::new),
             weight: narrow("weight", proto.weight)?,
         })
+    }
+}
+
+impl Convert for ProbeAddress {
+    type Proto = pb::ProbeAddress;
+
+    fn to_proto(&self) -> pb::ProbeAddress {
+        use pb::probe_address::Address as Kind;
+        let address = match &self.address {
+            Address::Ip(ip) => Kind::Ip(ip.to_string()),
+            Address::Name(name) => Kind::HostName(name.to_string()),
+        };
+        pb::ProbeAddress { address: Some(address), port: self.port.into() }
+    }
+
+    fn from_proto(proto: pb::ProbeAddress) -> Result<Self, DecodeError> {
+        use pb::probe_address::Address as Kind;
+        let address = match proto.address.ok_or_else(|| DecodeError::missing("address"))? {
+            Kind::Ip(ip) => Address::Ip(parse("ip", &ip)?),
+            Kind::HostName(name) => Address::Name(parse("host_name", &name)?),
+        };
+        Ok(Self { address, port: narrow("port", proto.port)? })
     }
 }
 

@@ -21,7 +21,8 @@ use holdfast_core::revision::Revisions;
 use holdfast_core::selection::{Admission, Automatic, Departures};
 use holdfast_core::spec::Record;
 use holdfast_core::state::{
-    AgentState, CheckState, EndpointState, OpinionState, ServiceState, Snapshot, ZoneState,
+    AgentState, CheckState, EndpointState, OpinionState, ServiceState, Snapshot, StoredReply,
+    ZoneState,
 };
 use holdfast_core::view::{Agent, Dynamic};
 use holdfast_core::{AgentId, BootId, DnsName, Epoch, GroupId, RequestId, ResourceName, Timestamp};
@@ -46,9 +47,10 @@ impl Convert for Snapshot {
 
     #[expect(clippy::too_many_lines, reason = "one field each: the compiler finds a missing one")]
     fn to_proto(&self) -> pb::Snapshot {
-        let reply = |(id, outcome): (&RequestId, &Outcome)| pb::ReplyState {
+        let reply = |(id, reply): (&RequestId, &StoredReply)| pb::ReplyState {
             request_id: request_id_bytes(Some(*id)),
-            outcome: Some(outcome.to_proto()),
+            outcome: Some(reply.outcome().to_proto()),
+            request: reply.request,
         };
         let order = |(at, id): &(Timestamp, RequestId)| pb::ReplyOrder {
             at_ms: at.0,
@@ -66,6 +68,7 @@ impl Convert for Snapshot {
             warm_up_until_ms: self.warm_up_until.0,
             pause: self.pause.as_ref().map(Convert::to_proto),
             audit: Some(self.audit.to_proto()),
+            writers: (self.writers != Arc::default()).then(|| self.writers.to_proto()),
             authorizations: self.authorizations.iter().map(super::authorization::state).collect(),
             membership: Some(self.membership.to_proto()),
             tsig_keys: self.tsig_keys.iter().map(tsig::to_proto).collect(),
@@ -125,8 +128,10 @@ impl Convert for Snapshot {
         let overrides: Vec<holdfast_core::overrides::Override> =
             from_list("overrides", proto.overrides)?;
         let order = |o: pb::ReplyOrder| Ok((Timestamp(o.at_ms), known_id(&o.request_id)?));
-        let reply =
-            |r: pb::ReplyState| Ok((known_id(&r.request_id)?, required("outcome", r.outcome)?));
+        let reply = |r: pb::ReplyState| {
+            let Outcome { index, result } = required("outcome", r.outcome)?;
+            Ok((known_id(&r.request_id)?, StoredReply { index, result, request: r.request }))
+        };
         Ok(Self {
             group: GroupId(proto.group),
             generation: proto.generation,
@@ -138,6 +143,7 @@ impl Convert for Snapshot {
             warm_up_until: Timestamp(proto.warm_up_until_ms),
             pause: optional("pause", proto.pause)?,
             audit: required("audit", proto.audit)?,
+            writers: optional("writers", proto.writers)?.map(Arc::new).unwrap_or_default(),
             authorizations: each("authorizations", proto.authorizations, from_authorization)?,
             membership: required("membership", proto.membership)?,
             agents: each("agents", proto.agents, from_agent)?,
@@ -360,6 +366,8 @@ fn service(state: &ServiceState) -> pb::ServiceState {
         unjudged: state.unjudged.iter().map(ToString::to_string).collect(),
         guidance: (state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
         rerouting: super::reroute::rerouting(&state.rerouting),
+        writer: state.writer.as_deref().map(Convert::to_proto),
+        hosts: state.hosts.to_proto(),
     }
 }
 
@@ -389,6 +397,8 @@ fn from_service(
         unjudged: each("unjudged", proto.unjudged, |check: String| parse("check", &check))?,
         guidance: optional("guidance", proto.guidance)?.unwrap_or_default(),
         rerouting: optional("rerouting", proto.rerouting)?.unwrap_or_default(),
+        writer: optional("writer", proto.writer)?.map(Arc::new),
+        hosts: Convert::from_proto(proto.hosts)?,
         spec: Arc::new(spec),
     };
     Ok((state.spec.id.clone(), Arc::new(state)))
@@ -425,6 +435,7 @@ impl Convert for Automatic {
         };
         pb::Automatic {
             active: self.active.as_ref().map(ToString::to_string),
+            family_pool: self.family_pool.as_ref().map(ToString::to_string),
             detour: self.detour.as_ref().map(ToString::to_string),
             admission: self.admission.iter().map(admitted).collect(),
         }
@@ -436,6 +447,7 @@ impl Convert for Automatic {
         };
         Ok(Self {
             active: parse_option("active", proto.active.as_ref())?,
+            family_pool: parse_option("family_pool", proto.family_pool.as_ref())?,
             detour: parse_option("detour", proto.detour.as_ref())?,
             admission: each("admission", proto.admission, admitted)?,
         })
@@ -449,6 +461,9 @@ fn endpoint((name, state): (&holdfast_core::EndpointName, &EndpointState)) -> pb
         since_ms: state.since.0,
         checks: state.checks.iter().map(check).collect(),
         probed_at_ms: state.probed_at.map(|at| at.0),
+        role: state.role.as_ref().map(Convert::to_proto),
+        serves_reads: state.serves_reads,
+        never_up: state.never_up,
     }
 }
 
@@ -460,6 +475,9 @@ fn from_endpoint(
         since: Timestamp(proto.since_ms),
         checks: each("checks", proto.checks, from_check)?,
         probed_at: proto.probed_at_ms.map(Timestamp),
+        role: optional("role", proto.role)?,
+        serves_reads: proto.serves_reads,
+        never_up: proto.never_up,
     };
     Ok((parse("endpoint", &proto.endpoint)?, state))
 }
@@ -490,6 +508,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
         since_ms: state.since.0,
         band: state.band.into(),
         latency_us: state.latency_us,
+        role: state.role.as_ref().map(Convert::to_proto),
         sequence: state.sequence,
         boot: state.boot.0,
         recorded_at_ms: state.recorded_at.0,
@@ -505,6 +524,7 @@ fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), Deco
         since: Timestamp(proto.since_ms),
         band: narrow("band", proto.band)?,
         latency_us: proto.latency_us,
+        role: optional("role", proto.role)?,
         sequence: proto.sequence,
         boot: BootId(proto.boot),
         recorded_at: Timestamp(proto.recorded_at_ms),

@@ -1,20 +1,23 @@
 //! How things stand: evidence, tallies, selections, the reasoning of decisions.
 
-use holdfast_core::decision::{Basis, BlockReason, Cause, Selection, Served, Standing, Step};
+use holdfast_core::decision::{
+    Basis, BlockReason, Cause, FamilyAnswer, Selection, Served, Standing, Step,
+};
 use holdfast_core::quorum::{Evidence, RegionTally, Tally, Verdict};
 use holdfast_core::selection::Blocked;
-use holdfast_core::spec::{Address, AllDown};
+use holdfast_core::spec::{Address, AddressFamily, AllDown};
 use holdfast_core::view::{CheckStatus, EndpointStatus, ServiceStatus};
 use holdfast_core::{AgentId, BootId, OverrideId, Timestamp};
 
 use super::Convert;
 use super::primitive::{
-    enumerated, enumeration, from_list, list, narrow, optional, parse, parse_option, required,
-    stamps,
+    enumerated, enumeration, from_list, list, narrow, optional, parse, parse_each, parse_option,
+    required, stamps, texts,
 };
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
+enumeration!(AddressFamily, AddressFamily { Ipv4, Ipv6 });
 enumeration!(Verdict, Verdict { Unknown, Up, Down });
 enumeration!(Basis, Basis { Unjudged, Healthy, Ordered, AllDown, Split });
 enumeration!(Cause, Cause { Declared, Ordered, Failed, Recovered, Judged });
@@ -34,6 +37,7 @@ enumeration!(
         Approval,
         ManualMode,
         AwaitsPlan,
+        Switchover,
         SafetyRule,
         CrossRegion,
         RemovalBudget,
@@ -116,6 +120,7 @@ impl Convert for Selection {
             served: list(&self.served),
             refused: self.refused,
             basis: self.basis.to_proto(),
+            family: self.family.as_deref().map(Convert::to_proto),
         }
     }
 
@@ -124,6 +129,29 @@ impl Convert for Selection {
             active: parse_option("active", proto.active.as_ref())?,
             served: from_list("served", proto.served)?,
             refused: proto.refused,
+            basis: enumerated("basis", proto.basis)?,
+            family: optional("family", proto.family)?.map(Box::new),
+        })
+    }
+}
+
+impl Convert for FamilyAnswer {
+    type Proto = pb::FamilyAnswer;
+
+    fn to_proto(&self) -> pb::FamilyAnswer {
+        pb::FamilyAnswer {
+            family: self.family.to_proto(),
+            pool: self.pool.as_ref().map(ToString::to_string),
+            endpoints: texts(&self.endpoints),
+            basis: self.basis.to_proto(),
+        }
+    }
+
+    fn from_proto(proto: pb::FamilyAnswer) -> Result<Self, DecodeError> {
+        Ok(Self {
+            family: enumerated("family", proto.family)?,
+            pool: parse_option("pool", proto.pool.as_ref())?,
+            endpoints: parse_each("endpoints", &proto.endpoints)?,
             basis: enumerated("basis", proto.basis)?,
         })
     }
@@ -250,6 +278,8 @@ fn endpoint_status(service: &ServiceStatus, status: &EndpointStatus) -> pb::Endp
         verdict: status.verdict.to_proto(),
         stale: status.stale,
         partial: status.partial,
+        role: status.role.as_ref().map(Convert::to_proto),
+        serves_reads: status.serves_reads,
         since_ms: status.since.0,
         checks: status.checks.iter().map(check_status).collect(),
         regions: service.sights(status).iter().map(super::reroute::region_sight).collect(),
@@ -260,6 +290,7 @@ fn endpoint_status(service: &ServiceStatus, status: &EndpointStatus) -> pb::Endp
 pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
     pb::ServiceStatus {
         epoch: status.epoch.0,
+        writer: status.writer.as_deref().map(super::writer_status),
         authorization: status.authorization.as_deref().map(Convert::to_proto),
         selection: Some(status.selection.to_proto()),
         selected_at_ms: status.selected_at.0,
@@ -270,5 +301,6 @@ pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
         rerouting: super::reroute::rerouting(&status.rerouting),
         blocked: status.blocked.as_ref().map(Convert::to_proto),
         ttl: Some(status.ttl.to_proto()),
+        hosts: status.hosts.to_proto(),
     }
 }

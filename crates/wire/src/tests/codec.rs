@@ -33,7 +33,7 @@ proptest! {
     #[test]
     fn proposals_survive(value in value::entry()) {
         let proposal =
-            Proposal { request_id: value.request_id, actor: value.actor, command: value.command };
+            Proposal { request_id: value.request_id, actor: value.actor, command: value.command, digest: None };
         prop_assert_eq!(command::decode(&command::encode(&proposal)), Ok(proposal));
     }
 
@@ -143,7 +143,8 @@ proptest! {
         snapshot.ownership = Arc::new(ownership);
         prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
         let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
-        prop_assert_eq!((stored.unlisted, stored.version), (None, 15));
+        let version = if snapshot.ownership.carried_pauses.is_empty() { 15 } else { 18 };
+        prop_assert_eq!((stored.unlisted, stored.version), (None, version));
         prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
     }
 
@@ -244,6 +245,7 @@ fn tick() -> Entry {
         request_id: None,
         actor: Actor::system(),
         command: Command::AdvanceTime,
+        digest: None,
     }
 }
 

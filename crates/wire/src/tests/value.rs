@@ -49,7 +49,9 @@ use holdfast_core::propagation::{
 };
 use holdfast_core::quorum::{Evidence, Verdict};
 use holdfast_core::resource::{ResourceKey, ResourceKind};
-use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Phase};
+use holdfast_core::sample::{
+    Abstention, AbstentionKind, EndpointRole, Failure, FailureKind, Phase,
+};
 use holdfast_core::sealed::SealingKeyId;
 use holdfast_core::signing::{Ds, ParentDs, Signing, SigningChange, ZoneKey};
 use holdfast_core::spec::Tier;

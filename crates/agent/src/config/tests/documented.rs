@@ -25,6 +25,8 @@ file = "queries.jsonl"
 [traces]
 [otlp_metrics]
 [offline]
+[[outbound.servers]]
+url = "https://otel.example.com"
 [audit]
 export = ["checkpoints"]
 [[audit.streams]]

@@ -60,6 +60,7 @@ fn meant(base: &Path) -> AgentConfig {
         shared: SharedConfig::default(),
         barrier: None,
         founding: None,
+        outbound: holdfast_notify::Outbound::default(),
         node: Node {
             id: AgentId(1),
             name: of("eu-1"),

@@ -46,6 +46,7 @@ async fn resting() -> (Cluster, AgentId) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_digest_rests_for_a_bounded_time() {
     let (cluster, _) = resting().await;
     let five_pages = async |from: usize| {
@@ -57,6 +58,7 @@ async fn a_digest_rests_for_a_bounded_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
     let (cluster, agent) = resting().await;
     let group = &cluster.agents[&cluster.leader].group;

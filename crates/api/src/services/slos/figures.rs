@@ -142,6 +142,7 @@ impl<'a> Figures<'a> {
             None => pb::SloCondition::NoData,
             Some(left) if left <= 0.0 => pb::SloCondition::Exhausted,
             Some(left) if left <= self.thresholds().0 => pb::SloCondition::AtRisk,
+            Some(_) if self.rules().any(|(_, rule)| rule.is_firing()) => pb::SloCondition::Burning,
             Some(_) => pb::SloCondition::Healthy,
         };
         let ends = self.objective.exhausted_at(span, self.now);

@@ -101,7 +101,7 @@ fn page(resources: &Resources, labels: &Labels, (source, now): (Source, Timestam
         // Each alert tries every declared route, whatever the others do with it.
         let tree = alert_routes(&Resources::from([(key.clone(), Arc::clone(state))]));
         let (path, name) = (tree.path(labels), key.name.as_str());
-        let receivers: Vec<Step> = path.ways.iter().flat_map(steps).collect();
+        let receivers: Vec<Step> = path.ways.iter().flat_map(|way| steps(way, labels)).collect();
         for step in &receivers {
             told.row([step.receiver.as_str().into(), step.when.as_str().into(), name.into()]);
         }
@@ -173,11 +173,24 @@ impl Step {
     }
 }
 
+/// Whether an alert skips the default `group_wait`, as Holdfast's own critical alerts do.
+fn pages_at_once(way: &Way, labels: &Labels) -> bool {
+    let name = labels.get("alertname");
+    let is_outage = name.is_empty()
+        || AlertFamily::named(name).is_some_and(|family| family != AlertFamily::SilenceEnds);
+    is_outage
+        && labels.get("severity") == "critical"
+        && way.group_by.is_empty()
+        && !way.declares_wait
+}
+
 /// The receivers on a way, in the order in which they are told.
-fn steps(way: &Way) -> Vec<Step> {
+fn steps(way: &Way, labels: &Labels) -> Vec<Step> {
     let Some(receiver) = &way.receiver else { return Vec::new() };
-    let after = way.group_wait;
-    let when = format!("after {}", Period(after));
+    let (after, when) = match pages_at_once(way, labels) {
+        true => (Duration::ZERO, "at once".to_owned()),
+        false => (way.group_wait, format!("after {}", Period(way.group_wait))),
+    };
     let mut steps = vec![Step { receiver: receiver.to_string(), when, after }];
     for further in &way.escalation {
         steps.push(Step {
@@ -252,7 +265,7 @@ mod tests {
     fn it_says_who_is_told_and_which_matcher_refused() {
         let text = explained(("severity", "critical"), "2027-01-01T00:00:00Z");
         let expected = r#"RECEIVER  WHEN                            ROUTE
-pager     after 30s                       main
+pager     at once                         main
 boss      15m later, unless acknowledged  main
 ROUTE                    RESULT
 db {team="db"}           refused by team="db"
@@ -260,6 +273,20 @@ main {}                  taken
   {severity="critical"}  taken
 "#;
         assert_eq!(text, expected);
+    }
+
+    #[test]
+    fn grouped_and_external_alerts_and_a_declared_wait_delay_a_page() {
+        for (way, name, expected) in [
+            (Way::default(), "ServiceDown", true),
+            (Way::default(), "HighLatency", false),
+            (Way { declares_wait: true, ..Way::default() }, "ServiceDown", false),
+            (Way { group_by: vec!["tier".into()], ..Way::default() }, "ServiceDown", false),
+        ] {
+            let labels =
+                Labels::new([("alertname", name), ("severity", "critical")]).expect("valid");
+            assert_eq!(pages_at_once(&way, &labels), expected, "{name} {way:?}");
+        }
     }
 
     #[test]

@@ -1,15 +1,22 @@
 //! Which group takes a document: the owner of its zone, or of the service that it is about.
 //!
-//! Kinds that hold in every group go to the global one.
+//! Kinds that hold in every group go to the global one, unless a document repeats a region's own.
 
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use holdfast_core::heritage::Descent;
 use holdfast_core::resource::{Resource, ResourceState};
 use holdfast_core::revision::DeclarationKey;
 
 use super::prune::key_of;
 use crate::client::Client;
+use crate::command::resources;
 use crate::manifest::Manifest;
+use crate::output::AsOf;
 
+/// How long a group may take to show its version of a document.
+const LOOKUP: Duration = Duration::from_secs(3);
 /// Longest chain of documents that is followed to a service, such as drill, plan, plan, service.
 const MOST_STEPS: usize = 8;
 
@@ -20,6 +27,33 @@ pub(crate) fn client_for(client: &Client, document: &Manifest, all: &[Manifest])
         Manifest::Service(service) => aimed.declaring(&service.id),
         Manifest::Zone(_) | Manifest::Resource(_) => aimed,
     }
+}
+
+/// A client of the region group that stores exactly this silence, freeze or the like.
+///
+/// An export has such documents, and the global group would extend them to all services.
+pub(crate) async fn region_with(client: &Client, document: &Manifest) -> Option<Client> {
+    let Manifest::Resource(resource) = document else { return None };
+    let key = resource.key();
+    if Descent::of(key.kind) != Descent::Shared || client.group().is_some() {
+        return None;
+    }
+    let stored = async |group: Client| {
+        let group = group.with_as_of(AsOf::default());
+        let entry = Box::pin(resources::stored(&group, &key, false));
+        let entry = tokio::time::timeout(LOOKUP + group.leeway(), entry).await;
+        entry.ok()
+    };
+    // The answer also names the region groups.
+    if !stored(client.apart().about(None)).await?.is_err_and(|why| why.is_about_absence()) {
+        return None;
+    }
+    let holders = join_all(client.other_groups().into_iter().map(async |name: String| {
+        let entry = stored(client.in_group(&name)).await?.ok()?;
+        (resources::resource(&entry).ok()? == *resource).then_some(name)
+    }));
+    let name = holders.await.into_iter().flatten().next()?;
+    Some(client.in_group(&name))
 }
 
 /// The object whose owner takes a document. What it refers to may be new, and among `all`.

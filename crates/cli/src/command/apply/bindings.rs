@@ -40,7 +40,8 @@ impl Grant<'_> {
         let covers = own.on.is_empty()
             || !others.on.is_empty() && others.on.iter().all(|place| own.covers(place));
         let lasts = own.until.is_none_or(|end| others.until.is_some_and(|until| until <= end));
-        covers && lasts && other.allow.iter().all(|verb| self.allow.contains(verb))
+        let reads = !own.limit_reads || others.limit_reads;
+        covers && lasts && reads && other.allow.iter().all(|verb| self.allow.contains(verb))
     }
 
     fn is_wider_than(&self, other: &Grant<'_>) -> bool {

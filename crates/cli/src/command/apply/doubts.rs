@@ -9,7 +9,7 @@ mod targets;
 use std::time::Duration;
 
 use holdfast_core::recovery::{GroupTimes, shortfall};
-use holdfast_core::spec::{Address, CheckKind, Endpoint, FLOOR, Pool, Service, Zone};
+use holdfast_core::spec::{CheckKind, FLOOR, Service, Zone};
 use holdfast_core::time::millis;
 use holdfast_seal::hidden_in_path;
 use holdfast_wire::pb::v1 as pb;
@@ -42,7 +42,6 @@ pub(super) enum Floor {
 /// What a service's own text gives rise to.
 pub(super) fn of_service(service: &Service, floor: Floor) -> Vec<String> {
     let mut doubts = short_ttls(service, floor);
-    doubts.extend(mixed(service));
     // A cluster that is asked says it with its own times, which come on top.
     if floor == Floor::Usual
         && let Some(missed) = shortfall(service, FLOOR, GroupTimes::default())
@@ -121,19 +120,6 @@ pub(super) fn emptied(zone: &Zone, before: usize) -> Option<String> {
              --manifest yaml"
         )
     })
-}
-
-/// DNS answers a name with a CNAME or with addresses, never with both (RFC 1034, 3.6.2).
-fn mixed(service: &Service) -> Option<String> {
-    let is_name = |endpoint: &Endpoint| matches!(endpoint.address, Address::Name(_));
-    let is_mixed =
-        |pool: &&Pool| pool.endpoints.iter().any(is_name) && !pool.endpoints.iter().all(is_name);
-    let pool = service.pools.iter().find(is_mixed)?;
-    Some(format!(
-        "service {}: pool {} has endpoints by name and by address, which DNS cannot answer together; one kind waits until the other is \
-         down",
-        service.id, pool.name
-    ))
 }
 
 /// What a declaration takes away without a word: whatever was declared before or registered since.

@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::resource::{ResourceKey, ResourceKind, ResourceState};
+use holdfast_core::resource::{ResourceKey, ResourceKind, ResourceSpec, ResourceState};
 use holdfast_core::revision::DeclarationKey;
 use serde::de::IgnoredAny;
 
@@ -58,6 +58,7 @@ pub(crate) fn name_of(document: &Manifest) -> (&'static str, String) {
 /// What is sent together has one rank: zones and hooks, then services, which need them, then each plain kind.
 ///
 /// A document that refers to its own kind, as a plan that runs plans does, follows the others of that kind.
+/// Admins are bound first, because another binding may take that role from the present ones.
 pub(super) fn rank(document: &Manifest) -> usize {
     match document {
         Manifest::Zone(_) => 0,
@@ -66,7 +67,11 @@ pub(super) fn rank(document: &Manifest) -> usize {
         Manifest::Resource(one) => {
             let kind = one.spec.kind();
             let earlier = ResourceKind::ALL.iter().take_while(|known| **known != kind).count();
-            3 + 2 * earlier + usize::from(references(document).iter().any(|key| key.kind == kind))
+            let follows = match &one.spec {
+                ResourceSpec::Binding(binding) => !binding.is_lasting_admin(),
+                _ => references(document).iter().any(|key| key.kind == kind),
+            };
+            3 + 2 * earlier + usize::from(follows)
         }
     }
 }

@@ -28,6 +28,7 @@ pub(super) fn page(
         (true, true) if one.revision == 0 => format!("{} {} would be created", one.kind, one.name),
         (true, true) => format!("{} {} would be changed", one.kind, one.name),
         (false, true) => format!("{} {} applied (revision {})", one.kind, one.name, one.revision),
+        _ if one.is_skipped() => format!("{} {} skipped", one.kind, one.name),
         (_, false) => format!("{} {} unchanged (revision {})", one.kind, one.name, one.revision),
     };
     let data: Vec<Value> = applied
@@ -175,6 +176,14 @@ mod tests {
         let data: Value = serde_json::from_str(&page.render(Form::Json, false).expect("printable"))
             .expect("JSON");
         assert_eq!(data["documents"][1]["service"]["pools"][0]["endpoints"][0]["ip"], "192.0.2.10");
+    }
+
+    #[test]
+    fn a_dry_run_shows_no_database_password() {
+        let text = SERVICE.replace("type: tcp", "type: postgres, user: u, password: hunter1");
+        let documents = manifest::parse(&text, Format::Yaml, Path::new(".")).expect("right");
+        let text = intended(&documents).render(Form::Json, false).expect("printable");
+        assert!(text.contains("password") && !text.contains("hunter"), "{text}");
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::resource::Resource;
+use holdfast_core::resource::{Resource, ResourceKind};
 use holdfast_core::spec::{Service, Zone};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -13,8 +13,9 @@ use prost::Message as _;
 use super::batch::{self, Sent};
 use super::doubts::{self, Floor};
 use super::files::rank;
-use super::{Applied, Condition, client_for};
+use super::{Applied, Condition, client_for, exported, region_with};
 use crate::client::{Client, registry, resources};
+use crate::command::label_values::matchers_of;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
 
@@ -29,13 +30,25 @@ pub(super) async fn all(
     documents: &[Manifest],
     condition: Condition,
 ) -> Vec<Sent<Applied>> {
-    let send = async |document: &Manifest, part| {
-        // Each has the whole time for itself.
-        one(&client_for(client, document, documents), document, part, condition).await
-    };
+    let mut skipped_windows: Vec<String> = Vec::new();
     let mut sent: Vec<Sent<Applied>> = Vec::with_capacity(documents.len());
     for kind in documents.chunk_by(|one, next| rank(one) == rank(next)) {
-        let of_kind = batch::send(kind, (sent.len(), documents.len()), &send).await;
+        let send = async |document: &Manifest, part| {
+            if let Some(kept) = Box::pin(keep_regional(client, document, part, condition)).await? {
+                return Ok(kept);
+            }
+            // Each has the whole time for itself.
+            let client = client_for(client, document, documents);
+            let (adapted, warning) = exported::without_windows(document, &skipped_windows).unzip();
+            let document = adapted.as_ref().unwrap_or(document);
+            let mut applied = one(&client, document, part, condition).await?;
+            applied.warnings.extend(warning);
+            Ok::<_, Failure>(applied)
+        };
+        let of_kind = batch::send(kind, (sent.len(), documents.len()), send).await;
+        let skipped = of_kind.iter().flatten().flatten().filter(|it| it.is_skipped());
+        let windows = skipped.filter(|it| it.kind == ResourceKind::Maintenance.noun());
+        skipped_windows.extend(windows.map(|it| it.name.clone()));
         sent.extend(of_kind);
         if sent.iter().flatten().any(Result::is_err) {
             break;
@@ -46,6 +59,31 @@ pub(super) async fn all(
         judge_targets(client, documents, &mut sent).await;
     }
     sent
+}
+
+/// Sends a document to the region group that has it unchanged as its own; `None` if none has.
+async fn keep_regional(
+    client: &Client,
+    document: &Manifest,
+    part: usize,
+    condition: Condition,
+) -> Result<Option<Applied>, Failure> {
+    let Some(region) = region_with(client, document).await else { return Ok(None) };
+    // It may be the copy of a deleted global one. A region drops that before it judges a dry run.
+    match one(&region, document, part, (None, true)).await {
+        Ok(tried) if !tried.changed => {}
+        Err(failure) if !failure.is_denied() => return Err(failure),
+        _ => return Ok(None),
+    }
+    let mut kept = one(&region, document, part, condition).await?;
+    let warning = format!(
+        "{} {} stays in group {}; to extend it to all groups, apply it with --in global",
+        kept.kind,
+        kept.name,
+        region.group().unwrap_or_default()
+    );
+    kept.warnings.push(warning);
+    Ok(Some(kept))
 }
 
 /// Warns of records without a target in the zones that changed, once the services of the run are there too.
@@ -82,6 +120,9 @@ async fn resource(
     part: usize,
     (if_revision, validate_only): Condition,
 ) -> Result<Applied, Failure> {
+    let mut resource = resource.clone();
+    // Boxed, because few documents need it and many are under way at once.
+    let adapted = Box::pin(exported::adapt(client, &mut resource)).await;
     let message = pb::ApplyResourceRequest {
         request_id: client.request_id_of_part(part),
         resource: Some(resource.to_proto()),
@@ -93,8 +134,27 @@ async fn resource(
     let answer = client.settle(format!("apply {kind} {name}"), async |channel| {
         resources(channel).apply_resource(client.request(message.clone())).await
     });
-    let pb::ApplyResourceResponse { index, revision, changed } = answer.await?.value;
-    let warnings = if changed { doubts::of_resource(resource) } else { Vec::new() };
+    let pb::ApplyResourceResponse { index, revision, changed } = match answer.await {
+        Ok(answer) => answer.value,
+        Err(refusal) if refusal.message().contains("there is no service ") => {
+            return Err(match client.sole_group() {
+                Some(group) => refusal.also(format!(
+                    "it can name only services of group {group}, so declare one {kind} for each group"
+                )),
+                None => refusal,
+            });
+        }
+        Err(refusal) => return Box::pin(exported::skip(client, &resource, refusal)).await,
+    };
+    let mut warnings = if changed { doubts::of_resource(&resource) } else { Vec::new() };
+    warnings.extend(adapted);
+    if changed
+        && resource.spec.kind() == ResourceKind::StatusPage
+        && !matchers_of(&resource.spec).is_empty()
+        && let Some(group) = client.sole_group()
+    {
+        warnings.push(format!("{kind} {name}: its matchers select only services of group {group}"));
+    }
     let group = client.told().group.get().cloned();
     Ok(Applied { kind, name, changed, revision, index, group, warnings, ..Applied::default() })
 }
@@ -210,6 +270,13 @@ async fn service(
     warnings.extend(doubts::gone(&service.id, &answer.endpoints_gone));
     warnings.extend(doubts::in_clear(&service.id, &answer.secrets_in_clear));
     warnings.extend(doubts::too_slow(&service.id, &answer.recovery_shortfall));
+    if !answer.loops_through.is_empty() {
+        warnings.push(format!(
+            "service {}: its endpoints lead back to it through service {}, so DNS loops when both fail over; \
+             use the other service's endpoints instead of its name",
+            service.id, answer.loops_through
+        ));
+    }
     if !answer.blind_after.is_empty() {
         let losses = answer.blind_after.join(", or of ");
         warnings.push(format!(

@@ -1,5 +1,6 @@
 //! `holdfast audit hold …`: legal holds, which keep records whatever their age.
 
+use holdfast_core::regions::SPANS_GROUPS;
 use holdfast_core::retention::HoldScope;
 use holdfast_core::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
@@ -13,6 +14,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Cell, Column, Page, Table, json};
 use crate::session::{Outcome, Session};
+use crate::survey::cluster_of;
 use crate::words;
 
 /// Commands of `audit hold`.
@@ -85,7 +87,16 @@ async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
     let mut pruned = glance(client).await.retention.unwrap_or_default().pruned;
     pruned.retain(|one| one.through_ms >= scope.from_ms.unwrap_or(0));
     let mut doubts = Vec::from_iter(left_out(&pruned));
+    let regions = client.other_groups().join(", ");
+    if !regions.is_empty()
+        && cluster_of(client, false).await.is_ok_and(|seen| seen.value.logic_version < SPANS_GROUPS)
+    {
+        doubts.push(format!(
+            "older agents ignore it in region groups ({regions}); repeat it with --in GROUP"
+        ));
+    }
     if let Some(id) = scope.service {
+        let client = client.apart().about(Some(format!("service/{id}")));
         let consistency = pb::Consistency::Stale.into();
         let message = pb::GetServiceRequest { service: id.clone(), consistency };
         let found = client.call("look for the service", async |channel| {

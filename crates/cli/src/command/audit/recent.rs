@@ -29,6 +29,8 @@ pub(crate) struct Searches(Mutex<VecDeque<Search>>);
 
 #[derive(Debug, Clone)]
 struct Search {
+    /// The region group whose log it is of.
+    group: Option<String>,
     filter: pb::AuditFilter,
     limit: u32,
     begun_at: Instant,
@@ -60,7 +62,7 @@ impl Searches {
         // The head of an answer may be newer than its records, so the end is fixed before the search.
         let head = scan(client, pb::AuditFilter::default(), true, 1).await?.head;
         let end = head.as_ref().map_or(0, |head| head.length);
-        let mut search = self.find(filter, limit, end);
+        let mut search = self.find(client.told().group.get().cloned(), filter, limit, end);
         if let Some(rest) = search.rest(end) {
             let found = scan(client, rest, true, limit).await?;
             search.pruned.extend(found.pruned);
@@ -72,12 +74,15 @@ impl Searches {
     }
 
     /// Returns the kept search, or a new one. A log that ends before the searched part is another log.
-    fn find(&self, filter: pb::AuditFilter, limit: u32, end: u64) -> Search {
+    fn find(&self, group: Option<String>, filter: pb::AuditFilter, limit: u32, end: u64) -> Search {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let same = kept.iter().find(|one| one.filter == filter && one.limit == limit);
+        let same = kept
+            .iter()
+            .find(|one| one.group == group && one.filter == filter && one.limit == limit);
         let usable = same.filter(|one| one.searched <= end && one.begun_at.elapsed() < KEPT_FOR);
         let begun_at = Instant::now();
         usable.cloned().unwrap_or(Search {
+            group,
             filter,
             limit,
             begun_at,
@@ -89,7 +94,9 @@ impl Searches {
 
     fn keep(&self, search: Search) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.retain(|one| one.filter != search.filter || one.limit != search.limit);
+        kept.retain(|one| {
+            one.group != search.group || one.filter != search.filter || one.limit != search.limit
+        });
         kept.push_front(search);
         kept.truncate(MOST_SEARCHES);
     }
@@ -122,7 +129,7 @@ mod tests {
     /// Searches a log of `end` records for each tenth; returns the records that were read, and those that were found.
     fn search(searches: &Searches, service: &str, end: u64) -> (u64, Vec<u64>) {
         let filter = pb::AuditFilter { service: service.to_owned(), ..Default::default() };
-        let (mut search, mut read) = (searches.find(filter, 3, end), 0);
+        let (mut search, mut read) = (searches.find(None, filter, 3, end), 0);
         if let Some(rest) = search.rest(end) {
             let (first, last) = (rest.first_sequence(), rest.last_sequence());
             let found = (first..=last).rev().filter(|sequence| sequence % 10 == 0).take(3);
@@ -147,5 +154,16 @@ mod tests {
             search(&searches, &other.to_string(), 15);
         }
         assert_eq!(search(&searches, "shop", 15).0, 15, "it was dropped");
+    }
+
+    #[test]
+    fn groups_share_no_search() {
+        let searches = Searches::default();
+        let find = |group: Option<&str>| {
+            searches.find(group.map(str::to_owned), pb::AuditFilter::default(), 2, 9)
+        };
+        searches.keep(Search { searched: 9, ..find(None) });
+        searches.keep(Search { searched: 4, ..find(Some("eu")) });
+        assert_eq!([None, Some("eu"), Some("us")].map(|group| find(group).searched), [9, 4, 0]);
     }
 }

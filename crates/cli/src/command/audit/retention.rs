@@ -42,6 +42,8 @@ pub(crate) enum StreamArgs {
     List(ShowArgs),
     /// Forget the cursor of a stream, so that pruning no longer waits for it.
     Forget(ForgetArgs),
+    /// Send the records of a stream again, to fill a gap in the SIEM.
+    Rewind(RewindArgs),
 }
 
 /// Arguments of the commands that show.
@@ -78,6 +80,19 @@ pub(crate) struct ForgetArgs {
     /// Name of the stream.
     name: ResourceName,
     /// Reason for forgetting it, for the audit log.
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+}
+
+/// Arguments of `audit stream rewind`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RewindArgs {
+    /// Name of the stream.
+    name: ResourceName,
+    /// Sequence of the first record to send again.
+    #[arg(long, value_name = "SEQUENCE")]
+    from: u64,
+    /// Reason for rewinding it, for the audit log.
     #[arg(long, value_name = "TEXT")]
     reason: String,
 }
@@ -138,6 +153,7 @@ pub(super) async fn run_for_streams(args: StreamArgs, session: &Session) -> Outc
     let page = match args {
         StreamArgs::List(args) => streams_page(&fetch(&session.client()?, args.stale).await?),
         StreamArgs::Forget(args) => forget(args, session).await?,
+        StreamArgs::Rewind(args) => rewind(args, session).await?,
     };
     session.out.page(&page)?;
     Ok(Exit::Success)
@@ -251,6 +267,27 @@ async fn forget(
     });
     let text =
         format!("stream {name} is forgotten; a leader that still has it sends all records again");
+    Ok(Page::line(json::of(&answer.await?.value), text))
+}
+
+async fn rewind(
+    RewindArgs { name, from, reason }: RewindArgs,
+    session: &Session,
+) -> Result<Page, Failure> {
+    let what = format!("rewind audit stream {name} to record {from}");
+    session.confirm(&what)?;
+    let client = session.client()?;
+    let message = pb::RewindStreamRequest {
+        request_id: client.request_id(),
+        name: name.to_string(),
+        from_sequence: from,
+        reason,
+        ..Default::default()
+    };
+    let answer = client.settle(what, async |channel| {
+        retention(channel).rewind_stream(client.request(message.clone())).await
+    });
+    let text = format!("stream {name} continues at record {from}");
     Ok(Page::line(json::of(&answer.await?.value), text))
 }
 

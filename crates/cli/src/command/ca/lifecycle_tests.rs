@@ -183,12 +183,29 @@ fn no_revocation_ends_the_quorum() {
         ..Usage::default()
     };
     assert_eq!(
-        revoke::check_quorum(&usage, &chosen("a1", "agent a1")).map(|said| said.len()),
+        revoke::check_quorum(&usage, &[], &chosen("a1", "agent a1")).map(|said| said.len()),
         Ok(1)
     );
     usage.known.revoked.push(pb::Revocation { serial: "a2".into(), ..Default::default() });
-    revoke::check_quorum(&usage, &chosen("a1", "agent a1")).expect_err("the second of three");
+    revoke::check_quorum(&usage, &[], &chosen("a1", "agent a1")).expect_err("the second of three");
     usage.agents[2] = silent("a3");
-    revoke::check_quorum(&usage, &chosen("ff", "")).expect_err("it may be that of a3");
-    assert_eq!(revoke::check_quorum(&usage, &chosen("ff", "user ada")), Ok(Vec::new()));
+    revoke::check_quorum(&usage, &[], &chosen("ff", "")).expect_err("it may be that of a3");
+    assert_eq!(revoke::check_quorum(&usage, &[], &chosen("ff", "user ada")), Ok(Vec::new()));
+}
+
+#[test]
+fn no_revocation_ends_the_quorum_of_a_region() {
+    let by = two_authorities().old;
+    let agents =
+        ["a1", "a2", "a3"].map(|name| AgentUse { voter: name == "a1", ..agent(name, &by, &[]) });
+    let mut usage = Usage { agents: agents.into(), ..Usage::default() };
+    let member = |id| pb::RegionGroupMember { id, name: format!("a{id}"), ..Default::default() };
+    let (members, voters) = ((1..=3).map(member).collect(), vec![1, 2, 3]);
+    let eu = [pb::RegionGroup { region: "eu".into(), members, voters, ..Default::default() }];
+    let chosen = revoke::Chosen::from([("a3".to_owned(), pb::CertificateInfo::default())]);
+    revoke::check_quorum(&usage, &eu, &chosen).expect("the first of three");
+    usage.known.revoked.push(pb::Revocation { serial: "a2".into(), ..Default::default() });
+    revoke::check_quorum(&usage, &[], &chosen).expect("both are global learners");
+    let refused = revoke::check_quorum(&usage, &eu, &chosen).expect_err("the second of three");
+    assert!(refused.message().contains("1 of 3 voters: group eu"), "{refused}");
 }

@@ -1,7 +1,7 @@
 //! `holdfast ca revoke`: the cluster refuses certificates from now on.
 //!
 //! A lost key is lost for every certificate that has it, so those of the directory go with it. No
-//! revocation may leave fewer than a majority of the voters with a certificate that counts.
+//! revocation may leave fewer than a majority of any group's voters with a certificate that counts.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::store::{Filed, Store, read};
 use super::usage::{AgentUse, Usage};
-use crate::client::credentials;
+use crate::client::{Client, credentials, regions};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -60,7 +60,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     })?;
     let usage = Usage::ask(&client).await?;
     let chosen = choose(args, &usage, &own)?;
-    let mut warnings = check_quorum(&usage, &chosen)?;
+    let mut warnings = check_quorum(&usage, &region_groups(&client).await?, &chosen)?;
     let unknown = chosen.values().filter(|one| one.holder.is_empty());
     warnings.extend(unknown.map(|one| {
         format!(
@@ -103,6 +103,19 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         chosen.values().map(|one| json!({ "serial": one.serial, "holder": one.holder })).collect();
     let data = json!({ "revoked": revoked, "changed": answer.changed, "warnings": warnings });
     Ok(Page::line(data, lines.join("\n")).warnings(warnings))
+}
+
+/// Reads the register, if the agents have said that there are region groups.
+async fn region_groups(client: &Client) -> Result<Vec<pb::RegionGroup>, Failure> {
+    let client = client.apart().of_all_groups();
+    if client.other_groups().is_empty() {
+        return Ok(Vec::new());
+    }
+    let answer = client.call("list the region groups", async |channel| {
+        let request = client.request(pb::ListRegionGroupsRequest::default());
+        regions(channel).list_region_groups(request).await
+    });
+    Ok(answer.await?.value.groups)
 }
 
 fn named(one: &pb::CertificateInfo) -> String {
@@ -168,7 +181,11 @@ fn choose(args: &Args, usage: &Usage, own: &TlsMaterial) -> Result<Chosen, Failu
 }
 
 /// Returns warnings about agents that are cut off. Errors: too few voters would be left.
-pub(super) fn check_quorum(usage: &Usage, chosen: &Chosen) -> Result<Vec<String>, Failure> {
+pub(super) fn check_quorum(
+    usage: &Usage,
+    groups: &[pb::RegionGroup],
+    chosen: &Chosen,
+) -> Result<Vec<String>, Failure> {
     let is_hit = |agent: &&AgentUse| match &agent.certificate {
         Some(one) => chosen.contains_key(&one.serial) && !usage.is_revoked(&one.serial),
         // One that we cannot ask may well vote.
@@ -181,16 +198,26 @@ pub(super) fn check_quorum(usage: &Usage, chosen: &Chosen) -> Result<Vec<String>
         let serial = agent.certificate.as_ref().map(|one| &one.serial);
         serial.is_some_and(|serial| !chosen.contains_key(serial) && !usage.is_revoked(serial))
     };
-    let voters = || usage.agents.iter().filter(|agent| agent.voter);
-    let (all, left) = (voters().count(), voters().filter(counts).count());
-    let hit: Vec<&str> = voters().filter(is_hit).map(|agent| agent.name.as_str()).collect();
-    if !hit.is_empty() && 2 * left <= all {
-        let message = format!(
-            "this would cut off {}, and leave {left} of {all} voters: the cluster could decide nothing more",
-            hit.join(", ")
-        );
-        let next = "first give them new certificates with `holdfast ca renew --new-key`, then revoke the old serials";
-        return Err(Failure::new(Exit::Blocked, message).next(next));
+    let global: Vec<&AgentUse> = usage.agents.iter().filter(|agent| agent.voter).collect();
+    let mut quorums = vec![("the cluster".to_owned(), global.len(), global)];
+    for group in groups {
+        let ids = if group.voters.is_empty() { &group.founders } else { &group.voters };
+        let members = group.members.iter().filter(|member| ids.contains(&member.id));
+        let voters = members.filter_map(|one| usage.agents.iter().find(|it| it.name == one.name));
+        quorums.push((format!("group {}", group.region), ids.len(), voters.collect()));
+    }
+    for (group, all, voters) in quorums {
+        let left = voters.iter().copied().filter(counts).count();
+        let hit: Vec<&str> =
+            voters.into_iter().filter(is_hit).map(|agent| agent.name.as_str()).collect();
+        if !hit.is_empty() && 2 * left <= all {
+            let message = format!(
+                "this would cut off {}, and leave {left} of {all} voters: {group} could decide nothing more",
+                hit.join(", ")
+            );
+            let next = "first give them new certificates with `holdfast ca renew --new-key`, then revoke the old serials";
+            return Err(Failure::new(Exit::Blocked, message).next(next));
+        }
     }
     let cut = usage.agents.iter().filter(is_hit).filter(|agent| agent.certificate.is_some());
     Ok(cut

@@ -22,6 +22,7 @@ pub(super) async fn probe_once(
         },
         service: service.dns.name.clone(),
         endpoint: endpoint.clone(),
+        needs_ipv4: service.dns.flatten,
         check: check.clone(),
         timeout: check.timeout,
     };

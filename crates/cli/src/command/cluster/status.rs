@@ -186,7 +186,7 @@ fn warnings(survey: &Survey) -> Vec<String> {
     } else if !survey.cluster.quorum {
         warnings.push("no quorum: nothing can be changed; DNS goes on".to_owned());
         warnings.extend(survey.stopped_majority().map(|names| {
-            format!("too many voters have stopped: {names}; where they cannot be mended: holdfast cluster recover")
+            format!("too many voters have stopped: {names}; only if their data is lost for good: holdfast cluster recover")
         }));
     } else {
         warnings.extend(Margin::surveyed(survey).danger().map(str::to_owned));

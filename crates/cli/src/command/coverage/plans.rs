@@ -87,7 +87,11 @@ impl Preparation {
         let covering = self.covering(service);
         let has_data = service.context.objectives.rpo.is_some() || service.is_exclusive();
         let Some((_, check)) = covering.first() else {
-            if self.plans.is_empty() || !has_data || is_best_effort(service.dns.tier) {
+            if self.plans.is_empty()
+                || !has_data
+                || service.switchover().is_some()
+                || is_best_effort(service.dns.tier)
+            {
                 return Judged::Aside;
             }
             let next = "declare a Plan: docs/guides/run-a-recovery-plan.md";

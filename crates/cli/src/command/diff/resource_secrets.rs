@@ -17,6 +17,8 @@ pub(super) async fn hidden(
     ask: impl AsyncFn(Resource) -> Result<Option<bool>, Failure>,
 ) -> Result<(Resource, Resource), Failure> {
     let (stored, declared) = (texts(before), texts(after));
+    let is_bound = before.spec.kind() == ResourceKind::Hook
+        || stored.iter().any(|(field, _)| *field == "headers");
     let mut words = Vec::new();
     for (place, (field, text)) in declared.iter().enumerate() {
         let known = stored.get(place).filter(|(known, _)| known == field);
@@ -30,9 +32,8 @@ pub(super) async fn hidden(
                 let mut changed = before.clone();
                 replace(&mut changed, |at| (at == place).then(|| text.clone()));
                 let mut differs = ask(changed).await?;
-                // The other secrets of a hook are sealed for its URL, so the cluster refuses a new one.
-                if differs.is_none() && *field == "url" && before.spec.kind() == ResourceKind::Hook
-                {
+                // The cluster refuses a new URL beside secrets that are sealed for the old one.
+                if differs.is_none() && *field == "url" && is_bound {
                     differs = ask(before.clone()).await?.map(|_| true);
                 }
                 differs.map_or(NOT_COMPARED, |is| if is { CHANGED } else { SECRET })

@@ -1,4 +1,4 @@
-//! Scheduled backups and their rehearsals. A cluster without a schedule gets a note, and no warning.
+//! Scheduled backups and their rehearsals.
 
 use holdfast_core::Timestamp;
 use holdfast_core::backups::BackupLedger;
@@ -25,7 +25,7 @@ pub(super) async fn judge(client: &Client) -> Vec<Finding> {
 fn findings(ledger: &BackupLedger, now: Timestamp) -> Vec<Finding> {
     let note = |text: String, next: Option<String>| Finding { next, ..Finding::ok(CHECK, text) };
     let Some(schedule) = ledger.schedules.first() else {
-        return vec![note(UNPLANNED.0.into(), Some(UNPLANNED.1.into()))];
+        return vec![Finding::warning(CHECK, UNPLANNED.0, UNPLANNED.1)];
     };
     let found = concerns(ledger, now).into_iter().map(|concern| match concern.is_grave {
         true => Finding::bad(CHECK, concern.text, concern.next),
@@ -33,10 +33,12 @@ fn findings(ledger: &BackupLedger, now: Timestamp) -> Vec<Finding> {
     });
     let mut found: Vec<Finding> = found.collect();
     if found.is_empty() {
-        let text = ledger.newest().map_or("the first backup is due".into(), |newest| {
-            let age = words::since(now.0, newest.taken_at.0);
-            format!("the newest is {age} old; {}", last_rehearsal(ledger, now))
-        });
+        let Some(newest) = ledger.newest() else {
+            let text = "no backup exists yet; the first backup is due";
+            return vec![Finding::warning(CHECK, text, "holdfast backup status")];
+        };
+        let age = words::since(now.0, newest.taken_at.0);
+        let text = format!("the newest is {age} old; {}", last_rehearsal(ledger, now));
         found.push(note(text, ledger.rehearse().is_none().then(|| schedule.unrehearsed.clone())));
     }
     found
@@ -90,8 +92,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_and_only_what_is_late_or_fails_is_wrong() {
-        first(&BackupLedger::default(), 0, Level::Ok, "no backup is scheduled");
+    fn missing_late_and_failed_backups_are_reported() {
+        first(&BackupLedger::default(), 0, Level::Warning, "no backup is scheduled");
         first(&ledger(0), 1, Level::Ok, "no backup was ever rehearsed");
         first(&ledger(0), 3, Level::Bad, "the newest is 3h");
         first(&ledger(3), 3, Level::Warning, "a rehearsal is overdue");

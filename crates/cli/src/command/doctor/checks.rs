@@ -90,7 +90,7 @@ pub(super) fn quorum(survey: &Survey) -> Vec<Finding> {
             Some(names) => Finding::bad(
                 "quorum",
                 format!("{text}; too many voters have stopped: {names}"),
-                "see below why; where they cannot be mended: holdfast cluster recover",
+                "see below why; only if their data is lost for good: holdfast cluster recover",
             ),
         }];
     }
@@ -182,6 +182,10 @@ fn next_step(part: &str, detail: &str, member: &str) -> String {
     match part {
         _ if detail.contains("Too many open files") => format!(
             "raise the limit of open files of {member}: prlimit --pid PID --nofile=65536, and LimitNOFILE in its unit"
+        ),
+        _ if detail.contains("the state machine panicked") => format!(
+            "report the bug with the log of {member}; until it is fixed, move traffic with `holdfast override set`, \
+             adding --offline-key if there is no quorum"
         ),
         "signing" => format!(
             "where a key is missing, copy the sealing keys of a member that signs to {member}, name them in its [secrets] \

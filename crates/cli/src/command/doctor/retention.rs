@@ -54,7 +54,12 @@ mod tests {
     fn a_stream_that_fails_or_that_nobody_sends_is_a_warning() {
         assert_eq!(findings(&pb::GetRetentionResponse::default()), []);
         let judged = |problem: &str, age_ms| {
-            let cursor = pb::StreamCursor { name: "siem".into(), sent: 4, problem: problem.into() };
+            let cursor = pb::StreamCursor {
+                name: "siem".into(),
+                sent: 4,
+                problem: problem.into(),
+                rewinds: 0,
+            };
             of_stream(&cursor, &pb::StreamLag { name: "siem".into(), records: 3, age_ms }, true)
         };
         assert_eq!(judged("", 900), Finding::ok(CHECK, "stream siem has sent up to record 4"));

@@ -17,7 +17,9 @@ use crate::words;
 const MOST_NAMED: usize = 5;
 
 /// What is wrong with a service, the worst first.
-const FAULTS: [(ServiceFault, bool, &str); 7] = [
+const FAULTS: [(ServiceFault, bool, &str); 11] = [
+    (ServiceFault::NoWriter, true, "no endpoint accepts writes"),
+    (ServiceFault::NoPrimary, true, "clients reach no primary"),
     (ServiceFault::NothingUp, true, "nothing is up"),
     (
         ServiceFault::ServesDead,
@@ -29,6 +31,11 @@ const FAULTS: [(ServiceFault, bool, &str); 7] = [
         true,
         "too few observers have an opinion, so that a failure could not be decided",
     ),
+    (
+        ServiceFault::SeveralPrimaries,
+        false,
+        "several endpoints are primaries, whose data may diverge",
+    ),
     (ServiceFault::HeldBack, false, "a move that the verdicts ask for is held back"),
     (ServiceFault::Partial, false, "observers disagree"),
     (ServiceFault::Down, false, "endpoints are down"),
@@ -37,17 +44,22 @@ const FAULTS: [(ServiceFault, bool, &str); 7] = [
         false,
         "endpoints were never judged, such as those that send no heartbeat",
     ),
+    (ServiceFault::Behind, false, "standbys lag, or have not rejoined"),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ServiceFault {
+    NoWriter,
+    NoPrimary,
     NothingUp,
     ServesDead,
     Undecidable,
+    SeveralPrimaries,
     HeldBack,
     Partial,
     Down,
     Unknown,
+    Behind,
 }
 
 /// How the services stand, as the member that answers has them. Errors: the finding that nobody tells.
@@ -156,11 +168,11 @@ fn waits_for_people(blocked: pb::BlockReason) -> bool {
     use pb::BlockReason::{
         Approval, AwaitsPlan, Cooldown, CrossRegion, GroupBudget, HoldDown, Maintenance,
         ManualFailback, ManualMode, ObserveMode, Panic, Paused, RemovalBudget, SafetyRule,
-        ServiceBudget, Unspecified, WarmUp,
+        ServiceBudget, Switchover, Unspecified, WarmUp,
     };
     match blocked {
         Cooldown | GroupBudget | ManualFailback | ObserveMode | ServiceBudget => true,
-        Approval | AwaitsPlan | ManualMode | SafetyRule => true,
+        Approval | AwaitsPlan | ManualMode | SafetyRule | Switchover => true,
         CrossRegion | Panic | RemovalBudget => true,
         HoldDown | Maintenance | Paused | Unspecified | WarmUp => false,
     }
@@ -172,6 +184,12 @@ pub(super) fn is_unjudged(line: &pb::ServiceLine) -> bool {
 }
 
 fn worst(line: &pb::ServiceLine) -> Option<ServiceFault> {
+    if line.writer.as_ref().is_some_and(|writer| !writer.outage.is_empty()) {
+        return Some(ServiceFault::NoWriter);
+    }
+    if line.no_primary || line.served > 0 && line.served_standbys == line.served {
+        return Some(ServiceFault::NoPrimary);
+    }
     // A brake keeps the answer of an outage after something is up again.
     if line.basis() == pb::Basis::AllDown && (line.up == 0 || line.refused) {
         Some(ServiceFault::NothingUp)
@@ -179,13 +197,19 @@ fn worst(line: &pb::ServiceLine) -> Option<ServiceFault> {
         Some(ServiceFault::ServesDead)
     } else if line.stale {
         Some(ServiceFault::Undecidable)
+    } else if line.several_primaries {
+        Some(ServiceFault::SeveralPrimaries)
     } else if waits_for_people(line.blocked()) {
         Some(ServiceFault::HeldBack)
     } else if line.partial {
         Some(ServiceFault::Partial)
+    } else if line.down > 0 {
+        Some(ServiceFault::Down)
+    } else if line.unknown > 0 {
+        Some(ServiceFault::Unknown)
     } else {
-        let unknown = (line.unknown > 0).then_some(ServiceFault::Unknown);
-        if line.down > 0 { Some(ServiceFault::Down) } else { unknown }
+        let is_behind = line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty());
+        (is_behind || !line.lagging.is_empty()).then_some(ServiceFault::Behind)
     }
 }
 
@@ -233,6 +257,10 @@ mod tests {
         assert!(held[0].1.ends_with("held back: held"), "{held:?}");
         let silent = pb::ServiceLine { unknown: 1, ..line("silent") };
         assert_eq!(told(vec![silent])[0].0, Level::Warning);
+        let split = pb::ServiceLine { several_primaries: true, ..line("split") };
+        assert_eq!(worst(&split), Some(ServiceFault::SeveralPrimaries));
+        let slow = pb::ServiceLine { lagging: vec!["e2".to_owned()], ..line("slow") };
+        assert_eq!(told(vec![slow])[0].1, "standbys lag, or have not rejoined: slow");
         assert_eq!(found.len(), 3);
         assert_eq!(found[0], (Level::Bad, "nothing is up: h".to_owned()));
         assert!(found[1].1.ends_with("could not be decided: g"), "{found:?}");

@@ -107,6 +107,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         let problem = match end {
             End::Done => return Ok(Exit::Success),
             End::Refused(failure) if was_accepted => {
+                refusals.is_patient = args.quiet;
                 refusals.wait(failure).await?;
                 continue;
             }
@@ -169,6 +170,8 @@ enum Answered {
 #[derive(Debug, Default)]
 struct Refusals {
     number: u32,
+    /// Whether an absent check is awaited for ever, as a guard does to keep its writer running.
+    is_patient: bool,
     /// The cause that people were told.
     told: String,
     /// When the cluster first said that there is no such endpoint.
@@ -180,7 +183,7 @@ impl Refusals {
     async fn wait(&mut self, failure: Failure) -> Result<(), Failure> {
         let mut pause = pause_after(self.number);
         let mut limit = "until the cluster takes it";
-        if is_of_absence(&failure) {
+        if is_of_absence(&failure) && !self.is_patient {
             let since = *self.absent_since.get_or_insert_with(Instant::now);
             let left = LONGEST_ABSENCE.saturating_sub(since.elapsed());
             if left.is_zero() {

@@ -151,6 +151,14 @@ impl Lease {
         let (sent, answer) = answer.await?.value;
         self.standing.send_modify(|standing| standing.learn(sent, &answer));
         released?;
+        let offered = answer.grant.filter(|grant| grant.state() == pb::GrantState::Active);
+        if offered.is_some_and(|it| {
+            Grant { generation: it.generation, epoch: it.epoch } < self.standing.borrow().grant
+        }) {
+            return Err(Failure::error(
+                "the cluster offers an older grant than this guard has had; if no other endpoint writes, restart the guard",
+            ));
+        }
         if self.releasable().is_some() {
             self.prompt.notify_one();
         }

@@ -19,6 +19,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::health::Health;
 use super::keeper::{self, LAPSED, STOP};
 use super::lease::{Grant, Lease, Standing};
 use super::{Args, TICK, tree, uptime};
@@ -80,7 +81,7 @@ impl News {
 }
 
 /// Runs the program in each role that the endpoint gets. Errors: it cannot be started, or it failed.
-pub(super) async fn supervise(args: &Args, lease: &Lease) -> Outcome {
+pub(super) async fn supervise(args: &Args, lease: &Lease, health: &Health) -> Outcome {
     let cannot = |error: io::Error| Failure::error(format!("cannot start the program: {error}"));
     let mut news = News::of(lease).map_err(cannot)?;
     if !args.standby {
@@ -97,8 +98,15 @@ pub(super) async fn supervise(args: &Args, lease: &Lease) -> Outcome {
         if held.is_some() {
             lease.begin_writing();
         }
+        let began = Instant::now();
         let end = Running::start(args, held).map_err(cannot)?.run(args, &mut news).await;
         lease.end_writing();
+        // A writer that ends at once serves nobody, whatever its exit code.
+        health.ended(
+            began,
+            end == End::Itself(false)
+                || end == End::Itself(true) && held.is_some() && began.elapsed() < RESTART_AFTER,
+        );
         let pause = match end {
             End::Itself(_) if args.standby => RESTART_AFTER,
             End::Told | End::Itself(true) => return Ok(Exit::Success),

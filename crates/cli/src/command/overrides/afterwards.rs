@@ -76,7 +76,9 @@ fn why_kept(status: &pb::ServiceStatus) -> &'static str {
     let is_pin = |step: &pb::Step| matches!(step.step, Some(pb::step::Step::Pinned(_)));
     let served = status.selection.as_ref().map_or(&[][..], |selection| selection.served.as_slice());
     let mut up = status.endpoints.iter().filter(|one| one.verdict() == pb::Verdict::Up);
-    if status.steps.iter().any(is_pin) {
+    if status.blocked.as_ref().is_some_and(|it| it.reason() == pb::BlockReason::Switchover) {
+        "its switchover has not ended"
+    } else if status.steps.iter().any(is_pin) {
         "an order pins its pool"
     } else if up.any(|one| served.iter().all(|served| served.endpoint != one.endpoint)) {
         "nothing else may serve"
@@ -115,6 +117,9 @@ fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Optio
         Some(pool) => pool,
         None => &wanted.served.iter().find(is_new)?.endpoint,
     };
+    if blocked.reason() == pb::BlockReason::Switchover {
+        return Some(format!("a switchover to {who} is requested: holdfast explain {service}"));
+    }
     let (does, would) = match blocked.reason() {
         Cooldown | HoldDown | Maintenance | ManualFailback | ServiceBudget => ("returns", "return"),
         _ => ("takes over", "take over"),

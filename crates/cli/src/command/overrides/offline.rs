@@ -96,6 +96,9 @@ pub(super) async fn set(args: SetArgs, session: &Session) -> Outcome {
     if args.order.overrules_observers() && !args.dry_run {
         session.confirm(&format!("{order} for service {}", args.service))?;
     }
+    if args.offline.sign_to.is_none() {
+        super::dead_pool::confirm(&args, session).await?;
+    }
     let SetArgs { service, lasting, reason, ticket, offline, dry_run, .. } = args;
     let (cluster, signed_at) = (String::new(), clock::now());
     let order =
@@ -159,6 +162,7 @@ pub(super) async fn deliver_file(args: &DeliverArgs, session: &Session) -> Outco
     let signed = order_from_text(&String::from_utf8_lossy(&read(&args.file)?)).map_err(unusable)?;
     let (order, key) = open_order(&signed).map_err(|why| unusable(&why))?;
     let reason = with_ticket(&order.reason, &order.ticket);
+    let reason = crate::output::shown(&reason);
     note(&format!(
         "signed by {key} for {} in cluster {}: {order} ({reason})",
         order.service, order.cluster

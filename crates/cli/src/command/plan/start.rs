@@ -51,7 +51,8 @@ pub(crate) async fn start(
     if !session.options.yes {
         session.out.aside(&preview(&client, what, &terms).await?);
     }
-    session.confirm(what)?;
+    let group = client.sole_group().map(|name| format!(" for the services of group {name}"));
+    session.confirm(&format!("{what}{}", group.unwrap_or_default()))?;
     let message = pb::StartRunRequest {
         request_id: client.request_id(),
         terms: Some(terms),

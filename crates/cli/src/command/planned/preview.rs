@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_core::alert::{
     AlertKey, Labels, Matchers, labels_of_endpoint, labels_of_service, mutes,
 };
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::resource::{Effect, ResourceSpec};
 use holdfast_core::spec::Service;
 use holdfast_wire::pb::v1 as pb;
@@ -13,6 +14,7 @@ use serde_json::Value;
 use crate::client::{Client, alerts};
 use crate::command::{service, zone};
 use crate::failure::Failure;
+use crate::groups::{in_all, unanswered};
 use crate::reading::read;
 use crate::words;
 
@@ -30,6 +32,8 @@ pub(crate) struct Covered {
     names: Vec<String>,
     /// Whether the matchers ask for something that cannot be foreseen here.
     is_open: bool,
+    /// A warning for each region group that is missing, and each writer that may not be drained.
+    pub(super) gaps: Vec<String>,
 }
 
 impl Covered {
@@ -50,12 +54,34 @@ impl Covered {
             return Some("what has which owner is not part of this preview".to_owned());
         }
         let text = "nothing has these labels now; compare them with `holdfast service list`";
-        self.names.is_empty().then(|| text.to_owned())
+        (self.names.is_empty() && self.gaps.is_empty()).then(|| text.to_owned())
     }
 }
 
-/// Finds what a declaration covers now.
-pub(crate) async fn covered(client: &mut Client, spec: &ResourceSpec) -> Result<Covered, Failure> {
+/// Finds what a declaration covers now, in its own group and in those that inherit it.
+pub(crate) async fn covered(client: &Client, spec: &ResourceSpec) -> Result<Covered, Failure> {
+    let client = match client.group() {
+        Some(GLOBAL_NAME) => client.apart().of_all_groups(),
+        _ => client.apart(),
+    };
+    let mut parts =
+        in_all(&client, async |mut group: Client| covered_in(&mut group, spec).await).await;
+    let mut all = parts.remove(0).1?;
+    for (name, part) in parts {
+        match part {
+            Ok(part) => {
+                all.names.extend(part.names);
+                all.gaps.extend(part.gaps);
+            }
+            Err(failure) => {
+                all.gaps.push(format!("the preview is incomplete: {}", unanswered(&name, &failure)))
+            }
+        }
+    }
+    Ok(all)
+}
+
+async fn covered_in(client: &mut Client, spec: &ResourceSpec) -> Result<Covered, Failure> {
     let mut covered = Covered::default();
     let (matchers, effects) = match spec {
         ResourceSpec::Maintenance(window) => (window.covers(), Some(window.effects.as_slice())),
@@ -66,6 +92,9 @@ pub(crate) async fn covered(client: &mut Client, spec: &ResourceSpec) -> Result<
     let matchers = matchers.map_err(|error| Failure::usage(error.to_string()))?;
     covered.is_open = matchers.iter().any(|one| one.name() == OWNER);
     for service in service::declared(client, "", false).await? {
+        if effects.is_some_and(|effects| effects.contains(&Effect::Drain)) {
+            covered.gaps.extend(kept_writer(&service, &matchers));
+        }
         covered.names.extend(match effects {
             Some(_) => covered_endpoints(&service, &matchers),
             None => {
@@ -88,6 +117,15 @@ pub(crate) async fn covered(client: &mut Client, spec: &ResourceSpec) -> Result<
         }
     }
     Ok(covered)
+}
+
+/// A warning for a covered service whose writer may move only by plans.
+fn kept_writer(service: &Service, matchers: &Matchers) -> Option<String> {
+    covered_endpoints(service, matchers)?;
+    let id = &service.id;
+    (service.is_exclusive() && service.switchover().is_none()).then(|| {
+        format!("if a plan promotes {id}, no window moves its writer; run that plan before you stop the writer")
+    })
 }
 
 /// The covered endpoints of a service.
@@ -141,6 +179,16 @@ mod tests {
     }
 
     #[test]
+    fn a_preview_warns_of_a_covered_writer_without_a_switchover() {
+        let mut service = sample::service(sample::SERVICE);
+        let [eu, us] = ["pool=eu", "pool=us"].map(|it| it.parse::<Matchers>().expect("valid"));
+        assert_eq!(kept_writer(&service, &eu), None);
+        service.failover.exclusive = Some(holdfast_core::spec::Exclusive::default());
+        assert!(kept_writer(&service, &eu).is_some());
+        assert_eq!(kept_writer(&service, &us), None);
+    }
+
+    #[test]
     fn a_preview_names_the_endpoints_and_warns_of_labels_that_nothing_has() {
         let service = sample::service(sample::SERVICE);
         for (matchers, expected) in
@@ -148,7 +196,7 @@ mod tests {
         {
             let found = covered_endpoints(&service, &matchers.parse().expect("valid"));
             assert_eq!(found.as_deref(), expected, "{matchers}");
-            let covered = Covered { names: found.into_iter().collect(), is_open: false };
+            let covered = Covered { names: found.into_iter().collect(), ..Covered::default() };
             assert_eq!(covered.warning().is_some(), expected.is_none(), "{matchers}");
         }
     }

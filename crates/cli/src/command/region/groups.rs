@@ -10,6 +10,7 @@ use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
+use super::open_alerts;
 use super::register::{self, Register};
 use crate::client::Client;
 use crate::command::zone_move;
@@ -203,6 +204,9 @@ pub(super) async fn remove(args: &RemoveArgs, session: &Session) -> Outcome {
     let steps: Vec<String> = steps.into_iter().flatten().collect();
     if steps.is_empty() {
         return Err(register::no_group(region));
+    }
+    if has_group {
+        open_alerts::warn(&session.client()?.in_group(region)).await;
     }
     session.confirm(&steps.join(", then "))?;
     for zone in &zones {

@@ -95,8 +95,9 @@ fn warnings(offer: &Offer, state: &Snapshot, answer: &pb::StageRestoreResponse) 
     }
     all.extend(answer.writers.iter().map(|pb::DoubtedWriter { service, endpoint }| {
         format!(
-            "exclusive service {service} has no writer until you say so: pin the pool with the newest data, stop all \
-             other writers, then: holdfast endpoint release {service} {endpoint}"
+            "exclusive service {service} has no writer until you say so: find the endpoint with the newest data, stop \
+             all other writers, then: holdfast switchover {service} --to POOL --force --reason TEXT; only if that endpoint is \
+             {endpoint}, this does the same: holdfast endpoint release {service} {endpoint}"
         )
     }));
     let runs: Vec<String> = answer.aborted_runs.iter().map(u64::to_string).collect();

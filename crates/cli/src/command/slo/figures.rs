@@ -35,7 +35,7 @@ pub(super) fn amount(amount: f64, are_events: bool) -> String {
 pub(super) fn condition_cell(condition: i32) -> Cell {
     let tone = match pb::SloCondition::try_from(condition) {
         Ok(pb::SloCondition::Healthy) => Tone::Good,
-        Ok(pb::SloCondition::Exhausted) => Tone::Bad,
+        Ok(pb::SloCondition::Exhausted | pb::SloCondition::Burning) => Tone::Bad,
         _ => Tone::Warn,
     };
     Cell::toned(words::slo_condition(condition).to_ascii_uppercase(), tone)

@@ -2,6 +2,7 @@
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use holdfast_core::resource::{Resource, ResourceSpec, SloTerms};
 use holdfast_core::{ResourceName, ServiceId};
@@ -16,6 +17,7 @@ use crate::manifest::{self, Manifest};
 use crate::output::{Format, Page, note, shown};
 use crate::saved;
 use crate::session::{Outcome, Session};
+use crate::words::parse_duration;
 
 /// Arguments of `slo import`.
 #[derive(Debug, clap::Args)]
@@ -29,6 +31,9 @@ pub(crate) struct ImportArgs {
     /// Service of all objectives, in place of those in the files.
     #[arg(long, value_name = "NAME")]
     service: Option<ServiceId>,
+    /// Scrape interval of Prometheus [default: 15s].
+    #[arg(long, value_parser = parse_duration, value_name = "DURATION")]
+    scrape: Option<Duration>,
 }
 
 /// Arguments of `slo export`.
@@ -51,11 +56,19 @@ pub(super) fn import(args: ImportArgs, session: &Session) -> Outcome {
                 .next("name a file in YAML or JSON")
         })?);
     }
-    let hints = ImportHints { prometheus: args.prometheus, service: args.service };
+    let hints =
+        ImportHints { prometheus: args.prometheus, service: args.service, scrape: args.scrape };
     let imported = import_objectives(&documents, &hints).map_err(|error| {
         Failure::error(format!("cannot import {error}")).next("correct it; nothing was printed")
     })?;
     imported.warnings.iter().for_each(|warning| note(&format!("! {}", shown(warning))));
+    let mut sources = imported.objectives.iter().filter_map(|(_, slo)| slo.prometheus.as_ref());
+    if sources.any(|source| source.scrape.is_none()) {
+        note(
+            "! these objectives assume a scrape interval of 15s, and may get no data with a longer \
+             one; give yours with --scrape (the default of Prometheus is 1m)",
+        );
+    }
     let manifest =
         |(name, slo)| Manifest::Resource(Resource { name, spec: ResourceSpec::Slo(slo) });
     print_all(session, &Vec::from_iter(imported.objectives.into_iter().map(manifest)))

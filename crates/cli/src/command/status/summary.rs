@@ -22,10 +22,16 @@ pub(crate) async fn summary(client: &Client, matchers: &[&str]) -> Result<Cluste
             Ok(part) => part,
             Err(failure) => {
                 all.warnings.push(shown(&unanswered(&name, &failure)).into_owned());
+                all.margin = None;
                 continue;
             }
         };
         all.alerts += part.alerts;
+        all.incidents += part.incidents;
+        if part.margin < all.margin {
+            (all.margin, all.voters) = (part.margin, part.voters);
+            all.leader = format!("{} of group {name}", part.leader);
+        }
         all.pauses += part.pauses + usize::from(part.is_paused && !all.is_paused);
         all.warnings.extend(part.warnings.iter().map(|text| format!("group {name}: {text}")));
         all.services.extend(part.services.into_iter().map(|row| {
@@ -61,7 +67,10 @@ async fn of_group(client: &Client, matchers: &[&str]) -> Result<ClusterSummary, 
         incidents: answer.open_incidents,
         is_paused: answer.pause.is_some(),
         pauses: answer.pauses.len(),
-        warnings: warnings.iter().map(|text| shown(text).into_owned()).collect(),
+        warnings: warnings
+            .iter()
+            .map(|text| shown(&client.told().aim(text)).into_owned())
+            .collect(),
         journeys: journeys::table(&answer.journeys, now).map(|table| table.printed()),
         services: answer.services.into_iter().map(|line| row(line, now)).collect(),
         leader: answer.leader,

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use clap::parser::ValueSource;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
@@ -128,12 +129,13 @@ impl Source {
         if operator.is_none() && seen.quorum {
             operator = own_name(&client).await;
         }
-        let regions = progress_of_regions(&client).await;
+        let (regions, region_groups) = progress_of_regions(&client).await;
         let pulse = ClusterPulse {
             cluster: seen.cluster.clone(),
             operator: operator.clone().unwrap_or_default(),
             index: seen.applied_index,
             regions,
+            region_groups,
             now_ms: clock::now().0,
             doubt: (!seen.quorum).then(|| age_in_words(&seen).trim_start_matches("! ").to_owned()),
         };
@@ -176,6 +178,12 @@ impl ConsoleSource for Source {
         let work = async {
             let mut session = self.session(options.request_id);
             session.options.yes |= options.yes;
+            // `options` also has the environment's group, which those of `holdfast ui` outrank.
+            if line.value_source("in_group") == Some(ValueSource::CommandLine)
+                && let Some(group) = &options.in_group
+            {
+                session.shared = session.shared.take().map(|client| client.in_group(group));
+            }
             groups::run(&line, session, run).await
         };
         Ok(self.wait(work)?.1)
@@ -207,13 +215,16 @@ async fn run(command: Command, session: &Session) -> Outcome {
 }
 
 /// Returns the sum of the log indexes of the region groups in reach, which changes with each of them.
-async fn progress_of_regions(client: &Client) -> u64 {
-    let index = async |name: String| {
+/// Also returns each group's name, and whether it has a quorum.
+async fn progress_of_regions(client: &Client) -> (u64, Vec<(String, bool)>) {
+    let look = async |name: String| {
         let group = client.in_group(&name);
         let seen = tokio::time::timeout(client.within(GLANCE), cluster_of(&group, false)).await;
-        seen.ok()?.ok().map(|seen| seen.value.applied_index)
+        let seen = seen.ok().and_then(Result::ok).map(|seen| seen.value).unwrap_or_default();
+        (seen.applied_index, (name, seen.quorum))
     };
-    join_all(client.other_groups().into_iter().map(index)).await.into_iter().flatten().sum()
+    let all = join_all(client.other_groups().into_iter().map(look)).await;
+    (all.iter().map(|(index, _)| *index).sum(), all.into_iter().map(|(_, group)| group).collect())
 }
 
 /// Returns the name that agents read from our certificate: empty if they do not say, `None` if none answers.

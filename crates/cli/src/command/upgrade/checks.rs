@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::facts::{BACKUPS_SINCE, Facts};
 use super::{Conditions, version};
 use crate::command::cluster_upgrade::left_behind;
+use crate::groups::Told;
 use crate::output::{Cell, Tone};
 use crate::survey::{Margin, Member, Survey};
 use crate::words;
@@ -69,18 +70,24 @@ pub(super) struct Finding {
     pub level: Level,
     pub text: String,
     /// The next step; empty if all is well.
-    pub next: &'static str,
+    pub next: String,
+    /// The region group that it is about.
+    pub region: Option<String>,
 }
 
 impl Finding {
     pub(super) fn told(&self) -> String {
-        let next = if self.level == Level::Waived { "this is waived" } else { self.next };
+        let next = if self.level == Level::Waived { "this is waived" } else { self.next.as_str() };
         format!("{}: {}; {next}", self.check.name(), self.text)
     }
 
     pub(super) fn data(&self) -> Value {
         let result = format!("{:?}", self.level).to_lowercase();
-        json!({ "check": self.check.name(), "result": result, "detail": self.text, "next_step": self.next })
+        let mut data = json!({ "check": self.check.name(), "result": result, "detail": self.text, "next_step": self.next });
+        if let Some(region) = &self.region {
+            data["in"] = region.as_str().into();
+        }
+        data
     }
 }
 
@@ -91,8 +98,36 @@ fn fine(text: impl Into<String>) -> Found {
     (Level::Ok, text.into(), "")
 }
 
-/// Runs all checks; without a quorum only those that need none.
+/// Runs the checks of every group.
 pub(super) fn all(facts: &Facts, conditions: &Conditions) -> Vec<Finding> {
+    let mut all = of_group(facts, conditions);
+    for (name, region) in &facts.regions {
+        let found = match region {
+            Ok(region) => of_group(region, conditions),
+            Err(failure) => vec![Finding {
+                check: Check::Quorum,
+                level: Level::Stop,
+                text: failure.message().to_owned(),
+                next: "find the cause: holdfast doctor".to_owned(),
+                region: None,
+            }],
+        };
+        let told = Told { group: name.clone().into(), ..Told::default() };
+        // The global group has the same programs.
+        all.extend(found.into_iter().filter(|one| one.check != Check::Versions).map(|one| {
+            Finding {
+                text: format!("group {name}: {}", one.text),
+                next: told.aim(&one.next),
+                region: Some(name.clone()),
+                ..one
+            }
+        }));
+    }
+    all
+}
+
+/// Runs the checks of one group; without a quorum only those that need none.
+fn of_group(facts: &Facts, conditions: &Conditions) -> Vec<Finding> {
     let survey = &facts.survey;
     let mut found = vec![(Check::Quorum, quorum(survey)), (Check::Agents, agents(survey))];
     if survey.cluster.quorum {
@@ -107,7 +142,13 @@ pub(super) fn all(facts: &Facts, conditions: &Conditions) -> Vec<Finding> {
     }
     let finding = |(check, (level, text, next)): (Check, Found)| {
         let is_waived = level == Level::Stop && conditions.waive.contains(&check);
-        Finding { check, level: if is_waived { Level::Waived } else { level }, text, next }
+        Finding {
+            check,
+            level: if is_waived { Level::Waived } else { level },
+            text,
+            next: next.to_owned(),
+            region: None,
+        }
     };
     found.into_iter().map(finding).collect()
 }
@@ -274,7 +315,14 @@ mod tests {
         let survey = Survey { cluster: seen(1), members, strangers: Vec::new() };
         let (as_of, now) = (Timestamp(99 * HOUR), Timestamp(100 * HOUR));
         let saved = Saved { name: "b".into(), cluster: None, as_of, rehearsal: Some(Ok(as_of)) };
-        Facts { survey, now, saved: Some(saved), freezes: Vec::new(), under_way: Vec::new() }
+        Facts {
+            survey,
+            now,
+            saved: Some(saved),
+            freezes: Vec::new(),
+            under_way: Vec::new(),
+            regions: Vec::new(),
+        }
     }
 
     fn seen(facts: &mut Facts, place: usize) -> &mut pb::GetClusterResponse {
@@ -293,8 +341,10 @@ mod tests {
 
     fn judged(facts: &Facts, waive: &[Check]) -> (Vec<Check>, Exit) {
         let (backup_within, waive) = (Duration::from_millis(24 * HOUR), waive.to_vec());
-        let findings =
-            all(facts, &Conditions { backup: None, keys: Keys::default(), backup_within, waive });
+        let findings = all(
+            facts,
+            &Conditions { backup: Vec::new(), keys: Keys::default(), backup_within, waive },
+        );
         let stops = findings.iter().filter(|finding| finding.level == Level::Stop);
         (stops.map(|finding| finding.check).collect(), exit(&findings))
     }
@@ -323,10 +373,16 @@ mod tests {
             fault(&mut facts);
             assert_eq!(judged(&facts, &[]), (stops.to_vec(), Exit::Blocked));
             assert_eq!(judged(&facts, stops), (vec![], Exit::Success));
+            if stops != [Check::Versions] {
+                let facts = Facts { regions: vec![("eu".into(), Ok(facts))], ..healthy() };
+                assert_eq!(judged(&facts, &[]), (stops.to_vec(), Exit::Blocked));
+            }
         }
         let mut facts = healthy();
         facts.survey.cluster.quorum = false;
         assert_eq!(judged(&facts, &[]), (vec![Check::Quorum], Exit::Unavailable));
+        let regions = vec![("eu".into(), Err(Failure::error("silent")))];
+        assert_eq!(judged(&Facts { regions, ..healthy() }, &[]).1, Exit::Unavailable);
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! Asks the cluster what the checks before an upgrade judge.
 
+use std::collections::BTreeMap;
+
 use holdfast_backup::Series;
 use holdfast_core::Timestamp;
+use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
 
@@ -11,6 +14,7 @@ use crate::clock;
 use crate::command::backup::refused;
 use crate::command::planned;
 use crate::failure::Failure;
+use crate::groups::in_all;
 use crate::survey::{Survey, survey};
 
 /// First logic version with freezes, with runs and drills, and with backups.
@@ -18,7 +22,7 @@ const FREEZES_SINCE: u32 = 9;
 const RUNS_SINCE: u32 = 13;
 pub(super) const BACKUPS_SINCE: u32 = 14;
 
-/// The state of the cluster. Without a quorum it has only the survey.
+/// The state of a group. Without a quorum it has only the survey.
 #[derive(Debug)]
 pub(super) struct Facts {
     pub survey: Survey,
@@ -29,7 +33,12 @@ pub(super) struct Facts {
     pub freezes: Vec<String>,
     /// Open runs of plans and drills.
     pub under_way: Vec<String>,
+    /// The same for each region group, unless the command names one group.
+    pub regions: Vec<(String, Result<Facts, Failure>)>,
 }
+
+/// The backups that the command line names, by group.
+pub(super) type Given = BTreeMap<String, Saved>;
 
 /// A backup.
 #[derive(Debug, Clone)]
@@ -44,28 +53,56 @@ pub(super) struct Saved {
 }
 
 impl Saved {
-    /// Verifies the backup that the command line names.
-    pub(super) fn given(conditions: &Conditions) -> Result<Option<Self>, Failure> {
-        let Some(file) = &conditions.backup else { return Ok(None) };
+    /// Verifies the backups that the command line names, and keeps the newest of each group.
+    pub(super) fn given(conditions: &Conditions) -> Result<Given, Failure> {
+        let mut given = Given::new();
+        if conditions.backup.is_empty() {
+            return Ok(given);
+        }
         let openers = conditions.keys.openers()?;
-        let series = Series::open(std::slice::from_ref(file), &openers, None).map_err(refused)?;
-        let header = series.read(&mut |_| Ok(())).map_err(refused)?.header;
-        Ok(Some(Self {
-            name: file.display().to_string(),
-            cluster: Some(header.cluster),
-            as_of: header.known_until,
-            rehearsal: Some(Ok(clock::now())),
-        }))
+        for file in &conditions.backup {
+            let series =
+                Series::open(std::slice::from_ref(file), &openers, None).map_err(refused)?;
+            let read = series.read(&mut |_| Ok(())).map_err(refused)?;
+            let group = read.state.snapshot().group_name().to_owned();
+            let saved = Self {
+                name: file.display().to_string(),
+                cluster: Some(read.header.cluster),
+                as_of: read.header.known_until,
+                rehearsal: Some(Ok(clock::now())),
+            };
+            if given.get(&group).is_none_or(|other| other.as_of < saved.as_of) {
+                given.insert(group, saved);
+            }
+        }
+        Ok(given)
     }
 }
 
 impl Facts {
+    /// Asks every group.
+    pub(super) async fn gather(client: &Client, given: &Given) -> Result<Self, Failure> {
+        let ask = async |group: Client| {
+            Box::pin(Self::of_group(&group, given.get(group.group().unwrap_or(GLOBAL_NAME)))).await
+        };
+        let mut regions = in_all(client, ask).await;
+        let first = regions.remove(0).1?;
+        Ok(Self { regions, ..first })
+    }
+
     /// Asks all members, and then the leader for what is replicated.
-    pub(super) async fn gather(client: &Client, given: Option<&Saved>) -> Result<Self, Failure> {
+    async fn of_group(client: &Client, given: Option<&Saved>) -> Result<Self, Failure> {
         client.begin_again();
         let survey = survey(client, false).await?;
         let (now, saved) = (clock::now(), given.cloned());
-        let mut facts = Self { survey, now, saved, freezes: Vec::new(), under_way: Vec::new() };
+        let mut facts = Self {
+            survey,
+            now,
+            saved,
+            freezes: Vec::new(),
+            under_way: Vec::new(),
+            regions: Vec::new(),
+        };
         if !facts.survey.cluster.quorum {
             return Ok(facts);
         }

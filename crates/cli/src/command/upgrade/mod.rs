@@ -37,9 +37,9 @@ pub(crate) enum Args {
 /// What an upgrade needs.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Conditions {
-    /// Verify this backup, and count it in place of the scheduled ones.
+    /// Verify this backup, and count it in place of its group's scheduled ones; may be repeated.
     #[arg(long, value_name = "FILE")]
-    backup: Option<PathBuf>,
+    backup: Vec<PathBuf>,
     #[command(flatten)]
     keys: Keys,
     /// The greatest age of the newest backup.
@@ -60,7 +60,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 
 async fn preflight(conditions: &Conditions, session: &Session) -> Outcome {
     let given = Saved::given(conditions)?;
-    let facts = Facts::gather(&session.client()?, given.as_ref()).await?;
+    let facts = Facts::gather(&session.client()?, &given).await?;
     let findings = checks::all(&facts, conditions);
     session.out.page(&page(&facts.survey, &findings))?;
     Ok(exit(&findings))

@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::process::Command;
 
 use super::checks::{self, Finding, Level};
-use super::facts::{Facts, Saved};
+use super::facts::{Facts, Given, Saved};
 use super::{Conditions, exit, host, leads, order, page, version};
 use crate::client::{Client, cluster};
 use crate::command::cluster_upgrade::pending;
@@ -52,14 +52,14 @@ struct Rolling<'a> {
     args: &'a Args,
     session: &'a Session,
     client: Client,
-    given: Option<Saved>,
+    given: Given,
     /// Names of the agents that were replaced.
     done: Vec<String>,
 }
 
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let (given, client) = (Saved::given(&args.conditions)?, session.client()?);
-    let facts = Facts::gather(&client, given.as_ref()).await?;
+    let facts = Facts::gather(&client, &given).await?;
     let findings = checks::all(&facts, &args.conditions);
     if exit(&findings) != Exit::Success {
         session.out.page(&page(&facts.survey, &findings))?;
@@ -133,7 +133,7 @@ impl Rolling<'_> {
     async fn settled(&self) -> Result<Survey, Failure> {
         let mut polling = Polling::within(SETTLES_WITHIN.min(self.args.wait));
         loop {
-            let failure = match Facts::gather(&self.client, self.given.as_ref()).await {
+            let failure = match Facts::gather(&self.client, &self.given).await {
                 Ok(facts) => match stop(&checks::all(&facts, &self.args.conditions)) {
                     Some(failure) => failure,
                     None => return Ok(facts.survey),
@@ -241,5 +241,5 @@ impl Rolling<'_> {
 fn stop(findings: &[Finding]) -> Option<Failure> {
     let first = findings.iter().find(|finding| finding.level == Level::Stop)?;
     let message = format!("the upgrade stops at the check {}: {}", first.check.name(), first.text);
-    Some(Failure::new(exit(findings), message).next(first.next))
+    Some(Failure::new(exit(findings), message).next(&first.next))
 }

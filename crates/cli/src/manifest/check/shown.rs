@@ -1,7 +1,9 @@
 //! From a check to what is written in a manifest, every value shown.
 
 use holdfast_core::CheckName;
-use holdfast_core::spec::{BodyExpectation, Check, CheckKind, HttpCheck, HttpVersion, TlsOptions};
+use holdfast_core::spec::{
+    BodyExpectation, Check, CheckKind, DatabaseEngine, HttpCheck, HttpVersion, TlsOptions,
+};
 
 use super::{CheckForm, Expect, Flat, Pointer, Timing, TlsForm, Type, Version};
 use crate::manifest::duration::Span;
@@ -33,6 +35,14 @@ impl From<&Check> for CheckForm {
             CheckKind::Tls(tls) => {
                 flat.port = tls.port;
                 flat.tls = Some(TlsForm::from(&tls.options));
+            }
+            CheckKind::Database(login) => {
+                flat.port = login.port;
+                flat.user.clone_from(&login.user);
+                flat.password.clone_from(&login.password);
+                flat.database.clone_from(&login.database);
+                flat.max_lag = login.max_lag.map(Span);
+                flat.tls = login.tls.as_ref().map(TlsForm::from);
             }
             CheckKind::Heartbeat(heartbeat) => flat.ttl = Some(Span(heartbeat.ttl)),
         }
@@ -80,6 +90,11 @@ impl Flat {
             CheckKind::Dns(_) => Type::Dns,
             CheckKind::Tls(_) => Type::Tls,
             CheckKind::Heartbeat(_) => Type::Heartbeat,
+            CheckKind::Database(check) => match check.engine {
+                DatabaseEngine::Postgres => Type::Postgres,
+                DatabaseEngine::Mysql => Type::Mysql,
+                DatabaseEngine::Redis => Type::Redis,
+            },
         };
         Self {
             name,
@@ -103,6 +118,10 @@ impl Flat {
             query: None,
             record_type: None,
             ttl: None,
+            user: None,
+            password: None,
+            database: None,
+            max_lag: None,
             expect: None,
             tls: None,
         }
@@ -125,6 +144,7 @@ impl Flat {
         self.reuse_connection = http.reuse_connection.then_some(true);
         let mut expect = Expect {
             status: http.expect_status.iter().copied().map(Codes).collect(),
+            standby_status: http.standby_status.iter().copied().map(Codes).collect(),
             ..Expect::default()
         };
         match http.expect_body.clone() {

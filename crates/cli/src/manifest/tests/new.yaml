@@ -50,6 +50,34 @@ spec:
 ---
 apiVersion: holdfast/v1
 kind: Receiver
+metadata: { name: tickets }
+spec:
+  type: webhook
+  url: https://tickets.example.com/alerts
+  headers: { X-Api-Key: hush }
+  content_type: json
+  body: '{"id": "{{.alias}}", "title": "{{.title | max 100}}"}'
+  on_acknowledged: { path: "/{{.alias}}/take", body: "{}" }
+  on_resolved: { path: "/{{.alias}}/close", body: "{}" }
+---
+apiVersion: holdfast/v1
+kind: Receiver
+metadata: { name: mail-by-token }
+spec:
+  type: smtp
+  host: mail.example.com
+  user: ha@example.com
+  from: ha@example.com
+  to: [ops@example.com]
+  oauth:
+    token_url: https://login.example.com/token
+    client_id: holdfast
+    client_secret: hush
+    scope: mail.send
+    refresh_token: hush-again
+---
+apiVersion: holdfast/v1
+kind: Receiver
 metadata: { name: prometheus }
 spec:
   type: alertmanager
@@ -162,6 +190,7 @@ spec:
   indicator: latency
   threshold: 250ms
   partial: statuspage
+  family: ipv4
   weights: { eu: 80 }
   unknown: down
   exclusions: drop
@@ -181,6 +210,7 @@ spec:
     bad: sum(failures_total)
     counter: true
     scrape: 30s
+    delay: 1m
     tenant: shop
     token: for-tests
   method: timeslices
@@ -254,7 +284,7 @@ spec:
   pools: [{ name: eu, endpoints: [{ name: db-eu, address: "198.51.100.10:5432" }] }]
   checks: [{ name: port, type: tcp }]
   failover:
-    exclusive: { lease: 5s, guarded: false, fence: pg }
+    exclusive: { switchover: { hook: pg, max_lag: 10s }, lease: 5s, guarded: false, fence: pg }
 ---
 apiVersion: holdfast/v1
 kind: Service
@@ -335,3 +365,35 @@ spec:
   steps:
     - { type: plan, plan: shop-away }
     - { type: wait, duration: 1m }
+---
+apiVersion: holdfast/v1
+kind: Service
+metadata: { name: invoices }
+spec:
+  dns: { name: invoices.example.test, read_name: invoices-ro.example.test, ttl: 5s }
+  pools:
+    - { name: eu, endpoints: [{ name: eu-1, address: "198.51.100.20:5432" }] }
+    - { name: us, endpoints: [{ name: us-1, address: "203.0.113.20:5432" }] }
+  checks:
+    - { name: sql, type: postgres, user: holdfast, password: change-me, database: postgres, max_lag: 10s }
+    - name: patroni
+      type: http
+      port: 8008
+      path: /primary
+      expect: { standby_status: [503], body_pointer: { pointer: /state, equals: running } }
+    - { name: maria, type: mysql, port: 3306, user: holdfast, tls: { verify: false } }
+    - { name: cache, type: redis, port: 6379 }
+---
+apiVersion: holdfast/v1
+kind: Quota
+metadata: { name: pay }
+spec:
+  services: 50
+  endpoints: 400
+  probes_per_second: 200
+  silences: 20
+  maintenance_windows: 20
+  alert_routes: 10
+  plans: 10
+  slos: 50
+  changes_per_second: 20

@@ -23,7 +23,8 @@ fn has_quorum(set: usize) -> bool {
 /// Proposes at one voter again and again, until the group has decided.
 async fn decided_at(group: &Group) -> Result<(), ()> {
     loop {
-        let proposal = Proposal { request_id: None, actor: person(), command: declaration(1) };
+        let proposal =
+            Proposal { request_id: None, actor: person(), command: declaration(1), digest: None };
         if group.propose_within(proposal, Duration::from_millis(100)).await.is_ok() {
             return Ok(());
         }

@@ -50,7 +50,8 @@ async fn names_at_the_end_of_the_log_are_known_before_the_group_tells() {
     let data = RecordData::A([192, 0, 2, 1].into());
     zone.records.push(Record { name: name.clone(), ttl: Duration::from_secs(60), data });
     let command = Command::ApplyZone { zone, if_revision };
-    let entry = Entry { at: Timestamp(1), request_id: None, actor: person(), command };
+    let entry =
+        Entry { at: Timestamp(1), request_id: None, actor: person(), command, digest: None };
     let blob = Blob(holdfast_wire::entry::encode(&entry).into());
     let id = LogId { index: last.index + 1, ..last };
     let entry = RaftEntry::new(id, EntryPayload::Normal(blob));

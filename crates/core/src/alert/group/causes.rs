@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::{AlertGroup, Due, GroupKey, Situation};
 use crate::alert::cause::told_instead;
-use crate::alert::{Alert, AlertKey, Way};
+use crate::alert::{AlertKey, Way};
 use crate::time::Timestamp;
 
 /// Alerts that are sorted into groups.
@@ -50,7 +50,7 @@ impl<'a> Causes<'a> {
     /// Returns `true` if the group holds an alert back, and notes in `due` until when at most.
     pub(super) fn hold_back(&mut self, key: &'a AlertKey, due: &mut Due) -> bool {
         let alerts = self.situation.alerts;
-        let instead = told_instead(alerts, key, |cause, alert| self.cause(cause, alert).reaches);
+        let instead = told_instead(alerts, key, |cause, _| self.cause(cause).reaches);
         let Some(instead) = instead else { return false };
         if let Some(at) = self.known.get(instead).and_then(|cause| cause.silenced_at) {
             due.look_again(at);
@@ -58,23 +58,22 @@ impl<'a> Causes<'a> {
         true
     }
 
-    fn cause(&mut self, key: &'a AlertKey, alert: &Alert) -> Cause {
+    fn cause(&mut self, key: &'a AlertKey) -> Cause {
         if let Some(known) = self.known.get(key) {
             return *known;
         }
-        let cause = self.judge(key, alert);
+        let cause = self.judge(key);
         self.known.insert(key, cause);
         cause
     }
 
-    fn judge(&self, key: &AlertKey, alert: &Alert) -> Cause {
-        let Situation { alerts, silences, sorted, heeds_waits, at, .. } = self.situation;
+    fn judge(&self, key: &AlertKey) -> Cause {
+        let Situation { sorted, heeds_waits, at, .. } = self.situation;
         let Some(sorted) = sorted else { return Cause { reaches: true, silenced_at: None } };
         let is_late = |way: &Way| heeds_waits && way.lags_behind(self.way);
         let mut ways = sorted.ways(key).filter(|way| way.covers(self.way) && !is_late(way));
-        let reaches = ways.any(|way| self.situation.muted(way, (key, alert)).until.is_none());
-        let later = silences.values().filter(|silence| silence.span.from > at);
-        let later = later.filter(|silence| silence.mutes(alerts, key, alert));
-        Cause { reaches, silenced_at: later.map(|silence| silence.span.from).min() }
+        let reaches = ways.any(|way| self.situation.muted(way, key).until.is_none());
+        let starts = self.situation.silenced_spans(key).map(|span| span.from);
+        Cause { reaches, silenced_at: starts.filter(|from| *from > at).min() }
     }
 }

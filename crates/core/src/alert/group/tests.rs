@@ -10,7 +10,7 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
-use crate::alert::{Acknowledgement, AlertSilence, Escalation, FailingReceiver, Span};
+use crate::alert::{Acknowledgement, AlertSilence, Escalation, FailingReceiver, Mutes};
 
 fn second(number: u64) -> Timestamp {
     Timestamp(number * 1000)
@@ -116,13 +116,23 @@ impl Desk {
     fn tell_group(&mut self, key: &GroupKey, sorted: SortedAlerts<'_>) -> Option<Timestamp> {
         let empty = AlertGroup::default();
         let group = sorted.groups.get(key).unwrap_or(&empty);
+        let (mut silenced, mut mutes) = (Coverage::default(), Coverage::default());
+        for (name, silence) in &self.silences {
+            silenced.rule_changed(name, Some(silence.matchers.clone()), &self.alerts);
+        }
+        for (name, matchers) in &self.mutes {
+            mutes.rule_changed(name, Some(matchers.clone()), &self.alerts);
+        }
         let situation = Situation {
             sorted: Some(sorted),
             heeds_waits: true,
+            mutes_pools: true,
+            is_own_page: false,
             alerts: &self.alerts,
             silences: &self.silences,
             calendars: &self.calendars,
-            mutes: &self.mutes,
+            mutes: &mutes,
+            silenced: &silenced,
             failing: &self.failing,
             stand_in: self.stand_in.as_ref(),
             at: self.at,

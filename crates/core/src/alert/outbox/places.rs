@@ -27,7 +27,7 @@ impl OutboxPlaces {
     }
 
     /// Changes the place of a destination, and returns what `change` does; `None` if it is absent.
-    pub(super) fn change<T>(
+    pub(in crate::alert) fn change<T>(
         &mut self,
         to: &Destination,
         change: impl FnOnce(&mut OutboxPlace) -> T,

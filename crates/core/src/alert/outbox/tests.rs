@@ -220,6 +220,18 @@ fn a_full_outbox_drops_the_oldest_of_the_least_severe_and_counts_it() {
     assert_eq!(present, [true, false, true, true, false]);
 }
 
+#[test]
+fn a_flood_of_external_letters_leaves_room_for_own_ones() {
+    let mut outbox = Outbox::default();
+    let firing = [AlertKey::new("Outside", "Slow:1")].into();
+    let flood = Letter { firing, ..letter(1, Severity::Critical, &[]) };
+    for number in 0..Outbox::MOST {
+        assert_eq!(outbox.write_with_reserve(&to(&format!("{number}")), flood.clone()), None);
+    }
+    assert_eq!(outbox.write_with_reserve(&to("shop"), letter(2, Severity::Error, &["a"])), None);
+    assert_eq!(outbox.write_with_reserve(&to("more"), flood), Some(to("more")));
+}
+
 /// A look at all letters for each new one would take minutes.
 #[test]
 fn as_many_severe_letters_as_there_is_room_for_replace_all_others() {

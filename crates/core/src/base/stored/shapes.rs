@@ -133,6 +133,7 @@ const SHAPES: &[Shape] = shapes! {
     Actor { kind name groups @5 }
     ActorKind [ Person Workload Agent System ]
     Address [ Ip Name ]
+    AddressFamily [ ipv4 ipv6 ]
     Admission [ New In Out ]
     Agent { id name region observer heard }
     AgentCondition { trouble severity }
@@ -140,8 +141,9 @@ const SHAPES: &[Shape] = shapes! {
     AgentRoles { voter prober dns }
     AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
-        AuditAltered @14 SealingKeys@14 ]
-    Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9 }
+        AuditAltered @14 SealingKeys@14 RegionQuorum @18 ]
+    Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9
+        pages @18 }
     AlertLevel [ journey services ]
     AllDown [ FailOpen LastKnownGood Fallback FailClosed ]
     Announcement { title text }
@@ -152,9 +154,9 @@ const SHAPES: &[Shape] = shapes! {
     AttemptResult [ Done { message } Later { retry_at perhaps_done reason } Refused
         Incomplete { retry_at missing reason } ]
     Attestation [ SecretRead { what } Denied { method problem } StoreAltered { first last reason } ]
-    Authorization { epoch holder since lease guarded withdrawal }
-    AuthorizationStep [ Granted Withdrawn Released Fenced Expired ]
-    Automatic { active detour admission }
+    Authorization { epoch holder since lease guarded withdrawal generation @18 }
+    AuthorizationStep [ Granted Withdrawn Released Fenced Expired Unwritable @18 Writable @18 ]
+    Automatic { active detour admission family_pool @18 }
     BackupClaim { agent work number at until }
     BackupEntry { name store agent taken_at index bytes sha256 state_hash audit_length audit_hash follows passed }
     BackupFailure { agent at why }
@@ -170,7 +172,7 @@ const SHAPES: &[Shape] = shapes! {
     BlindSpot { region endpoint phase since }
     BlockReason [ Paused WarmUp Cooldown HoldDown ManualFailback ServiceBudget GroupBudget ObserveMode
         Maintenance @9 Approval @13 ManualMode @13 AwaitsPlan @13 SafetyRule @13
-        CrossRegion @15 RemovalBudget @15 Panic @15 ]
+        CrossRegion @15 RemovalBudget @15 Panic @15 Switchover @18 ]
     Blocked { reason until wanted }
     BodyExpectation [ Contains Matches Pointer { pointer equals } ]
     BudgetMethod [ occurrences timeslices ratio_timeslices ]
@@ -178,7 +180,7 @@ const SHAPES: &[Shape] = shapes! {
     Burning { rules unmeasured due }
     Call { id owner hook action service from to epoch parameters timeout attempts opened_at phase due claims failures }
     CallChange [ Claim { claim } Report { claim result } Release { claim } ]
-    CallOwner [ Test Run Fence Drill Readiness ]
+    CallOwner [ Test Run Fence Drill Readiness Writer @18 ]
     CallPhase [ Waiting Claimed Resting ]
     CallResult { status value output }
     CallSide { pool region addresses }
@@ -190,7 +192,7 @@ const SHAPES: &[Shape] = shapes! {
     ChangeDetails { region ticket reason rollback }
     ChangeReport [ Begin { service author text link key details } End { change } ]
     Check { name kind interval timeout rise fall confirm }
-    CheckKind [ Http Tcp Grpc Dns Tls Heartbeat ]
+    CheckKind [ Http Tcp Grpc Dns Tls Heartbeat Database @18 ]
     CheckState { fingerprint verdict opinions }
     ClientRegion { region matches at }
     Command [ ApplyZone { zone if_revision } DeleteZone { name } ApplyTsigKey { name key replace } RemoveTsigKey {
@@ -223,13 +225,17 @@ const SHAPES: &[Shape] = shapes! {
         ReportBackup @14 { agent report }
         Inherit @15
         ChangeRegion @15 MoveZone @15
-        DeclareRoles @15 { agent roles } ]
+        DeclareRoles @15 { agent roles }
+        RecordAddresses @18 { agent lookups } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
+    ContentType [ json form text ]
     Convergence { epoch ending followed servers resolvers stragglers faults serial_skew unfollowed }
     Copied { index at serial from mname zone }
     CredentialChange [ Revoke { certificates if_revision } Invite Cancel { name } Claim { digest claim } Finish { digest problem } ]
     Credentials { revoked revision tokens due }
+    DatabaseCheck { engine port user password database tls max_lag }
+    DatabaseEngine [ Postgres Mysql Redis ]
     Declaration [ Zone Service Resource ]
     DeclaredEscalation { after receiver }
     DeclaredRoute { matchers continue receiver group_by group_wait group_interval repeat_interval quiet escalation
@@ -262,8 +268,9 @@ const SHAPES: &[Shape] = shapes! {
     Elevations { requests lockdown }
     EndedCall { id owner hook action service epoch opened_at attempts agent result }
     Ending [ Converged Superseded NotWithin ]
-    Endpoint { name address port weight }
-    EndpointState { verdict since checks probed_at @12 }
+    Endpoint { name address port weight probe @18 }
+    EndpointRole [ Primary Standby Lagging ]
+    EndpointState { verdict since checks probed_at @12 role @18 serves_reads @18 never_up @18 }
     Event [ ZoneApplied { zone digest } ZoneDeleted { zone } ZoneUpdated { zone key changes unnamed }
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }
         ZoneCopied { zone from serial added removed digest } ZoneStale { zone problem } ZoneFresh { zone }
@@ -307,7 +314,7 @@ const SHAPES: &[Shape] = shapes! {
     Exclusion { type matchers from until reason author approved_by }
     ExclusionMode [ neutral drop ]
     ExclusionType [ planned_maintenance force_majeure customer_caused dependency_contractual measurement_fault ]
-    Exclusive { lease guarded fence }
+    Exclusive { lease guarded fence switchover @18 }
     Extent [ Changes Page { after last } ]
     Failback [ Auto Manual ]
     FailingReceiver { since confirmed }
@@ -315,6 +322,7 @@ const SHAPES: &[Shape] = shapes! {
         prevent_cross_region @15 reroute @15 }
     Failure { phase kind detail }
     FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent ]
+    FamilyAnswer { family pool endpoints basis }
     Fault [ Silent Lame Stale SerialSkew LongTtl KeptTooLong RefusedByResolver NotAtParent NotInZone GlueMissing
         GlueMismatch DsNamesNoKey DsMistaken ]
     Fetched { since serial from mname soa ttl removed added }
@@ -323,6 +331,7 @@ const SHAPES: &[Shape] = shapes! {
     FollowUp { number text owner due done_at added_at @10 }
     Former { peer_address @2 since @2 name @4 }
     FormerPlace { active placed }
+    FormerWriter { service at writer }
     Freeze { matchers risk reason ask start duration repeat except waivers }
     GatePolicy { warn_below block_below risk }
     GateWaiver { approved_by reason until }
@@ -334,7 +343,7 @@ const SHAPES: &[Shape] = shapes! {
     Guidance { placement fault window_drains withheld_by shifted_at }
     GuidanceChange [ Placed { plan run layout } Unplaced { plan back reason } FaultInjected
         FaultWithdrawn { drill reason } MoveApproved { pool reason } RuleOverridden { rule problem }
-        DrainWithheld { rule problem } ]
+        DrainWithheld { rule problem } SwitchoverRequested @18 { pool force reason } ]
     Head { length hash }
     Headroom { percent at }
     HeartbeatCheck { ttl }
@@ -348,8 +357,9 @@ const SHAPES: &[Shape] = shapes! {
     HookSide [ from to ]
     HookTest { hook action service from to }
     HookType [ webhook grpc command prometheus ]
+    HostLookup { service name addresses }
     HttpCheck { tls version method path host headers port expect_status expect_body max_latency follow_redirects
-        reuse_connection @16 }
+        reuse_connection @16 standby_status @18 }
     HttpVersion [ Http11 Http2 ]
     Incident { title severity status by rule services alerts began_at opened_at closed_at roles notes follow_ups
         told public_title postmortem responded_at @10 cause @10 }
@@ -375,13 +385,14 @@ const SHAPES: &[Shape] = shapes! {
     LevelStep { from level }
     Lockdown { incident commander reason set_at expires_at }
     LostTime { partial major }
+    MailOauth { token_url client_id client_secret scope refresh_token }
     Maintenance { matchers effects reason start duration repeat except public @9 }
     Match [ Network Continent Country Subdivision Asn ]
     Member { name region peer_address api_address directory }
     Membership { members voters joint retired retired_through requested former @2 }
     MembershipChange [ Add { id member } Promote Remove TransferLeadership Update @2 { id peer_address api_address } ]
     Mode [ Enforce Observe Approve @13 Manual @13 ]
-    NameAnswers { service epoch refused sets lease @13 }
+    NameAnswers { service epoch refused sets lease @13 flattened @18 }
     NameServer { name addresses }
     Nearness { least next }
     NewIncident { title severity services began_at }
@@ -389,7 +400,7 @@ const SHAPES: &[Shape] = shapes! {
     Note { reason ticket owner provisional takes_over override_rules @13 }
     NotifyTarget { address key }
     Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
-    Observation { target fingerprint state failure latency since abstention @2 }
+    Observation { target fingerprint state failure latency since abstention @2 role @18 }
     ObserverState [ Unknown Up Down ]
     OfflineBook { cluster origin sequence events dropped held newest }
     OfflineHold { standing counted_at computed_at names }
@@ -397,7 +408,7 @@ const SHAPES: &[Shape] = shapes! {
     OfflineMarks { spools services }
     OfflineOrder { cluster service order signed_at lasting reason ticket }
     OnFailure [ stop continue rollback ask ]
-    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 vote @15 }
+    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 vote @15 role @18 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
     Outage [ None Partial Major ]
     Outages { since present changed_at days }
@@ -409,14 +420,14 @@ const SHAPES: &[Shape] = shapes! {
     OutsideChange { service author text link began_at ended_at key details }
     OutsideReport { annotations source began until }
     Override { id service order actor reason set_at expires_at ticket @9 }
-    Ownership { groups last_group voters owners releases declined lead }
+    Ownership { groups last_group voters owners releases declined lead carried_pauses @18 }
     OwnershipNews { step group zone number note }
     OwnershipStep [ RegionAdded RegionRemoved RegionRefounded ZoneReleased ZoneAcquired ZoneDeclined ZoneForgotten
         ZoneResumed ZoneReclaimed ServiceReleased @17 ServiceAcquired @17 ServiceForgotten @17 ]
     PageComponent { name description service matchers journey @10 }
     PageGroup { name components }
     Parcel { version bytes }
-    ParcelContent { zone services orders pauses tsig_keys sets rules number serial kept_until }
+    ParcelContent { zone services orders pauses tsig_keys sets rules number serial kept_until writers @18 wide_pauses @18 }
     ParentDs { records ttl since seen_at }
     PartialDelivery { number missing }
     PartialWindow { source span endpoints }
@@ -444,15 +455,18 @@ const SHAPES: &[Shape] = shapes! {
     Prefix { address length }
     Prerequisite { name condition }
     Primaries { addresses key }
-    PrometheusSource { url total good bad counter scrape tenant token user @12 password @12 ca_pem @12 }
+    ProbeAddress { address port }
+    PrometheusSource { url total good bad counter scrape tenant token user @12 password @12 ca_pem @12 delay @18 }
     PropagationDelays { zone parent }
     Provisional { id within }
     PrunedClass { class records through }
     Pruning { number class ranges through digest archive }
     Quorum { regions veto_percent }
+    Quota { services endpoints probes_per_second silences maintenance_windows alert_routes plans slos
+        changes_per_second }
     Range { from rule }
     Receiver { type url urls routing_key token channel secrets host port user password from to authorization ca_pem
-        change_events follow_ups @10 }
+        change_events follow_ups @10 headers @18 content_type @18 body @18 on_acknowledged @18 on_resolved @18 oauth @18 }
     ReceiverType [ pagerduty slack slack_bot teams smtp webhook alertmanager ]
     Record { name ttl data }
     RecordData [ A Aaaa Cname Srv { priority weight port target } Txt Ns Mx { preference exchange } Caa { flags tag
@@ -472,7 +486,7 @@ const SHAPES: &[Shape] = shapes! {
         { what limit } Signing { problem next_step } Update Membership { problem next_step } Denied @5 { problem next_step }
         Frozen @9 { problem next_step } Unsafe @13 { problem next_step }
         Run @13 { problem next_step }
-        Ownership @15 { problem next_step } ]
+        Ownership @15 { problem next_step } RequestIdReused @18 QuotaExceeded @18 ]
     ReleaseProof { from generation index apex to epoch parcel }
     Removals { times panic_since }
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
@@ -481,26 +495,28 @@ const SHAPES: &[Shape] = shapes! {
     Reroute { regions after }
     Rerouting { spots routes held }
     Resealed { name texts }
+    ResolvedHost { addresses agent }
     Resource { name spec }
     ResourceKey { kind name }
     ResourceKind [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
-        Plan @13 Drill @13 ]
+        Plan @13 Drill @13 Quota @18 ]
     ResourceSpec [ Role @5 Binding @5 Receiver @9 AlertRoute @9 Silence @9 Watchdog @9 Maintenance @9 Freeze @9 IncidentRule @9 StatusPage @9 Journey @10
         Slo @11 Exclusion @11 Hook @13 Switch @13 SafetyRule @13
-        Plan @13 Drill @13 ]
+        Plan @13 Drill @13 Quota @18 ]
     ResourceState { spec revision }
     RestoredBackup { generation state_hash index agent known_until missing_records reason }
     Retention { revision rules needs_archive holds pruned streams problem }
-    RetentionChange [ Keep { rules needs_archive below_floor } PlaceHold ReleaseHold ForgetStream ]
+    RetentionChange [ Keep { rules needs_archive below_floor } PlaceHold ReleaseHold ForgetStream
+        RewindStream @18 { name from } ]
     RetentionClass [ audit incident alert probe notification ]
-    RetentionNews [ Kept { rules needs_archive } HoldPlaced HoldReleased StreamForgotten ]
+    RetentionNews [ Kept { rules needs_archive } HoldPlaced HoldReleased StreamForgotten StreamRewound @18 ]
     RetentionReport [ Prune Stream Problem ]
     Revision { revision at actor reason ticket created deleted declared bytes }
     Revocation { serial holder until reason }
     Risk [ low medium high ]
     Role { allow }
-    RoleBinding { role subjects on until }
+    RoleBinding { role subjects on until limit_reads @18 }
     RoutedRecords { places pick }
     Rules { v4 v6 places sites }
     RunChange [ Approve Pause Resume Abort Rollback Override ]
@@ -516,17 +532,17 @@ const SHAPES: &[Shape] = shapes! {
     Sealed { key nonce ciphertext }
     SealingChange [ Hold { agent keys } Use Reseal ]
     SealingState { key held }
-    Selection { active served refused basis }
+    Selection { active served refused basis family @18 }
     Served { pool endpoint address port weight }
     Service { id dns policy pools checks quorum failover context @9 }
     ServiceBinding { params }
     ServiceContext { owner depends_on objectives @11 redundancy @11 }
-    ServiceDns { name ttl ttl_min tier txt https }
+    ServiceDns { name ttl ttl_min tier txt https flatten @18 read_name @18 }
     ServiceOwner { team escalation runbook chat steward runbook_reviewed @10 }
     ServicePlacement { plan run layout set_at from reached had_all }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at
         endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13
-        rerouting @15 }
+        rerouting @15 hosts @18 writer @18 }
     Settings { warm_up max_moves window ttl_floor upgrade_after @2
         max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
     SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2
@@ -540,7 +556,7 @@ const SHAPES: &[Shape] = shapes! {
     Silence { matchers comment until from @10 }
     SliceCount { at count }
     Slo { service owner description labels target windows indicator partial weights unknown threshold prometheus
-        method slice slice_target exclusions alerts min_bad gate waivers }
+        method slice slice_target exclusions alerts min_bad gate waivers family @18 }
     SloTerms { service indicator target period slice method slice_target unknown exclusions min_bad alerts }
     Slot { threshold other }
     Snapshot { group generation index at logic_version settings term warm_up_until pause audit membership agents
@@ -558,7 +574,7 @@ const SHAPES: &[Shape] = shapes! {
         audit_base @14
         ownership @15
         inheritance @15
-        removals @15 }
+        removals @15 writers @18 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -567,11 +583,12 @@ const SHAPES: &[Shape] = shapes! {
     SpooledEvent { sequence at actor deed }
     SpotPhase [ Rising Blind Healing ]
     Spread [ All Weighted Multivalue { max } Sticky ]
+    Standby { behind detached avoided_until retry }
     Standing [ Up Unsure Down ]
     StandingOrder { order key by taken_at left }
     StatusPage { title url time_zone groups receiver }
     StatusRange { from to }
-    SteerRequest [ Order { order lasting ticket } Approve Unplace ]
+    SteerRequest [ Order { order lasting ticket } Approve Unplace Switchover @18 { pool force } ]
     Steered { geo nearest then }
     Steering { geo regions by_place pools rows columns groups }
     Step [ Pinned { pool order } Pool { pool priority up held out min_up standing } Wanted { active endpoints }
@@ -580,7 +597,12 @@ const SHAPES: &[Shape] = shapes! {
     StepState [ Running Waiting Blocked Done Skipped Overridden Failed Cancelled ]
     StepTask { service call stage until retry_at problem failed rule }
     StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan ]
-    StreamCursor { name sent problem }
+    StoredReply { index result request @18 }
+    StreamCursor { name sent problem rewinds @18 }
+    Switchover { to phase origin demoted }
+    SwitchoverOrigin [ Selection Approval Command Force ]
+    SwitchoverPhase [ Check Demote Fence ]
+    SwitchoverRules { hook max_lag }
     Target { service endpoint check }
     TcpCheck { port send expect }
     TlsCheck { port options }
@@ -604,8 +626,17 @@ const SHAPES: &[Shape] = shapes! {
     Verdict [ Unknown Up Down ]
     Waiver { approved_by until matchers }
     Watchdog { url interval }
+    WebhookRequest { body path }
     Weighting [ proportional binary statuspage ]
     Withdrawal { since agents endpoint fence overdue restored @14 }
+    WriteOutage { since cause alerts }
+    Writer { endpoint state published unknown previous revertible switchover refusal standbys call retry outage
+        generation fence fence_after stopped needs_promotion }
+    WriterAction [ Lag Demote Promote Verify Detach Rejoin ]
+    WriterCall { id action other marked revertible }
+    WriterHistory { former lost incomplete restored_at }
+    WriterRetry { action at attempts problem }
+    WriterState [ Writable Demoted AwaitsPlan Unverified ]
     Zone { name soa name_servers ttl records client_subnet transfer updates dnssec primaries }
     ZoneAnswers { zone serial negative_ttl mname signing }
     ZoneKey { algorithm public private created }

@@ -137,7 +137,7 @@ impl Router<'_> {
         is_up
             && !self.is_taken_out(name)
             && !self.is_blind(name)
-            && self.selection.served.iter().any(fits)
+            && (self.selection.served.iter().any(fits) || self.spec.mixes_names_and_ips())
     }
 
     /// Returns `true` if the region sees one of these endpoints up, or has it already.

@@ -64,7 +64,7 @@ impl Selector<'_> {
             let mut all = self.without(course, |_, footing| is_out(footing, footing.judged));
             leave(&mut all);
             self.redirect(&mut all);
-            let served = self.project(&all).served;
+            let served = self.project_main(&all).served;
             let dead = |one: &Served| {
                 let footing = self.footing(&one.endpoint);
                 is_out(footing, footing.judged)
@@ -133,6 +133,7 @@ impl Selector<'_> {
         {
             next.detour = self.refuge(next).map(|pool| pool.name.clone());
         }
+        self.place_family(next, true);
     }
 }
 

@@ -22,6 +22,7 @@ impl Selector<'_> {
             active: None,
             detour: self.inputs.automatic.detour.clone(),
             admission: self.admissions(),
+            family_pool: self.inputs.automatic.family_pool.clone(),
         };
         if self.inputs.spec.policy == Policy::Failover {
             automatic.active = self.pool_in_charge(&automatic);
@@ -110,8 +111,15 @@ impl Selector<'_> {
         if !short || is_led {
             return;
         }
+        // A brake on moves would also hold the way back, so the new endpoints are trusted instead.
+        let is_held = |up: &&Pool| {
+            self.inputs.families.is_some()
+                && awaiting.is_some()
+                && self.inputs.current.basis != Basis::AllDown
+                && (self.inputs.guide.hold.is_some() || self.is_abroad(up))
+        };
         if active.is_some()
-            && let Some(up) = self.first_up(automatic)
+            && let Some(up) = self.first_up(automatic).filter(|up| !is_held(up))
         {
             if awaiting.is_some_and(|pool| self.is_better(pool, up)) {
                 automatic.detour = Some(up.name.clone());
@@ -149,8 +157,15 @@ impl Selector<'_> {
             && !self.is_abroad(up)
         {
             course.automatic.active = Some(up.name.clone());
+            self.place_family(&mut course.automatic, false);
             course.selection = self.project(&course.automatic);
         }
+    }
+
+    /// Leads clients around what overrides and declarations took out.
+    pub(super) fn redirect(&self, automatic: &mut Automatic) {
+        self.place_detour(automatic);
+        self.place_family(automatic, false);
     }
 
     /// Sets a detour to a pool that is up, if orders leave the pool in charge too few endpoints, or
@@ -158,7 +173,7 @@ impl Selector<'_> {
     ///
     /// When the orders end, or the new endpoints are up, the pool in charge serves again. If it has died in the meantime, the
     /// detour takes charge.
-    pub(super) fn redirect(&self, automatic: &mut Automatic) {
+    fn place_detour(&self, automatic: &mut Automatic) {
         let Some(active) = automatic.active.as_ref().and_then(|name| self.pool(name)) else {
             automatic.detour = None;
             return;

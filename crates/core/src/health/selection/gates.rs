@@ -46,7 +46,8 @@ impl Selector<'_> {
 
     /// Checks that a move stays in its region, if the service asks for that and nobody approved it.
     pub(super) fn region_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
-        let (from, to) = (from.active.as_ref(), to.active.as_ref());
+        // An address family may always return to the serving pool.
+        let [from, to] = from.pool_move(to).filter(|[_, to]| *to != from.active.as_ref())?;
         let is_held = self.inputs.spec.forbids_move(from, to) && self.inputs.guide.approved != to;
         is_held.then_some((BlockReason::CrossRegion, None))
     }
@@ -62,7 +63,7 @@ impl Selector<'_> {
 
     /// Returns the number of dead endpoints that a change removes from an answer that goes on.
     pub(super) fn removed(&self, from: &Selection, to: &Selection) -> usize {
-        if from.active != to.active || [from.basis, to.basis].contains(&Basis::AllDown) {
+        if from.pool_move(to).is_some() || [from.basis, to.basis].contains(&Basis::AllDown) {
             return 0;
         }
         let is_ordered_out = |one: &Served| {

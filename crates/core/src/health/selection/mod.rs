@@ -27,6 +27,8 @@
 //! `prevent_cross_region` then holds moves to another region, and the group's brakes on removals
 //! ([`crate::removals`]) hold departures within the answer.
 //!
+//! An address family that the serving pool cannot answer moves by itself (`families`).
+//!
 //! A stale verdict moves nothing by itself, in neither direction. Only a departure may choose a
 //! pool whose last verdict was up, rather than treat everything as down. It also removes endpoints
 //! whose last verdict was down.
@@ -36,6 +38,7 @@
 
 mod depart;
 mod departures;
+mod families;
 mod fit;
 mod gates;
 mod project;
@@ -54,6 +57,7 @@ use crate::removals::RemovalRoom;
 use crate::spec::Service;
 use crate::time::Timestamp;
 pub use departures::Departures;
+pub use families::{Families, PER_FAMILY};
 pub(crate) use project::serve;
 use selector::Selector;
 
@@ -66,6 +70,8 @@ pub struct Automatic {
     pub detour: Option<PoolName>,
     /// Admission of each endpoint to the answers.
     pub admission: BTreeMap<EndpointName, Admission>,
+    /// Pool that answers the address family of which the serving pool has no usable endpoint.
+    pub family_pool: Option<PoolName>,
 }
 
 /// Admission of an endpoint to the answers.
@@ -112,6 +118,8 @@ pub struct Inputs<'a> {
     ///
     /// The group's budget then also holds a move to a pool that recovers in the same entry.
     pub version_15: bool,
+    /// Address families of the endpoints; `None` before logic version [`PER_FAMILY`].
+    pub families: Option<Families<'a>>,
     /// Brakes that can block a move.
     pub brakes: Brakes<'a>,
     /// What plans, modes and safety rules ask for.
@@ -267,14 +275,16 @@ impl Selector<'_> {
         // Whoever leaves what is dead does not merely go back.
         let cause = cause.into().map(|cause| match (reach, cause) {
             (Reach::Away, Cause::Recovered)
-                if course.selection.served.iter().all(|one| self.is_found_down(one)) =>
+                if course.selection.left_by(&wanted).all(|one| self.is_found_down(one))
+                    && (course.selection.family.is_none() && wanted.family.is_none()
+                        || course.selection.left_by(&wanted).next().is_some()) =>
             {
                 Cause::Failed
             }
             _ => cause,
         });
         // After an outage too, which `reach` does not count as a move.
-        let hold = self.inputs.guide.hold.filter(|_| course.selection.active != wanted.active);
+        let hold = self.inputs.guide.hold.filter(|_| course.selection.pool_move(&wanted).is_some());
         let held = gate(reach).or(hold).or_else(|| self.region_gate(&course.selection, &wanted));
         match held.or_else(|| self.removal_gate(&course.selection, &wanted)) {
             Some((reason, until)) => {
@@ -303,7 +313,7 @@ impl Selector<'_> {
             Reach::Between
         } else if !from.changes_pool(to) {
             Reach::Within
-        } else if from.served.iter().all(dead) {
+        } else if from.left_by(to).all(dead) {
             Reach::Away
         } else {
             Reach::Between

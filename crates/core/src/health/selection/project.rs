@@ -14,6 +14,11 @@ use crate::spec::{AllDown, Endpoint, Policy, Pool};
 
 impl<'a> Selector<'a> {
     pub(super) fn project(&self, automatic: &Automatic) -> Selection {
+        self.with_family(self.project_main(automatic), automatic)
+    }
+
+    /// Returns the selection without the separate answer of an address family.
+    pub(super) fn project_main(&self, automatic: &Automatic) -> Selection {
         self.with_share(self.project_whole(automatic), automatic)
     }
 
@@ -35,7 +40,7 @@ impl<'a> Selector<'a> {
             let served = self.served(&pools, automatic, lens);
             if !served.is_empty() {
                 let basis = self.basis(&served, automatic, lens);
-                return Selection { active, served, refused: false, basis };
+                return Selection { active, served, refused: false, basis, family: None };
             }
         }
         if failover && let Some(spare) = self.drained_elsewhere(automatic) {
@@ -61,7 +66,7 @@ impl<'a> Selector<'a> {
         let (pool, served) =
             self.pools.iter().map(|pool| (pool, living(pool))).find(|(_, all)| !all.is_empty())?;
         let active = Some(pool.name.clone());
-        Some(Selection { active, served, refused: false, basis: Basis::Ordered })
+        Some(Selection { active, served, refused: false, basis: Basis::Ordered, family: None })
     }
 
     /// Keeps the live endpoints of the present answer if orders leave nothing.
@@ -86,6 +91,7 @@ impl<'a> Selector<'a> {
             served,
             refused: false,
             basis: Basis::Ordered,
+            family: None,
         })
     }
 
@@ -129,12 +135,18 @@ impl<'a> Selector<'a> {
         }
     }
 
-    fn all_down(&self, active: Option<crate::id::PoolName>) -> Selection {
+    pub(super) fn all_down(&self, active: Option<crate::id::PoolName>) -> Selection {
         let spec = self.inputs.spec;
         let served = match &spec.failover.all_down {
             AllDown::FailClosed => {
                 let refused = spec.endpoints().next().is_some();
-                return Selection { active, served: Vec::new(), refused, basis: Basis::AllDown };
+                return Selection {
+                    active,
+                    served: Vec::new(),
+                    refused,
+                    basis: Basis::AllDown,
+                    family: None,
+                };
             }
             AllDown::Fallback(name) => {
                 let fallback = self.pool(name);
@@ -143,6 +155,8 @@ impl<'a> Selector<'a> {
                 self.spared(endpoints.collect())
             }
             AllDown::LastKnownGood => self.last_known_good(),
+            // Standbys refuse writes, while the last primary may come back.
+            AllDown::FailOpen if spec.follows_primary() => self.last_known_good(),
             AllDown::FailOpen if self.inputs.guide.stays => {
                 let own = spec.endpoints().filter(|(pool, _)| Some(&pool.name) == active.as_ref());
                 self.spared(own.collect())
@@ -151,7 +165,7 @@ impl<'a> Selector<'a> {
         };
         let served =
             if served.is_empty() { self.spared(spec.endpoints().collect()) } else { served };
-        Selection { active, served, refused: false, basis: Basis::AllDown }
+        Selection { active, served, refused: false, basis: Basis::AllDown, family: None }
     }
 
     fn last_known_good(&self) -> Vec<Served> {
@@ -161,7 +175,7 @@ impl<'a> Selector<'a> {
     }
 
     /// Removes the endpoints that an operator took out, unless nothing else is left.
-    fn spared(&self, endpoints: Vec<(&Pool, &Endpoint)>) -> Vec<Served> {
+    pub(super) fn spared(&self, endpoints: Vec<(&Pool, &Endpoint)>) -> Vec<Served> {
         let kept = endpoints.iter().filter(|(_, endpoint)| !self.taken_out(endpoint));
         let kept: Vec<Served> = kept.copied().map(serve).collect();
         if kept.is_empty() { endpoints.into_iter().map(serve).collect() } else { kept }

@@ -11,9 +11,10 @@
 use alloc::vec::Vec;
 
 use super::selector::{Lens, Selector};
-use super::{Admission, Course, Reach};
+use super::{Admission, Course, Held, Reach};
 use crate::decision::{Basis, BlockReason, Cause, Standing};
 use crate::quorum::Verdict;
+use crate::spec::AddressFamily::Ipv4;
 use crate::spec::{Endpoint, Failback, Policy, Pool};
 use crate::time::Timestamp;
 
@@ -26,10 +27,16 @@ impl Selector<'_> {
         let rescue = course.selection.basis == Basis::AllDown;
         for (pool, endpoint) in self.inputs.spec.endpoints() {
             if self.footing(&endpoint.name).known() == Verdict::Up {
-                self.readmit(course, (pool, endpoint), rescue);
+                let rescues_ipv4 =
+                    course.selection.is_all_down_in(Ipv4) && self.has(&endpoint.address, Ipv4);
+                self.readmit(course, (pool, endpoint), rescue || rescues_ipv4);
             }
         }
-        self.fail_back(course, rescue);
+        // A second primary is no reason to leave the one that has the latest writes.
+        if rescue || !self.inputs.spec.follows_primary() {
+            self.fail_back(course, rescue);
+        }
+        self.fail_family_back(course);
     }
 
     /// Readmits what is up outside the answer ahead of a departure, while the group's budget is full.
@@ -79,9 +86,11 @@ impl Selector<'_> {
             self.attempt(course, next, Cause::Recovered, |reach| self.departure_gate(reach, 0));
         } else {
             let short = self.is_short(pool, course);
+            let is_failback = course.selection.family_pool().is_some();
             self.attempt(course, next, Cause::Recovered, |reach| match reach {
                 Reach::Within => self.readmission_gate(&endpoint.name),
                 Reach::Away => self.departure_gate(reach, 0),
+                Reach::Between if is_failback => self.failback_gate(pool, since),
                 Reach::Between if short => {
                     self.window_gate(pool).or_else(|| self.departure_gate(reach, 1))
                 }
@@ -123,17 +132,34 @@ impl Selector<'_> {
             next.detour = Some(better.name.clone());
         }
         let since = self.pool_up_since(better, course);
-        let manual = self.inputs.spec.failover.failback == Failback::Manual;
         self.attempt(course, next, Cause::Recovered, |reach| {
             if rescue || reach == Reach::Away {
                 self.departure_gate(reach, 0)
-            } else if manual {
-                self.people_gate().or(Some((BlockReason::ManualFailback, None)))
             } else {
-                let held = self.people_gate().or_else(|| self.window_gate(better));
-                held.or_else(|| self.return_gate(since))
+                self.failback_gate(better, since)
             }
         });
+    }
+
+    /// Moves an address family that has failed over to a better standby pool.
+    fn fail_family_back(&self, course: &mut Course) {
+        if let Some(answer) = &course.selection.family
+            && let Some(present) = answer.pool.as_ref().and_then(|name| self.pool(name))
+            && let Some(better) = self.best_for(answer.family, &course.automatic)
+            && self.is_better(better, present)
+            && let since @ Some(_) = self.family_up_since(better, answer.family, &course.automatic)
+        {
+            let mut next = course.automatic.clone();
+            next.family_pool = Some(better.name.clone());
+            self.attempt(course, next, Cause::Recovered, |_| self.failback_gate(better, since));
+        }
+    }
+
+    /// Checks the brakes for a return to a better pool that has been up since then.
+    fn failback_gate(&self, pool: &Pool, since: Option<Timestamp>) -> Option<Held> {
+        let is_manual = self.inputs.spec.failover.failback == Failback::Manual;
+        let held = self.people_gate().or(is_manual.then_some((BlockReason::ManualFailback, None)));
+        held.or_else(|| self.window_gate(pool)).or_else(|| self.return_gate(since))
     }
 
     /// Returns the time since which a pool has had enough endpoints up.

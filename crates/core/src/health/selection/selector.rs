@@ -7,6 +7,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
+use super::families::{Families, can_diverge};
 use super::{Admission, Automatic, Inputs};
 use crate::decision::{Footing, Standing};
 use crate::id::{EndpointName, OverrideId, PoolName};
@@ -42,6 +43,8 @@ pub(super) struct Selector<'a> {
     pub(super) pin: Option<(&'a Pool, OverrideId)>,
     /// Pools by rank, the preferred first.
     pub(super) pools: Vec<&'a Pool>,
+    /// Address families of the endpoints, if one can fail by itself.
+    pub(super) families: Option<Families<'a>>,
     /// Endpoints of the pool that gets a share; they count as drained for the other answers.
     shared: BTreeSet<&'a EndpointName>,
 }
@@ -63,7 +66,14 @@ impl<'a> Selector<'a> {
         let shared = inputs.guide.share.filter(|_| pin.is_none());
         let shared = shared.and_then(|(name, _)| pools.iter().copied().find(|it| it.name == *name));
         let shared = shared.into_iter().flat_map(|pool| &pool.endpoints);
-        Self { inputs, pin, pools, shared: shared.map(|endpoint| &endpoint.name).collect() }
+        let families = inputs.families.filter(|_| can_diverge(inputs.spec));
+        Self {
+            inputs,
+            pin,
+            pools,
+            families,
+            shared: shared.map(|endpoint| &endpoint.name).collect(),
+        }
     }
 
     /// Returns a selector for which the pool with a share stands like any other.

@@ -37,12 +37,18 @@ impl Selector<'_> {
         let policy = &self.inputs.spec.policy;
         if share >= PoolLayout::WHOLE || others.is_empty() {
             let active = (*policy == Policy::Failover).then(|| name.clone());
-            return Selection { active, served: own, refused: false, basis: Basis::Ordered };
+            return Selection {
+                active,
+                served: own,
+                refused: false,
+                basis: Basis::Ordered,
+                family: None,
+            };
         }
         let by_weight = policy.spread().is_one();
         let mut served = divided(others, PoolLayout::WHOLE - share, by_weight);
         served.extend(divided(own, share, by_weight));
-        Selection { active: rest.active, served, refused: false, basis: Basis::Split }
+        Selection { active: rest.active, served, refused: false, basis: Basis::Split, family: None }
     }
 }
 

@@ -135,6 +135,12 @@ pub enum Rejection {
         /// Step that has to come first, or an alternative.
         next_step: String,
     },
+    /// The request id was used at this log index, by another actor or for other content.
+    #[error("the request id belongs to a different request, at log index {0}")]
+    RequestIdReused(u64),
+    /// The change would take a namespace above its quota.
+    #[error("{0}")]
+    QuotaExceeded(String),
 }
 
 impl Rejection {
@@ -150,10 +156,12 @@ impl Rejection {
             Self::InvalidOrder(_) => "INVALID_ORDER",
             Self::Superseded(_) => "SUPERSEDED",
             Self::LimitReached { .. } => "LIMIT_REACHED",
+            Self::QuotaExceeded(_) => "QUOTA_EXCEEDED",
             Self::Denied { .. } => "PERMISSION_DENIED",
             Self::Frozen { .. } => "FROZEN",
             Self::Run { .. } => "RUN",
             Self::Ownership { .. } => "OWNERSHIP",
+            Self::RequestIdReused(_) => "REQUEST_ID_REUSED",
             Self::Unsafe { .. } => "UNSAFE",
             Self::Signing { .. } => "SIGNING",
             Self::Update(_) => "UPDATE",

@@ -28,7 +28,7 @@ pub struct RunRequest {
 pub enum RunOf {
     /// A declared plan.
     Plan(ResourceName),
-    /// The built-in plan `evacuate`, or `return`. Neither moves an exclusive service.
+    /// The built-in plan `evacuate`, or `return`. They move a writer only by its switchover hook.
     Region {
         /// Region that the services leave.
         region: RegionName,

@@ -77,6 +77,7 @@ fn a_year_of_flapping_fits_and_keeps_the_sum_of_each_day() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_year_of_the_most_events_each_minute_fits_and_keeps_the_sum_of_each_day() {
     let (mut year, mut dice) = (Year::new(json!({ "indicator": "events" })), Dice(2));
     let total = EventCount::most_in(year.objective.terms.slice);

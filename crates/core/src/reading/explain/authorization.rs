@@ -32,7 +32,48 @@ pub(super) fn reason(view: &View, status: &ServiceStatus, now: Timestamp) -> Opt
             Reason::new("authorization", "withdrawn", text).with(awaited(view, grant, open))
         }
     };
-    Some(reason.with(half_moved(view, status)).fact("endpoint", holder).fact("epoch", epoch))
+    Some(
+        reason
+            .with(switchover(status, now))
+            .with(half_moved(view, status))
+            .fact("endpoint", holder)
+            .fact("epoch", epoch),
+    )
+}
+
+/// Explains why no endpoint accepts writes, what a switchover waits for, and who is behind.
+fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
+    let Some(writer) = &status.writer else { return Vec::new() };
+    let outage = writer
+        .outage
+        .iter()
+        .map(|it| ("unwritable", format!("writes stopped {}: {}", ago(now, it.since), it.cause)));
+    let open = writer.switchover.iter().map(|it| match status.spec.endpoint(&it.to) {
+        Some((pool, _)) if !writer.refusal.is_empty() && it.to != *writer.selected() => {
+            let force = format!(
+                "holdfast switchover {} --to {} --force --reason TEXT",
+                status.spec.id, pool.name
+            );
+            (
+                "blocked",
+                format!(
+                    "no switchover, because {}; to accept a loss of data: {force}",
+                    writer.refusal
+                ),
+            )
+        }
+        _ => ("switchover", format!("a switchover to {} is under way", it.to)),
+    });
+    let behind = writer.standbys.iter().filter(|(_, it)| it.behind).map(|(name, standby)| {
+        let failed = standby.retry.iter().filter(|retry| !retry.problem.is_empty());
+        let why: String = failed.flat_map(|retry| [": ", &retry.problem]).collect();
+        ("behind", format!("{name} has not rejoined, so it cannot take over{why}"))
+    });
+    outage
+        .chain(open)
+        .chain(behind)
+        .map(|(state, text)| Reason::new("writer", state, text))
+        .collect()
 }
 
 /// Explains that a run has moved the writer, and ended before a hook such as its promotion.
@@ -62,8 +103,8 @@ fn awaited(view: &View, grant: &Authorization, open: &Withdrawal) -> Vec<Reason>
     });
     let restored = open.restored.then(|| {
         format!(
-            "waits for a person, because any endpoint may be the writer after a restore; stop all but the selected one, \
-             then: holdfast endpoint release SERVICE {holder}"
+            "waits for a person, because any endpoint may be the writer after a restore; find the one with the newest data, \
+             which may not be {holder}, stop the others, then: holdfast switchover SERVICE --to POOL --force --reason TEXT"
         )
     });
     agents

@@ -18,7 +18,7 @@ fn selection(served: &[&str], basis: Basis) -> Selection {
         }
     });
     let active = Some("eu".parse().expect("a label"));
-    Selection { active, served: served.collect(), refused: false, basis }
+    Selection { active, served: served.collect(), refused: false, basis, family: None }
 }
 
 #[test]
@@ -40,6 +40,8 @@ fn an_answer_outlasts_its_outage_once_something_that_it_holds_is_up() {
         partial: false,
         since: Timestamp(0),
         checks: Vec::new(),
+        role: None,
+        serves_reads: false,
     };
     let down = endpoint("eu-1", Verdict::Down);
     let served = ["eu/eu-1", "eu/eu-2"];

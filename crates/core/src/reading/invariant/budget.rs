@@ -6,6 +6,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::format;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::{Property, Violation, brings_services, broken};
@@ -36,6 +37,8 @@ pub struct Budget {
     orders: BTreeMap<OverrideId, Override>,
     /// Pools that placements drain.
     placed: BTreeMap<ServiceId, BTreeSet<PoolName>>,
+    /// Services whose next move is that of a plan, which no budget holds.
+    led: BTreeSet<ServiceId>,
     /// Endpoints that faults count as down.
     faults: BTreeMap<ServiceId, BTreeSet<EndpointName>>,
 }
@@ -73,12 +76,19 @@ impl Budget {
                 (Event::Guided(change), Some(service)) => self.follow(service, change),
                 (Event::SettingsChanged { .. }, _) => self.group.clear(),
                 (Event::SelectionChanged { from, to, cause, .. }, Some(service))
-                    if cause.is_automatic() && from.changes_pool(to) =>
+                    if from.changes_pool(to) =>
                 {
+                    if self.led.remove(service) || !cause.is_automatic() {
+                        continue;
+                    }
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
-                            || self.is_unfit((view, at), service, &from.served))
+                            || self.is_unfit(
+                                (view, at),
+                                service,
+                                &Vec::from_iter(from.left_by(to).cloned()),
+                            ))
                             && view.answers.logic_version >= MOVES_CHANGE_POOLS;
                         self.count_service(view, service, at, left)?;
                     }
@@ -100,6 +110,7 @@ impl Budget {
             self.down.extend(down.map(|one| (id.clone(), one.endpoint.clone())));
             if let Some(placed) = &status.guidance.placement {
                 self.placed.insert(id.clone(), placed.layout.drained.clone());
+                self.led.extend((!placed.reached).then(|| id.clone()));
             }
             if let Some(fault) = &status.guidance.fault {
                 self.faults.insert(id.clone(), fault.endpoints.clone());
@@ -112,8 +123,12 @@ impl Budget {
         match change {
             GuidanceChange::Placed { layout, .. } => {
                 self.placed.insert(service.clone(), layout.drained.clone());
+                self.led.insert(service.clone());
             }
-            GuidanceChange::Unplaced { .. } => drop(self.placed.remove(service)),
+            GuidanceChange::Unplaced { .. } => {
+                self.placed.remove(service);
+                self.led.remove(service);
+            }
             GuidanceChange::FaultInjected(fault) => {
                 self.faults.insert(service.clone(), fault.endpoints.clone());
             }

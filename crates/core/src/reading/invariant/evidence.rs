@@ -157,7 +157,9 @@ impl Evidence {
         let stayed =
             |name: &EndpointName| from.served.iter().any(|served| served.endpoint == *name);
         let onto_dead = to.served.iter().find(|served| {
+            let last_resort = to.family.as_ref().filter(|it| it.basis != Basis::Healthy);
             !stayed(&served.endpoint)
+                && last_resort.is_none_or(|it| !it.endpoints.contains(&served.endpoint))
                 && self.verdict(service, &served.endpoint) == Some(Verdict::Down)
         });
         match onto_dead {

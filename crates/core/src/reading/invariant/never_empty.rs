@@ -1,5 +1,7 @@
 //! S8: a registered name is never unknown, and a service with endpoints never has an empty answer.
 //!
+//! That holds for each query type, and so for each address family that an eligible endpoint has.
+//!
 //! The exception is a fail-closed service, which refuses to answer. So does an exclusive one
 //! between two writers.
 //!
@@ -12,9 +14,12 @@ use alloc::string::String;
 
 use super::{Property, Violation, broken};
 use crate::answer::{Answer, Code, Kind, answer};
+use crate::decision::Basis;
 use crate::id::ServiceId;
 use crate::name::DnsName;
-use crate::spec::{Address, AllDown};
+use crate::quorum::Verdict;
+use crate::selection::PER_FAMILY;
+use crate::spec::{Address, AddressFamily, AllDown};
 use crate::steer::Client;
 use crate::view::{ServiceStatus, View};
 
@@ -31,7 +36,7 @@ pub fn check_never_empty(view: &View) -> Result<(), Violation> {
 fn check_service(view: &View, status: &ServiceStatus) -> Result<(), String> {
     let (spec, selection) = (&status.spec, &status.selection);
     let answer = answer(&view.answers, &spec.dns.name, Kind::ANY, &Client::anybody(0));
-    let has_writer = status.authorization.as_ref().is_some_and(|grant| grant.active().is_some());
+    let has_writer = status.authorization.is_some() && !status.is_between_writers();
     if spec.is_exclusive() && !has_writer && answer.code == Code::ServerFailure {
         return Ok(());
     }
@@ -55,8 +60,50 @@ fn check_service(view: &View, status: &ServiceStatus) -> Result<(), String> {
     });
     match gone {
         Some(gone) => Err(format!("it serves {} as it is no longer declared", gone.endpoint)),
+        None if view.answers.logic_version >= PER_FAMILY && !spec.is_exclusive() => {
+            check_types(view, status)
+        }
         None => Ok(()),
     }
+}
+
+/// Checks that no query type is empty while an eligible endpoint could answer it.
+fn check_types(view: &View, status: &ServiceStatus) -> Result<(), String> {
+    let dns = &status.spec.dns;
+    let expected = [
+        (Kind::A, can_answer(view, status, AddressFamily::Ipv4)),
+        (Kind::AAAA, can_answer(view, status, AddressFamily::Ipv6)),
+        (Kind::SRV, true),
+        (Kind::TXT, !dns.txt.is_empty()),
+    ];
+    for (kind, _) in expected.into_iter().filter(|(_, is_expected)| *is_expected) {
+        if answer(&view.answers, &dns.name, kind, &Client::anybody(0)).answers.is_empty() {
+            return Err(format!("its {kind} answer is empty: {:?}", status.selection));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `true` if an endpoint of a family is served, or is up while nothing can hold it back.
+fn can_answer(view: &View, status: &ServiceStatus, family: AddressFamily) -> bool {
+    let ServiceStatus { spec, selection, hosts, guidance, .. } = status;
+    let is_held = status.blocked.is_some()
+        || selection.basis == Basis::AllDown
+        || guidance.placement.is_some()
+        || guidance.fault.is_some()
+        || !view.plans.is_empty()
+        || view.overrides.values().any(|order| order.service == spec.id);
+    let own = || spec.endpoints().filter(|(_, one)| hosts.has(&one.address, family));
+    let up = status.endpoints.iter().filter(|one| one.verdict == Verdict::Up && !one.stale);
+    let mut up = up.filter(|one| !status.excludes_by_role(one));
+    let active = spec.pools.iter().find(|pool| Some(&pool.name) == selection.active.as_ref());
+    // A standby does not add IPv6 to pools that declare none.
+    let is_offered = family == AddressFamily::Ipv4
+        || own().any(|(pool, _)| {
+            active.is_none_or(|it| it.name == pool.name || pool.priority < it.priority)
+        });
+    selection.served_to(family, hosts).next().is_some()
+        || !is_held && is_offered && up.any(|it| own().any(|(_, one)| one.name == it.endpoint))
 }
 
 fn check_endpoints(view: &View, id: &ServiceId, status: &ServiceStatus) -> Result<(), Violation> {

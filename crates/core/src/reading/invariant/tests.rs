@@ -39,6 +39,7 @@ fn history() -> Vec<(View, Vec<Record>, Hash)> {
             request_id: None,
             actor: Actor::system(),
             command,
+            digest: None,
         };
         let records = state.apply(index, &entry).records;
         (state.view().as_ref().clone(), records, state.hash())
@@ -60,6 +61,7 @@ fn report(agent: u64, sequence: u64, first: ObserverState) -> Command {
                 latency: Duration::ZERO,
                 since: Timestamp(sequence),
                 abstention: None,
+                role: None,
             }
         };
     let observations = spec.endpoints().enumerate().map(observation).collect();

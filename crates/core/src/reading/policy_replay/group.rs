@@ -83,7 +83,8 @@ impl Group {
 
     /// Applies a command at the present time; `None` if it is refused.
     pub(super) fn apply(&mut self, command: Command) -> Option<Reply> {
-        let entry = Entry { at: self.now, request_id: None, actor: Actor::system(), command };
+        let entry =
+            Entry { at: self.now, request_id: None, actor: Actor::system(), command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         for record in &applied.records {
             self.moves.note(&record.content, None);
@@ -155,6 +156,7 @@ impl Group {
                 latency: Duration::ZERO,
                 since: self.now,
                 abstention: None,
+                role: None,
             });
         }
         if !observations.is_empty() {

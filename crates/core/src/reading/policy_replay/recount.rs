@@ -141,5 +141,6 @@ fn opinion(state: ObserverState, at: Timestamp) -> OpinionState {
         boot: BootId(0),
         recorded_at: at,
         abstention: None,
+        role: None,
     }
 }

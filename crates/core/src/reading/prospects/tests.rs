@@ -21,7 +21,7 @@ fn state_of(service: Service) -> State {
     ] {
         let index = state.index() + 1;
         let (at, actor) = (Timestamp(index), Actor::system());
-        let entry = Entry { at, actor, request_id: None, command };
+        let entry = Entry { at, actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
     state

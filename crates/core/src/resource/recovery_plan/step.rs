@@ -271,6 +271,13 @@ impl PlanStep {
         self.name.as_ref().map_or(self.r#type.label(), ResourceName::as_str)
     }
 
+    /// Returns the action that a step of type `hook`, or its undo, calls.
+    pub fn hook_action(&self, undo: bool) -> Option<&str> {
+        let action =
+            if undo { self.undo.as_deref() } else { self.action.as_deref().or(Some(self.name())) };
+        action.filter(|_| self.r#type == StepType::Hook)
+    }
+
     /// Returns `true` if the step is taken in one wave only.
     pub fn is_once(&self) -> bool {
         self.once || self.r#type == StepType::Plan

@@ -16,6 +16,8 @@ use crate::spec::{SpecError, spec_error};
 const LONGEST: usize = 8192;
 /// Time between two scrapes if none is declared.
 const USUAL_SCRAPE: Duration = Duration::from_secs(15);
+/// Longest `delay`; with more, an objective could count as unmeasured between two slices.
+const LONGEST_DELAY: Duration = Duration::from_secs(240);
 /// Fewest scrapes in a slice.
 const SCRAPES: u32 = 4;
 /// What stands for the length of a slice in a query.
@@ -56,6 +58,9 @@ pub struct PrometheusSource {
     /// Trusted certificate authorities in PEM; those of the agent's machine if absent.
     #[serde(default)]
     pub ca_pem: Option<String>,
+    /// Additional wait before a slice is queried, for samples that arrive late.
+    #[serde(default)]
+    pub delay: Option<Period>,
 }
 
 serialize_briefly! { PrometheusSource {
@@ -68,7 +73,8 @@ serialize_briefly! { PrometheusSource {
     "token": token,
     "user": user,
     "password": password,
-    "ca_pem": ca_pem
+    "ca_pem": ca_pem,
+    "delay": delay
 } }
 
 impl PrometheusSource {
@@ -114,6 +120,16 @@ impl PrometheusSource {
         self.scrape.map_or(USUAL_SCRAPE, |scrape| scrape.0)
     }
 
+    /// Returns the shortest slice that holds enough scrapes.
+    pub fn shortest_slice(&self) -> Duration {
+        self.scrape().saturating_mul(SCRAPES)
+    }
+
+    /// Returns the additional wait before a slice is queried.
+    pub fn delay(&self) -> Duration {
+        self.delay.map_or(Duration::ZERO, |delay| delay.0)
+    }
+
     /// Checks all fields for slices of this length. Errors: the first invalid field.
     pub(super) fn validate(&self, slice: Period) -> Result<(), SpecError> {
         check_url(&self.url).map_err(|problem| spec_error("prometheus.url", problem))?;
@@ -142,7 +158,11 @@ impl PrometheusSource {
         if self.scrape() < Duration::from_secs(1) {
             return Err(spec_error("prometheus.scrape", "must be 1s at least"));
         }
-        let (scrape, least) = (Period(self.scrape()), self.scrape().saturating_mul(SCRAPES));
+        if self.delay() > LONGEST_DELAY {
+            let problem = format!("must be {} at most", Period(LONGEST_DELAY));
+            return Err(spec_error("prometheus.delay", problem));
+        }
+        let (scrape, least) = (Period(self.scrape()), self.shortest_slice());
         if slice.0 < least {
             let least = Period(least);
             let problem = format!(

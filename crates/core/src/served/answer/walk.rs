@@ -119,6 +119,15 @@ impl<'a> Walk<'a> {
 
     /// Answers with the data of a name, or of the wildcard that replaces it.
     fn tell(&mut self, zone: &ZoneAnswers, owner: &DnsName, here: &NameAnswers) -> Next {
+        if self.aliases > 0 && !here.flattened.is_empty() && self.leads_outside(here) {
+            let kind = self.kind;
+            let sets = here
+                .flattened
+                .iter()
+                .filter(|set| set.records.iter().all(|(data, _)| data.kind() == kind));
+            sets.for_each(|set| self.push(owner, set));
+            return Next::Done;
+        }
         if let Some(set) = set_of(here, self.kind) {
             let first = self.result.answers.len();
             self.push(owner, &set);
@@ -138,6 +147,19 @@ impl<'a> Walk<'a> {
             }
             _ => self.tell_nothing(zone, Code::NoError),
         }
+    }
+
+    /// Returns `true` if a CNAME of a name leads to one whose addresses our zones do not have.
+    fn leads_outside(&self, here: &NameAnswers) -> bool {
+        let mut records = here.sets.listed().iter().flat_map(|set| &set.records);
+        records.any(|(data, _)| {
+            let RecordData::Cname(target) = data else { return false };
+            let found =
+                |kind| self.addresses(target, kind).is_some_and(|it| !it.answers.is_empty());
+            // A service of ours decides by itself, also to refuse.
+            let is_service = self.view.names.get(target).is_some_and(|it| it.service.is_some());
+            !is_service && !found(Kind::A) && !found(Kind::AAAA)
+        })
     }
 
     fn tell_nothing(&mut self, zone: &ZoneAnswers, code: Code) -> Next {

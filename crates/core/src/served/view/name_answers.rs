@@ -4,16 +4,17 @@
 //! [`NameTerms`], which its names can share. A [`NameAnswers`] dereferences to its terms.
 //!
 //! Invariant: a name with the terms of static records holds none. So equal data are equal values.
-//! They are stored and printed as one structure of five parts.
+//! They are stored and printed as one structure.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::fmt;
 use core::ops::Deref;
 use core::time::Duration;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::RecordSets;
+use super::{RecordSet, RecordSets};
 use crate::id::{Epoch, ServiceId};
 
 /// Terms on which a name is answered; the default is those of static records.
@@ -27,10 +28,17 @@ pub struct NameTerms {
     pub refused: bool,
     /// Lease without which an agent answers SERVFAIL; present for an exclusive service.
     pub lease: Option<Duration>,
+    /// A and AAAA sets that an ALIAS uses where this name is a CNAME to a host-name endpoint.
+    pub flattened: Vec<RecordSet>,
 }
 
-static OF_ZONE: NameTerms =
-    NameTerms { service: None, epoch: Epoch(0), refused: false, lease: None };
+static OF_ZONE: NameTerms = NameTerms {
+    service: None,
+    epoch: Epoch(0),
+    refused: false,
+    lease: None,
+    flattened: Vec::new(),
+};
 
 /// All data of one name.
 #[derive(Clone, PartialEq, Eq)]
@@ -70,28 +78,35 @@ impl Deref for NameAnswers {
 /// The parts in their stored order.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "NameAnswers")]
-struct Parts<Service, Sets> {
+struct Parts<Service, Sets, Flattened> {
     service: Option<Service>,
     epoch: Epoch,
     refused: bool,
     sets: Sets,
     lease: Option<Duration>,
+    flattened: Flattened,
 }
 
 impl Serialize for NameAnswers {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let (service, sets) = (self.service.as_ref(), &self.sets);
-        let parts =
-            Parts { service, epoch: self.epoch, refused: self.refused, sets, lease: self.lease };
+        let parts = Parts {
+            service,
+            epoch: self.epoch,
+            refused: self.refused,
+            sets,
+            lease: self.lease,
+            flattened: &self.flattened,
+        };
         parts.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for NameAnswers {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let Parts { service, epoch, refused, sets, lease } =
-            Parts::<ServiceId, RecordSets>::deserialize(deserializer)?;
-        Ok(Self::new(NameTerms { service, epoch, refused, lease }, sets))
+        let Parts { service, epoch, refused, sets, lease, flattened } =
+            Parts::<ServiceId, RecordSets, Vec<RecordSet>>::deserialize(deserializer)?;
+        Ok(Self::new(NameTerms { service, epoch, refused, lease, flattened }, sets))
     }
 }
 
@@ -103,6 +118,7 @@ impl fmt::Debug for NameAnswers {
             .field("refused", &self.refused)
             .field("sets", &self.sets)
             .field("lease", &self.lease)
+            .field("flattened", &self.flattened)
             .finish()
     }
 }

@@ -228,7 +228,10 @@ fn lacks(rights: &Rights, actor: &Actor, verb: Verb, places: &[String]) -> Optio
         true => format!("{place}/*"),
         false => place.clone(),
     };
-    places.iter().find(|place| is_denied(deepest(place))).map(|place| format!("on {place}"))
+    let lacking = places.iter().find(|place| is_denied(deepest(place)));
+    // A grant reads everything, whatever its places.
+    let reads_less = verb == Verb::Read && is_denied("*".into());
+    lacking.map(|place| format!("on {place}")).or_else(|| reads_less.then(|| "everywhere".into()))
 }
 
 /// Returns the right to declare the binding of a request.
@@ -242,6 +245,7 @@ fn role_binding(request: &AccessRequest, until: Timestamp) -> RoleBinding {
         subjects: Vec::from([format!("user:{}", request.by)]),
         on: request.wish.on.clone(),
         until: Some(Moment(until)),
+        limit_reads: false,
     }
 }
 

@@ -32,6 +32,7 @@ impl State {
         let former = calm_ttl(&spec.dns, self.data.settings.ttl_floor);
         self.keep_former_ttl(&spec.dns.name, former);
         self.touch_zone(&spec.dns.name, work.index);
+        self.retire_writer(work, id, &spec.dns.name);
         self.remove_service(id);
         self.data.unindexed().headroom.remove(id);
         self.data.unindexed().offline.services.remove(id);

@@ -11,6 +11,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::access::{TEAMS, is_of_other_team};
 use crate::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::elevation::Lockdown;
 use crate::event::Event;
@@ -49,7 +50,15 @@ impl State {
         let mut keys = BTreeSet::new();
         for resource in heritage.resources.iter().filter(is_in_force) {
             let key = resource.key();
-            if self.data.resources.get(&key).is_none_or(|stored| stored.spec != resource.spec) {
+            let stored = self.data.resources.get(&key);
+            // The global group cannot know that another team uses the name here.
+            if self.data.logic_version >= TEAMS
+                && had.as_ref().is_some_and(|had| !had.keys.contains(&key))
+                && stored.is_some_and(|stored| is_of_other_team(&resource.spec, &stored.spec))
+            {
+                continue;
+            }
+            if stored.is_none_or(|stored| stored.spec != resource.spec) {
                 self.store_resource(work, resource.clone());
             }
             keys.insert(key);

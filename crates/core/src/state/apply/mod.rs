@@ -21,6 +21,7 @@ mod names;
 mod patch_zone;
 mod pause;
 mod raise_logic_version;
+mod record_addresses;
 mod record_convergence;
 mod record_events;
 mod record_heartbeats;

@@ -29,7 +29,7 @@ impl State {
             });
         };
         let alias = service.endpoints().any(|(_, e)| matches!(e.address, Address::Name(_)));
-        if *name == zone && alias {
+        if *name == zone && alias && self.data.logic_version < crate::hosts::FLATTENS {
             return Err(Rejection::NameInUse {
                 name: name.to_string(),
                 owner: String::from(
@@ -50,6 +50,16 @@ impl State {
             return Ok(());
         }
         self.check_uncovered(name, &zone)?;
+        if let Some(read_name) = &service.dns.read_name {
+            if *read_name == zone || zone_of(&self.data, read_name).as_ref() != Some(&zone) {
+                let problem = format!("must be below the apex of {zone}, the zone of dns.name");
+                return Err(Rejection::InvalidSpec(SpecError {
+                    field: "dns.read_name".into(),
+                    problem,
+                }));
+            }
+            self.check_uncovered(read_name, &zone)?;
+        }
         let owner = Owner::Service(service.id.clone());
         names_of_service(service).iter().try_for_each(|name| self.check_name(name, &zone, &owner))
     }

@@ -41,6 +41,7 @@ impl State {
         match part {
             Some(part) => {
                 self.check_part(part)?;
+                self.forget_pause_origin(part);
                 let event = Event::PartPaused { part: part.clone(), pause: pause.clone() };
                 work.say(part.service(), event);
                 self.data.unindexed().pauses.insert(part.clone(), pause);

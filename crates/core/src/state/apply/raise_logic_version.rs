@@ -39,7 +39,13 @@ impl State {
             self.bind_everybody(work, before);
         }
         if comes(HINTS_ONCE) {
-            self.touch_hinting_zones(work.index);
+            self.touch_zones_with(work.index, |service| service.dns.https.is_some());
+        }
+        if comes(crate::hosts::FLATTENS) {
+            self.touch_zones_with(work.index, |service| service.host_names().next().is_some());
+        }
+        if comes(crate::writer::DURABLE_WRITERS) {
+            self.adopt_writers();
         }
         if comes(SKIPS_SERIALS) && self.data.generation > 0 {
             // By older rules, a recovery skips no serials.
@@ -58,11 +64,11 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Raises the serials of zones with HTTPS records of services, which may have changed, so that
+    /// Raises the serials of zones with services whose records the new rules may change, so that
     /// secondaries fetch them.
-    fn touch_hinting_zones(&mut self, index: u64) {
-        let names = self.data.services.values().map(|service| &service.spec.dns);
-        let names = names.filter(|dns| dns.https.is_some()).map(|dns| &dns.name);
+    fn touch_zones_with(&mut self, index: u64, changes: fn(&crate::spec::Service) -> bool) {
+        let services = self.data.services.values().map(|service| &service.spec);
+        let names = services.filter(|spec| changes(spec)).map(|spec| &spec.dns.name);
         let zones: BTreeSet<DnsName> = names.filter_map(|name| zone_of(&self.data, name)).collect();
         zones.iter().for_each(|apex| self.touch_zone(apex, index));
     }

@@ -113,6 +113,7 @@ impl State {
             recorded_at: self.data.at,
             abstention: observation.abstention.clone(),
             vote,
+            role: observation.role,
         };
         self.change_check(target, |check| check.opinions.insert(report.agent, opinion));
         work.touch(&target.service, Touch::Observed);
@@ -232,6 +233,7 @@ fn says_again(known: &OpinionState, report: &Report, observation: &Observation) 
         |failure: &Option<crate::sample::Failure>| failure.as_ref().map(|f| (f.phase, f.kind));
     known.boot == report.boot
         && known.state == observation.state
+        && known.role == observation.role
         && known.since == observation.since
         && known.band == band(observation.latency)
         && kind(&known.failure) == kind(&observation.failure)

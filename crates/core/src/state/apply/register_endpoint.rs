@@ -42,9 +42,10 @@ impl State {
             Some(known) => *known = endpoint.clone(),
             None => target.endpoints.push(endpoint.clone()),
         }
-        spec.validate().map_err(Rejection::InvalidSpec)?;
+        spec.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
         self.check_service_names(&spec)?;
         self.ask_rules_of_endpoints(&spec)?;
+        self.check_service_quotas(&[&spec])?;
         work.say(Some(id), registered(endpoint));
         self.follow_endpoints(&spec, &[], core::slice::from_ref(&endpoint.name));
         self.store_service(work, spec);

@@ -6,6 +6,7 @@ use super::not_found;
 use crate::alert::{AgentConditions, AgentTrouble};
 use crate::command::{Rejection, Reply};
 use crate::id::AgentId;
+use crate::regions::SPANS_GROUPS;
 use crate::state::State;
 
 impl State {
@@ -14,6 +15,8 @@ impl State {
         agent: AgentId,
         reported: &AgentConditions,
     ) -> Result<Reply, Rejection> {
+        // Earlier versions lack `RegionQuorum`.
+        let most = AgentTrouble::ALL.len() - usize::from(self.data.logic_version < SPANS_GROUPS);
         let Some(state) = self.data.unindexed().agents.get_mut(&agent) else {
             return Err(not_found("agent", agent));
         };
@@ -24,7 +27,6 @@ impl State {
                 "agent {agent} has sent a later report about itself"
             )));
         }
-        let most = AgentTrouble::ALL.len();
         if reported.conditions.len() > most {
             let what = "conditions of an agent".into();
             return Err(Rejection::LimitReached { what, limit: most as u64 });

@@ -17,6 +17,7 @@ use crate::resource::{
 };
 use crate::revision::{Declaration, DeclarationKey};
 use crate::spec::spec_error;
+use crate::state::index::BOUNDS_MONITORING;
 use crate::state::{State, Work};
 use crate::time::Timestamp;
 
@@ -34,11 +35,16 @@ impl State {
         resource: &Resource,
         if_revision: Option<u64>,
     ) -> Result<Reply, Rejection> {
-        let declared = self.check_resource(resource, if_revision)?;
+        // The check compiles the matchers of the copy that is stored.
+        let resource = resource.clone();
+        let declared = match work.is_revert() {
+            true => self.check_resource_without_quota(&resource, if_revision)?,
+            false => self.check_resource(&resource, if_revision)?,
+        };
         if !declared.changed {
             return Ok(declared.into());
         }
-        self.store_resource(work, resource.clone());
+        self.store_resource(work, resource);
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
 
@@ -48,7 +54,23 @@ impl State {
         resource: &Resource,
         if_revision: Option<u64>,
     ) -> Result<Declared, Rejection> {
-        resource.validate().map_err(Rejection::InvalidSpec)?;
+        let declared = self.check_resource_without_quota(resource, if_revision)?;
+        if declared.changed {
+            self.check_resource_quota(resource)?;
+        }
+        Ok(declared)
+    }
+
+    fn check_resource_without_quota(
+        &self,
+        resource: &Resource,
+        if_revision: Option<u64>,
+    ) -> Result<Declared, Rejection> {
+        if self.data.logic_version >= BOUNDS_MONITORING {
+            self.check_cost(resource)?;
+        }
+        self.check_place_kinds(resource)?;
+        resource.validate_at_any_cost().map_err(Rejection::InvalidSpec)?;
         let key = resource.key();
         let stored = self.data.resources.get(&key);
         let revision = stored.map_or(0, |state| state.revision);
@@ -76,7 +98,7 @@ impl State {
             slo.validate_for(&service.spec).map_err(Rejection::InvalidSpec)?;
             self.check_same_service(&resource.name, slo)?;
         }
-        let of_kind = || self.data.resources.keys().filter(|known| known.kind == key.kind).count();
+        let of_kind = || key.kind.among(&self.data.resources).count();
         if stored.is_none() && of_kind() >= ResourceKind::LIMIT {
             let (what, limit) = (key.kind.plural(), ResourceKind::LIMIT);
             return Err(Rejection::LimitReached { what, limit: limit as u64 });
@@ -102,6 +124,22 @@ impl State {
         self.keep_an_admin(key, None)?;
         self.drop_resource(work, key);
         Ok(Reply::Done)
+    }
+
+    /// Checks the cost of a resource's matchers before they are compiled.
+    ///
+    /// A kind that an earlier release left above its budget accepts changes that add no cost.
+    fn check_cost(&self, resource: &Resource) -> Result<(), Rejection> {
+        resource.spec.check_cost().map_err(Rejection::InvalidSpec)?;
+        let key = resource.key();
+        let before = self.data.resources.get(&key).map_or(0, |stored| stored.spec.cost());
+        let added = resource.spec.cost().saturating_sub(before) as u128;
+        let limit = ResourceKind::MOST_KIND_COST as u64;
+        if added == 0 || self.index.resources.cost_of(key.kind) + added <= limit.into() {
+            return Ok(());
+        }
+        let what = format!("units of matcher cost in all {}", key.kind.plural());
+        Err(Rejection::LimitReached { what, limit })
     }
 
     /// Checks that an objective takes its name from no other service, whose ledger would be lost.
@@ -145,8 +183,8 @@ impl State {
         let names_it = |state: &ResourceState| {
             state.references().into_iter().find(|(_, needed)| needed == key).map(|(field, _)| field)
         };
-        let mut users = self.data.resources.iter();
-        let user = users.find_map(|(user, state)| Some((user, names_it(state)?)));
+        let mut users = self.index.resources.users_of(key);
+        let user = users.find_map(|user| Some((user, names_it(self.data.resources.get(user)?)?)));
         let Some((user, field)) = user else { return Ok(()) };
         Err(Rejection::InUse {
             name: in_words(key),
@@ -210,7 +248,8 @@ impl State {
         self.end_silence(&key);
         self.end_window(work, &key);
         let before = self.declared_resource(&key);
-        let state = ResourceState { spec: resource.spec.clone(), revision: work.index };
+        let event = Event::ResourceApplied { resource: resource.clone() };
+        let state = ResourceState { spec: resource.spec, revision: work.index };
         self.touch_triggered(work, &key);
         self.put_resource(&key, state);
         self.touch_triggered(work, &key);
@@ -222,7 +261,7 @@ impl State {
             Arc::make_mut(self.data.unindexed().bindings_used).insert(key.name.clone(), at);
         }
         let key = DeclarationKey::Resource(key);
-        work.say(None, Event::ResourceApplied { resource });
+        work.say(None, event);
         self.record_revision(work, &key, before);
     }
 
@@ -267,7 +306,7 @@ mod tests {
 
     fn apply_as(state: &mut State, actor: Actor, command: Command) -> Result<Reply, Rejection> {
         let index = state.index() + 1;
-        let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+        let entry = Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result
     }
 
@@ -322,6 +361,7 @@ mod tests {
             subjects: Vec::from([String::from("user:bob")]),
             on: Vec::new(),
             until: None,
+            limit_reads: false,
         });
         let mut older = State::new(GroupId(1));
         apply(&mut older, Command::RaiseLogicVersion { version: 8 }).expect("possible");

@@ -3,11 +3,13 @@
 
 use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 
 use super::not_found;
 use crate::command::{Rejection, Reply};
 use crate::decision::BlockReason;
 use crate::event::Event;
+use crate::id::RegionName;
 use crate::pauses::PausedPart;
 use crate::state::{ServiceState, State, Touch, Work};
 
@@ -17,11 +19,34 @@ impl State {
         work: &mut Work<'_>,
         reason: &str,
     ) -> Result<Reply, Rejection> {
-        if self.data.pause.is_none() {
+        let had_carried = self.end_carried_pauses(work, None, reason);
+        if self.data.pause.is_some() {
+            self.end_pause(work, reason, true);
+        } else if !had_carried {
             return Err(not_found("pause", "in force"));
         }
-        self.end_pause(work, reason, true);
         Ok(Reply::Done)
+    }
+
+    /// Ends the pauses that moved services have in place of this scope's. Returns `true` if there were any.
+    fn end_carried_pauses(
+        &mut self,
+        work: &mut Work<'_>,
+        scope: Option<&RegionName>,
+        reason: &str,
+    ) -> bool {
+        let carried = self.data.ownership.carried_pauses.iter();
+        let carried = carried.filter(|(_, origin)| origin.as_ref() == scope);
+        let parts: Vec<PausedPart> =
+            carried.map(|(id, _)| PausedPart::Service(id.clone())).collect();
+        if parts.is_empty() {
+            return false;
+        }
+        for part in &parts {
+            self.remove_pause(work, part, reason, true);
+        }
+        self.touch_held(work, BlockReason::Paused);
+        true
     }
 
     /// Ends the pause, in the name of the sender or of the group.
@@ -44,7 +69,11 @@ impl State {
         part: &PausedPart,
         reason: &str,
     ) -> Result<Reply, Rejection> {
-        if !self.data.pauses.contains_key(part) {
+        let had_carried = match part {
+            PausedPart::Region(name) => self.end_carried_pauses(work, Some(name), reason),
+            PausedPart::Service(_) => false,
+        };
+        if !had_carried && !self.data.pauses.contains_key(part) {
             return Err(not_found("pause", format!("of {part}")));
         }
         self.end_part_pause(work, part, reason, true);
@@ -59,9 +88,21 @@ impl State {
         reason: &str,
         by_sender: bool,
     ) {
-        if self.data.unindexed().pauses.remove(part).is_none() {
-            return;
+        if self.data.pauses.contains_key(part) {
+            self.remove_pause(work, part, reason, by_sender);
+            self.touch_held(work, BlockReason::Paused);
         }
+    }
+
+    fn remove_pause(
+        &mut self,
+        work: &mut Work<'_>,
+        part: &PausedPart,
+        reason: &str,
+        by_sender: bool,
+    ) {
+        self.data.unindexed().pauses.remove(part);
+        self.forget_pause_origin(part);
         let by = if by_sender { work.entry.actor.name.clone() } else { String::from("holdfast") };
         let event = Event::PartResumed { part: part.clone(), by, reason: reason.to_string() };
         if by_sender {
@@ -69,7 +110,6 @@ impl State {
         } else {
             work.say_of_itself(part.service(), event);
         }
-        self.touch_held(work, BlockReason::Paused);
     }
 
     /// Marks every service whose move this brake blocks for a new decision.
@@ -79,8 +119,13 @@ impl State {
                 || state.rerouting.held.values().any(|brake| *brake == by)
         };
         for (id, state) in &self.data.services {
-            // A pause also ends faults, and hides failed pools from the triggers of plans.
-            let heeds = || state.guidance.heeds_pauses() || self.has_trigger(id);
+            // A pause also ends faults, holds read names, and hides failed pools from triggers.
+            let heeds = || {
+                state.guidance.heeds_pauses()
+                    || self.has_trigger(id)
+                    || state.spec.dns.read_name.is_some()
+                    || state.spec.switchover().is_some()
+            };
             if held(state) || by == BlockReason::Paused && heeds() {
                 work.touch(id, Touch::Observed);
             }

@@ -36,6 +36,18 @@ fn check_rules(rules: &[KeepRule], below_floor: bool) -> Result<(), Rejection> {
     Ok(())
 }
 
+fn rewind(cursor: &mut StreamCursor, from: u64) -> Result<(), Rejection> {
+    let next = cursor.sent.saturating_add(1);
+    if !(1..=next).contains(&from) {
+        return invalid(format!(
+            "stream {} continues at record {next}, and never skips one; name a record from 1 to {next}",
+            cursor.name
+        ));
+    }
+    (cursor.sent, cursor.rewinds) = (from - 1, cursor.rewinds.saturating_add(1));
+    Ok(())
+}
+
 impl State {
     /// Carries out `ChangeRetention`.
     pub(in crate::state) fn change_retention(
@@ -72,6 +84,12 @@ impl State {
                 let place = next.streams.iter().position(|cursor| cursor.name == *name);
                 let place = place.ok_or_else(|| not_found("audit stream", name))?;
                 RetentionNews::StreamForgotten(next.streams.remove(place))
+            }
+            RetentionChange::RewindStream { name, from } => {
+                let cursor = next.streams.iter_mut().find(|cursor| cursor.name == *name);
+                let cursor = cursor.ok_or_else(|| not_found("audit stream", name))?;
+                rewind(cursor, *from)?;
+                RetentionNews::StreamRewound(cursor.clone())
             }
         };
         next.revision = next.revision.saturating_add(1);
@@ -152,12 +170,16 @@ impl State {
             let limit = Retention::MOST_STREAMS as u64;
             return Err(Rejection::LimitReached { what: "audit streams".into(), limit });
         }
+        let rewinds = kept.stream(&cursor.name).map_or(0, |before| before.rewinds);
+        if cursor.rewinds != rewinds {
+            return Err(Rejection::Superseded("the stream was rewound meanwhile".into()));
+        }
         // A stream that is new, or was forgotten meanwhile, begins with the first record.
         let sent = before.map_or(0, |before| cursor.sent.min(self.data.audit.length).max(before));
         let (name, problem) = (cursor.name.clone(), Retention::problem_of(&cursor.problem));
         let streams = &mut self.retention_mut().streams;
         streams.retain(|before| before.name != name);
-        streams.push(StreamCursor { name, sent, problem });
+        streams.push(StreamCursor { name, sent, problem, rewinds });
         streams.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(())
     }

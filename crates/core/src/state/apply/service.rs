@@ -12,6 +12,7 @@ use crate::command::{Rejection, Reply};
 use crate::decision::Selection;
 use crate::event::Event;
 use crate::guidance::Guidance;
+use crate::hosts::{FLATTENS, Hosts};
 use crate::id::{EndpointName, Epoch};
 use crate::observation::fingerprint;
 use crate::reroute::Rerouting;
@@ -41,7 +42,10 @@ impl State {
         service: &Service,
         if_revision: Option<u64>,
     ) -> Result<Reply, Rejection> {
-        let declared = self.check_service(service, if_revision)?;
+        let declared = match work.is_revert() {
+            true => self.check_service_without_quota(service, if_revision)?,
+            false => self.check_service(service, if_revision)?,
+        };
         if !declared.changed {
             return Ok(declared.into());
         }
@@ -60,7 +64,19 @@ impl State {
         service: &Service,
         if_revision: Option<u64>,
     ) -> Result<Declared, Rejection> {
-        service.validate().map_err(Rejection::InvalidSpec)?;
+        let declared = self.check_service_without_quota(service, if_revision)?;
+        if declared.changed {
+            self.check_service_quotas(&[service])?;
+        }
+        Ok(declared)
+    }
+
+    fn check_service_without_quota(
+        &self,
+        service: &Service,
+        if_revision: Option<u64>,
+    ) -> Result<Declared, Rejection> {
+        service.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
         let stored = self.data.services.get(&service.id);
         let revision = stored.map_or(0, |state| state.revision);
         check_revision(&service.id, if_revision, revision)?;
@@ -71,6 +87,7 @@ impl State {
         self.check_decides(&service.dns.name)?;
         self.check_service_names(service)?;
         self.check_exclusive(service)?;
+        self.check_writer_kept(service)?;
         if stored.is_none() && self.data.services.len() >= MAX_SERVICES {
             return Err(Rejection::LimitReached {
                 what: "services".into(),
@@ -117,21 +134,29 @@ impl State {
                 unjudged: BTreeSet::new(),
                 guidance: Guidance::default(),
                 rerouting: Rerouting::default(),
+                hosts: Hosts::default(),
+                writer: None,
             });
         }
         let mark = (self.data.logic_version >= MARKS_BY_INDEX).then_some(work.index);
         let is_alike = self.data.logic_version >= SEALING_IS_NO_CHANGE;
+        let flattens = self.data.logic_version >= FLATTENS;
         self.change_service(&id, |state, _| {
             state.revision = work.index;
             if is_alike {
                 seal_alike(&mut state.spec, &spec);
             }
             fit_endpoints(state, &spec, (at, mark));
+            if flattens {
+                state.hosts.inherit(&state.selection.served, &spec);
+            }
+            state.hosts.0.retain(|name, _| spec.host_names().any(|declared| declared == name));
             state.spec = spec;
         });
         if let Some(former) = former {
             self.note_forgotten(&former);
         }
+        self.fit_writer(work, &id, old.as_deref());
         work.touch(&id, Touch::Declared);
     }
 }
@@ -209,7 +234,7 @@ fn fit_endpoint(
 
 /// Returns `true` if the check asks the same question of the same address, with the same timing.
 fn asks_the_same(before: (&&Endpoint, &Check), (endpoint, check): (&Endpoint, &Check)) -> bool {
-    !is_elsewhere(before.0, endpoint) && before.1 == check
+    !is_elsewhere(before.0, endpoint) && before.0.probe == endpoint.probe && before.1 == check
 }
 
 /// Returns `true` if the endpoint has another address than before, so it must first be found up.
@@ -233,7 +258,7 @@ mod tests {
     fn apply(state: &mut State, command: Command) {
         let index = state.index() + 1;
         let at = Timestamp(index);
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
 

@@ -42,6 +42,7 @@ impl State {
         self.check_service_unfrozen(service)?;
         let spec = &self.service(service)?.spec;
         check_scope(spec, order)?;
+        self.check_writer_override(service, order)?;
         check_ttl(spec, self.data.settings.ttl_floor, order)?;
         check_order((reason, ticket), lasting)?;
         if self.data.overrides.len() >= MAX_OVERRIDES {

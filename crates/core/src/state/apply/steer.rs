@@ -30,6 +30,9 @@ impl State {
                 self.set_override(work, (id, order, overriding), (reason, ticket), *lasting)
             }
             SteerRequest::Approve(pool) => self.approve_move(work, (id, pool), reason, overriding),
+            SteerRequest::Switchover { pool, force } => {
+                self.request_switchover(work, (id, pool), *force, (reason, overriding))
+            }
             SteerRequest::Unplace => {
                 let ended = self.end_placement(work, id, false, reason);
                 let missing = || not_found("placement", format!("of service {id}"));
@@ -73,7 +76,8 @@ impl State {
             let brake = blocked.reason.label();
             return refused(format!("no approval lifts the brake {brake} of service {id}"));
         }
-        if let Some(wanted) = blocked.wanted.active.as_ref().filter(|wanted| *wanted != pool) {
+        let wanted = self.service(id)?.selection.destination(&blocked.wanted);
+        if let Some(wanted) = wanted.filter(|wanted| *wanted != pool) {
             return refused(format!("service {id} would move to pool {wanted}, not to {pool}"));
         }
         // These brakes may have begun since the last decision.

@@ -59,7 +59,7 @@ mod tests {
     fn apply(state: &mut State, command: Command) -> Result<Reply, Rejection> {
         let index = state.index() + 1;
         let actor = Actor::system();
-        let entry = Entry { at: Timestamp(index), actor, request_id: None, command };
+        let entry = Entry { at: Timestamp(index), actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result
     }
 

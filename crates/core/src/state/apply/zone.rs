@@ -273,7 +273,7 @@ mod tests {
     fn apply(state: &mut State, command: Command) {
         let index = state.index() + 1;
         let at = Timestamp(index);
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
 

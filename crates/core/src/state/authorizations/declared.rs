@@ -12,7 +12,9 @@ use crate::state::publish::zone_of;
 impl State {
     /// Checks that no secondary would serve an exclusive name, and that its hook can fence.
     pub(in crate::state) fn check_exclusive(&self, service: &Service) -> Result<(), Rejection> {
-        let Some(rules) = &service.failover.exclusive else { return Ok(()) };
+        if !service.is_exclusive() {
+            return Ok(());
+        }
         let refuse = |field, problem| Err(Rejection::InvalidSpec(spec_error(field, problem)));
         let apex = zone_of(&self.data, &service.dns.name);
         if let Some(state) = apex.and_then(|apex| self.data.zones.get(&apex))
@@ -25,15 +27,17 @@ impl State {
             );
             return refuse("dns.name", problem);
         }
-        let Some(name) = &rules.fence else { return Ok(()) };
-        let problem = match Hook::named(&self.data.resources, name) {
-            None => format!("there is no hook {name}; declare it first"),
-            Some(hook) if hook.r#type == HookType::Prometheus => {
-                format!("hook {name} only reads a number; name a hook of another type")
-            }
-            Some(_) => return Ok(()),
-        };
-        refuse("failover.exclusive.fence", problem)
+        for (field, name) in service.hooks() {
+            let problem = match Hook::named(&self.data.resources, name) {
+                None => format!("there is no hook {name}; declare it first"),
+                Some(hook) if hook.r#type == HookType::Prometheus => {
+                    format!("hook {name} only reads a number; name a hook of another type")
+                }
+                Some(_) => continue,
+            };
+            return refuse(field, problem);
+        }
+        Ok(())
     }
 
     /// Checks that a zone with secondaries has no exclusive name.
@@ -53,19 +57,25 @@ impl State {
         Err(Rejection::InvalidSpec(spec_error("transfer", problem)))
     }
 
-    /// Checks that a resource is the fence hook of no service.
+    /// Checks that a resource is the fence or switchover hook of no service.
     pub(in crate::state) fn check_no_fence(&self, key: &ResourceKey) -> Result<(), Rejection> {
         if key.kind != ResourceKind::Hook {
             return Ok(());
         }
         let mut specs = self.data.services.values().map(|service| &service.spec);
-        let Some(user) = specs.find(|spec| spec.fence() == Some(&key.name)) else {
+        let Some((user, (field, _))) =
+            specs.find_map(|spec| Some((spec, spec.hooks().find(|(_, hook)| **hook == key.name)?)))
+        else {
             return Ok(());
         };
         Err(Rejection::InUse {
             name: key.to_string(),
-            user: format!("service/{}, under failover.exclusive.fence", user.id),
-            next_step: format!("change the fence of service/{} first", user.id),
+            user: format!("service/{}, under {field}", user.id),
+            next_step: format!(
+                "change the {} of service/{} first",
+                field.rsplit('.').next().unwrap_or(field),
+                user.id
+            ),
         })
     }
 }

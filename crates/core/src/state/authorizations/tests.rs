@@ -79,10 +79,13 @@ impl Group {
 
     /// Applies a command, and returns the steps of grants that it brought.
     fn apply(&mut self, command: Command) -> Result<Vec<String>, Rejection> {
-        let entry = Entry { at: self.at, actor: Actor::system(), request_id: None, command };
+        let entry =
+            Entry { at: self.at, actor: Actor::system(), request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         let steps = applied.records.iter().filter_map(|record| match &record.content.event {
-            Event::AuthorizationChanged { endpoint, step, .. } => {
+            Event::AuthorizationChanged { endpoint, step, .. }
+                if !step.label().ends_with("writable") =>
+            {
                 Some(alloc::format!("{endpoint} {}", step.label()))
             }
             _ => None,
@@ -232,7 +235,7 @@ fn a_fence_that_is_not_needed_any_more_is_cancelled() {
 
 #[test]
 fn a_recovery_by_force_waits_a_lease_and_fences_no_writer_that_stays() {
-    let mut group = Group::with(fenced());
+    let mut group = Group::with(Exclusive { guarded: true, ..fenced() });
     group.has_members(&[1]);
     let (survivor, left_out) = (AgentId(1), Vec::from([AgentId(2), AgentId(3)]));
     let recover =
@@ -241,6 +244,16 @@ fn a_recovery_by_force_waits_a_lease_and_fences_no_writer_that_stays() {
     assert!(group.acknowledge(&[1]).is_empty());
     assert!(group.state.data.calls.open.is_empty());
     assert_eq!(group.expire(group.grant().epoch), ["e1 expired", "e1 granted"]);
+}
+
+#[test]
+fn a_recovery_by_force_makes_a_writer_unknown_that_only_a_fence_stops() {
+    let mut group = Group::with(fenced());
+    group.has_members(&[1]);
+    let (survivor, left_out) = (AgentId(1), Vec::from([AgentId(2), AgentId(3)]));
+    group.must(Command::RecoverGroup { generation: 1, survivor, left_out, reason: String::new() });
+    group.expire(group.grant().epoch);
+    assert!(group.grant().active().is_none() && group.is_alerted());
 }
 
 #[test]
@@ -370,7 +383,7 @@ fn after_a_restore_nobody_writes_and_nobody_is_fenced_until_a_person_says_so() {
         let (service, endpoint) = (service().id, "e1".parse().expect("a name"));
         let command = Command::ReleaseAuthorization { service, endpoint, epoch: lost };
         let actor = Actor::new(ActorKind::Person, "ann");
-        let entry = Entry { at: group.at, actor, request_id: None, command };
+        let entry = Entry { at: group.at, actor, request_id: None, command, digest: None };
         group.state.apply(group.state.index() + 1, &entry).outcome.result.expect("possible");
         assert_eq!(group.grant().active().map(|one| one.endpoint.as_str()), Some("e2"));
         assert!(group.grant().epoch.0 > lost.0 + 1_000_000);

@@ -38,7 +38,13 @@ impl Site {
     }
 
     fn apply(&mut self, second: u64, command: Command) -> bool {
-        let entry = Entry { at: at(second), actor: Actor::system(), request_id: None, command };
+        let entry = Entry {
+            at: at(second),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         let kinds = applied.records.iter().map(|record| record.content.event.kind());
         self.kinds.extend(kinds.filter(|kind| kind.starts_with("backup.")));

@@ -27,7 +27,7 @@ fn target(endpoint: &str) -> Target {
 }
 
 fn apply(state: &mut State, command: Command) -> Vec<Event> {
-    let entry = Entry { at: NOON, request_id: None, actor: Actor::system(), command };
+    let entry = Entry { at: NOON, request_id: None, actor: Actor::system(), command, digest: None };
     let applied = state.apply(state.index() + 1, &entry);
     applied.outcome.result.expect("possible");
     applied.records.iter().map(|record| record.content.event.clone()).collect()
@@ -61,7 +61,16 @@ fn report(state: &State, agent: u64, opinions: [ObserverState; 2]) -> Report {
         let target = target(endpoint);
         let fingerprint = service.endpoints[&target.endpoint].checks[&target.check].fingerprint;
         let (failure, latency, abstention) = (None, Duration::ZERO, None);
-        Observation { target, fingerprint, state, failure, latency, since: NOON, abstention }
+        Observation {
+            target,
+            fingerprint,
+            state,
+            failure,
+            latency,
+            since: NOON,
+            abstention,
+            role: None,
+        }
     };
     let observations = ["e1", "e2"].into_iter().zip(opinions).map(observation).collect();
     let (agent, boot, sequence) = (AgentId(agent), BootId(1), state.index());

@@ -55,7 +55,7 @@ impl Group {
     }
 
     fn at(&mut self, at: Timestamp, command: Command) -> Result<(), Rejection> {
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         for record in applied.records {
             if let Event::CallEnded { attempts, result, .. } = record.content.event {
@@ -78,7 +78,7 @@ impl Group {
     /// Does something as an owner would.
     fn as_owner<R>(&mut self, act: impl FnOnce(&mut State, &mut Work<'_>) -> R) -> R {
         let (at, command) = (self.state.data.at, Command::AdvanceTime);
-        let entry = Entry { at, actor: Actor::system(), request_id: None, command };
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
         let mut work = Work::new(self.state.index(), &entry);
         act(&mut self.state, &mut work)
     }

@@ -49,7 +49,7 @@ impl World {
     }
 
     fn apply(&mut self, actor: Actor, command: Command) -> Result<Reply, Rejection> {
-        let entry = Entry { at: self.at, actor, request_id: None, command };
+        let entry = Entry { at: self.at, actor, request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         self.kinds.extend(applied.records.iter().map(|record| record.content.event.kind()));
         applied.outcome.result

@@ -161,7 +161,8 @@ impl State {
         let found = moved.find(|(id, drilled)| {
             let Some(service) = self.data.services.get(*id) else { return false };
             let mut left = drilled.left.iter().filter_map(|name| service.endpoints.get(name));
-            let works = self.has_left(id, drilled) && outage_of(service) == Outage::None;
+            let works =
+                self.has_left(id, drilled) && outage_of(&self.data, service) == Outage::None;
             (works || goes_on && !drilled.left.is_empty())
                 && left.all(|endpoint| endpoint.verdict == Verdict::Down)
         });

@@ -197,7 +197,7 @@ impl State {
         if let Some(freeze) = self.freeze_of_drill(run.services.keys(), &run.by) {
             return Err(format!("freeze {freeze} is in force"));
         }
-        let signals = [&run.spec.blocked_by, &run.spec.abort_on].map(|all| DrillSignals::of(all));
+        let signals = [&run.spec.blocked_by, &run.spec.abort_on].map(DrillSignals::of);
         let mut alerts = self.data.alerts.iter();
         let signal = alerts.find(|one| signals.iter().any(|all| is_signal(all, one.0, one.1)));
         if let Some((key, _)) = signal {
@@ -209,7 +209,7 @@ impl State {
 
     fn check_drilled(&self, id: &ServiceId) -> Result<(), String> {
         self.check_not_ordered(id)?;
-        let is_out = |service: &ServiceState| outage_of(service) != Outage::None;
+        let is_out = |service: &ServiceState| outage_of(&self.data, service) != Outage::None;
         if self.data.services.get(id).is_some_and(|service| is_out(service)) {
             return Err(format!("{id} has a real outage"));
         }

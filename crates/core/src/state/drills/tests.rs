@@ -78,7 +78,7 @@ impl World {
 
     /// Applies a command, also to a replica that is restored just before.
     fn send(&mut self, actor: Actor, command: Command) -> Result<Reply, Rejection> {
-        let entry = Entry { at: self.at, actor, request_id: None, command };
+        let entry = Entry { at: self.at, actor, request_id: None, command, digest: None };
         let (mut restored, index) =
             (State::restore(self.state.snapshot().clone()), self.state.index());
         let applied = self.state.apply(index + 1, &entry);
@@ -511,4 +511,18 @@ fn a_restore_ends_the_running_drill_and_starts_none_that_is_due() {
     assert_eq!((run.stage, run.outcome), (DrillStage::Ended, DrillOutcome::Interrupted));
     assert!(run.note.contains("restored") && world.state.data.drills.runs.len() == 1);
     assert!(world.state.data.services.values().all(|one| one.guidance.fault.is_none()));
+}
+
+#[test]
+fn a_team_aborts_only_a_drill_of_its_services() {
+    let mut world = World::with_drill(json!({}));
+    world.start().expect("all is calm");
+    let admins = json!({ "role": "admin", "subjects": ["user:root"] });
+    world.declare(ResourceKind::Binding, "people", admins);
+    for (place, is_allowed) in [("service/other/*", false), ("service/shop", true)] {
+        let team = json!({ "role": "maintainer", "subjects": ["user:ann"], "on": [place] });
+        world.declare(ResourceKind::Binding, "team", team);
+        let abort = DrillChange::Abort { run: world.run().id, reason: String::new() };
+        assert_eq!(world.change(abort).is_ok(), is_allowed, "{place}");
+    }
 }

@@ -69,7 +69,8 @@ impl Shop {
     fn new(change: impl FnOnce(&mut Service)) -> Self {
         let pool = |(place, name): (u8, &str)| {
             let address = Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, place)));
-            let endpoints = [Endpoint { name: named(name), address, port: 80, weight: 1 }].into();
+            let endpoints =
+                [Endpoint { name: named(name), address, port: 80, weight: 1, probe: None }].into();
             let (region, priority) = (Some(named(name)), place.into());
             Pool { name: named(name), region, priority, weight: 1, min_up: 1, endpoints }
         };
@@ -96,7 +97,8 @@ impl Shop {
     }
 
     fn apply(&mut self, command: Command) -> Result<Reply, Rejection> {
-        let entry = Entry { at: self.now, actor: Actor::system(), request_id: None, command };
+        let entry =
+            Entry { at: self.now, actor: Actor::system(), request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         self.unchecked.extend(applied.records);
         let (view, records) = (self.state.view(), core::mem::take(&mut self.unchecked));
@@ -111,7 +113,8 @@ impl Shop {
     fn act<R>(&mut self, deed: impl FnOnce(&mut State, &mut Work<'_>) -> R) -> R {
         self.apply(Command::AdvanceTime).expect("possible");
         let command = Command::AdvanceTime;
-        let entry = Entry { at: self.now, actor: Actor::system(), request_id: None, command };
+        let entry =
+            Entry { at: self.now, actor: Actor::system(), request_id: None, command, digest: None };
         let mut work = Work::new(self.state.index(), &entry);
         let result = deed(&mut self.state, &mut work);
         self.unchecked.extend(self.state.chain(work));
@@ -144,6 +147,7 @@ impl Shop {
                 latency: Duration::ZERO,
                 since: self.now,
                 abstention: None,
+                role: None,
             }
         };
         let observations = endpoints.iter().map(observation).collect();

@@ -22,7 +22,8 @@ pub(in crate::state) fn weight(key: &AlertKey, alert: &Alert) -> Weight {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(in crate::state) struct AlertIndex {
     about: BTreeMap<String, BTreeSet<AlertKey>>,
-    by_weight: BTreeSet<Weight>,
+    /// Weights of Holdfast's own alerts, and of external ones.
+    by_weight: [BTreeSet<Weight>; 2],
     by_end: BTreeSet<(Timestamp, AlertKey)>,
     /// Firing alerts from outside, by the time at which they end without a further report.
     expiring: BTreeSet<(Timestamp, AlertKey)>,
@@ -40,7 +41,22 @@ impl AlertIndex {
 
     /// Returns the lightest alert.
     pub(in crate::state) fn lightest(&self) -> Option<&Weight> {
-        self.by_weight.first()
+        self.by_weight.iter().filter_map(BTreeSet::first).min()
+    }
+
+    /// Returns the lightest external alert.
+    pub(in crate::state) fn lightest_external(&self) -> Option<&Weight> {
+        self.by_weight[1].first()
+    }
+
+    /// Returns the number of Holdfast's own alerts.
+    pub(in crate::state) fn own_count(&self) -> usize {
+        self.by_weight[0].len()
+    }
+
+    /// Returns the number of alerts that have ended.
+    pub(in crate::state) fn ended_count(&self) -> usize {
+        self.by_end.len()
     }
 
     /// Returns the alert that ended first, with the time of its end.
@@ -81,11 +97,11 @@ impl AlertIndex {
         after: Option<&Alert>,
     ) {
         if let Some(before) = before {
-            self.by_weight.remove(&weight(key, before));
+            self.by_weight[usize::from(key.is_external())].remove(&weight(key, before));
             self.leave_regions(key, before);
         }
         if let Some(after) = after {
-            self.by_weight.insert(weight(key, after));
+            self.by_weight[usize::from(key.is_external())].insert(weight(key, after));
             self.join_regions(key, after);
         }
         let end = |alert: Option<&Alert>| alert?.ended_at;

@@ -10,6 +10,8 @@
 
 mod alerts;
 mod census;
+#[cfg(test)]
+mod cost_tests;
 mod groups;
 mod journeys;
 mod led_away;
@@ -17,6 +19,7 @@ mod objectives;
 mod orders;
 mod owners;
 mod regions;
+mod resources;
 mod revisions;
 mod services;
 mod store;
@@ -42,6 +45,7 @@ use self::groups::GroupIndex;
 use self::led_away::LedAway;
 use self::objectives::{ObjectiveIndex, indexed_objective};
 use self::orders::OrderIndex;
+use self::resources::ResourceIndex;
 use self::revisions::RevisionIndex;
 use self::services::IndexedService;
 use self::triggers::TriggerIndex;
@@ -50,12 +54,17 @@ use self::zone_records::ZoneRecords;
 use self::zones::IndexedZone;
 use super::Snapshot;
 use crate::access::Rights;
+use crate::alert::Alerts;
 use crate::call::CallId;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::resource::{ResourceKey, ResourceState, Resources};
 use crate::safety::RuleBook;
 use crate::time::Timestamp;
+
+/// Logic version from which the cost of matchers is limited, and from which a changed route, window
+/// or exclusion evaluates only the alert groups and objectives that it affects.
+pub(super) const BOUNDS_MONITORING: u32 = 18;
 
 /// Owner of a DNS name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -83,6 +92,8 @@ pub(super) struct Index {
     pub(super) ends: BTreeSet<(Timestamp, ResourceKey)>,
     /// Time at which the phase of each open call is over.
     pub(super) call_dues: BTreeSet<(Timestamp, CallId)>,
+    /// References between resources, and the cost of their matchers.
+    pub(super) resources: ResourceIndex,
     /// Revisions in the order in which they are dropped.
     pub(super) revisions: RevisionIndex,
     /// Rights that follow from roles and bindings.
@@ -99,6 +110,8 @@ pub(super) struct Index {
     pub(super) regions: RegionIndex,
     /// Number of all endpoints and of the dead ones, likewise.
     pub(super) census: Census,
+    /// What the services of each namespace use of its quota.
+    pub(super) usage: services::UsageByNamespace,
     /// Objectives by service and by deadline.
     pub(super) objectives: ObjectiveIndex,
     /// Safety rules with their matchers.
@@ -109,7 +122,7 @@ pub(super) struct Index {
 
 impl Index {
     /// Builds the index of a whole snapshot.
-    fn of(data: &Snapshot) -> Self {
+    pub(super) fn of(data: &Snapshot) -> Self {
         let mut index = Self { regions: RegionIndex::of(&data.services), ..Self::default() };
         for state in data.zones.values() {
             index.zone_changed(None, Some(&IndexedZone::of(state)), None);
@@ -122,7 +135,7 @@ impl Index {
             index.orders.changed(None, Some(order));
         }
         for (key, state) in &data.resources {
-            index.resource_changed(key, None, Some(state));
+            index.resource_changed(key, None, Some(state), &data.alerts);
         }
         for (name, revisions) in &data.revisions {
             index.revisions.changed(name, &[], revisions);
@@ -132,7 +145,7 @@ impl Index {
         for (key, alert) in &data.alerts {
             index.alerts.changed(key, None, Some(alert));
         }
-        index.groups.rules_changed(&data.resources, &data.alerts);
+        index.groups = GroupIndex::new(&data.resources, &data.alerts);
         for (key, state) in data.groups.iter() {
             index.groups.state_changed(key, None, Some(state));
         }
@@ -151,10 +164,12 @@ impl Index {
         key: &ResourceKey,
         before: Option<&ResourceState>,
         after: Option<&ResourceState>,
+        alerts: &Alerts,
     ) {
         let end = |state: Option<&ResourceState>| state?.spec.ends_at();
         reschedule(&mut self.ends, key, [end(before), end(after)]);
-        self.windows.resource_changed(key, after);
+        self.resources.changed(key, before, after);
+        self.windows.resource_changed(key, after, alerts);
         self.journeys.changed(key, before, after);
         self.triggers.changed(key, before, after);
         self.rules.changed(key, after);

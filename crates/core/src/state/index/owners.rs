@@ -77,7 +77,13 @@ mod tests {
     }
 
     fn apply(state: &mut State, command: Command) {
-        let entry = Entry { at: Timestamp(1), request_id: None, actor: Actor::system(), command };
+        let entry = Entry {
+            at: Timestamp(1),
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        };
         state.apply(state.index() + 1, &entry).outcome.result.expect("it is accepted");
     }
 

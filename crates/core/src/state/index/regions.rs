@@ -2,7 +2,7 @@
 //!
 //! A service has lost a region if at least 90 % of its endpoints there are down. A region is down
 //! if at least 90 % of its services have lost it. So the failure of one large service is none of a
-//! region, and a single endpoint that is up hides none.
+//! region, and a single endpoint that is up hides none. Endpoints that were never up do not count.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -46,6 +46,8 @@ type Counts = BTreeMap<RegionName, Presence>;
 struct Region {
     services: BTreeSet<ServiceId>,
     endpoints: usize,
+    /// Number of services with endpoints that count.
+    counted: usize,
     /// Number of services that have lost the region.
     lost: usize,
     /// Number of services that an evacuation keeps away from the region.
@@ -54,7 +56,7 @@ struct Region {
 
 impl Region {
     fn is_down(&self) -> bool {
-        let services = Count { all: self.services.len(), down: self.lost };
+        let services = Count { all: self.counted, down: self.lost };
         services.all >= FEWEST_SERVICES && self.endpoints >= FEWEST_ENDPOINTS && services.is_lost()
     }
 
@@ -68,6 +70,7 @@ impl Region {
         let [old, new] = [before, after].map(|presence| presence.copied().unwrap_or_default());
         let lost = |presence: Presence| usize::from(presence.endpoints.is_lost());
         self.endpoints = self.endpoints + new.endpoints.all - old.endpoints.all;
+        self.counted = self.counted + new.endpoints.all.min(1) - old.endpoints.all.min(1);
         self.lost = self.lost + lost(new) - lost(old);
         self.evacuated =
             self.evacuated + usize::from(new.is_evacuated) - usize::from(old.is_evacuated);
@@ -181,8 +184,10 @@ fn counts(service: &ServiceState) -> Counts {
         let state = service.endpoints.get(&endpoint.name);
         let is_down = state.is_some_and(|state| state.verdict == Verdict::Down);
         let presence = counts.entry(region.clone()).or_default();
-        presence.endpoints.all += 1;
-        presence.endpoints.down += usize::from(is_down);
+        if state.is_none_or(|state| !state.never_up) {
+            presence.endpoints.all += 1;
+            presence.endpoints.down += usize::from(is_down);
+        }
         presence.is_evacuated |= service.guidance.evacuates(&pool.name);
     }
     counts

@@ -1,14 +1,20 @@
 //! Index of services: their names, those that lead out of their zone, and due times.
 
+use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Index, reschedule};
 use crate::name::DnsName;
+use crate::resource::ServiceUsage;
 use crate::spec::Service;
 use crate::state::publish::zone_of;
 use crate::state::{ServiceState, Snapshot};
 use crate::time::Timestamp;
+
+/// Usage of each namespace that has a service.
+pub(super) type UsageByNamespace = BTreeMap<String, ServiceUsage>;
 
 /// Indexed parts of a service.
 pub(super) struct IndexedService {
@@ -30,9 +36,9 @@ fn due(service: &ServiceState) -> Option<Timestamp> {
     held.into_iter().chain(lease).chain(service.recheck).chain(service.ttl.next).min()
 }
 
-/// Returns the names that a service answers for: its own, and one per endpoint.
+/// Returns the names that a service answers for: its own, its read name, and one per endpoint.
 pub(in crate::state) fn names_of_service(service: &Service) -> Vec<DnsName> {
-    let own = core::iter::once(service.dns.name.clone());
+    let own = core::iter::once(service.dns.name.clone()).chain(service.dns.read_name.clone());
     own.chain(service.endpoints().filter_map(|(_, e)| service.dns.name.child(e.name.as_str()).ok()))
         .collect()
 }
@@ -41,7 +47,7 @@ pub(in crate::state) fn names_of_service(service: &Service) -> Vec<DnsName> {
 pub(in crate::state) fn have_same_names(a: &Service, b: &Service) -> bool {
     let same_endpoints =
         a.endpoints().map(|(_, e)| &e.name).eq(b.endpoints().map(|(_, e)| &e.name));
-    same_endpoints && a.dns.name == b.dns.name
+    same_endpoints && a.dns.name == b.dns.name && a.dns.read_name == b.dns.read_name
 }
 
 impl Index {
@@ -62,6 +68,11 @@ impl Index {
             && Arc::ptr_eq(before, after)
         {
             return false;
+        }
+        let usage = self.usage.entry(spec.id.namespace().into()).or_default();
+        usage.replace(before.map(|one| &**one), after.map(|one| &**one));
+        if *usage == ServiceUsage::default() {
+            self.usage.remove(spec.id.namespace());
         }
         if let Some(before) = before
             && let Some(apex) = zone_of(data, &before.dns.name)

@@ -12,16 +12,16 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Deref;
+use core::slice;
 
 use super::objectives::indexed_objective;
 use super::services::IndexedService;
 use super::zones::IndexedZone;
-use super::{Index, reschedule};
+use super::{BOUNDS_MONITORING, Index, reschedule};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState, Outbox};
 use crate::audit::Head;
 use crate::authorization::Authorizations;
 use crate::call::{Call, CallId, EndedCall, HookCalls};
-use crate::command::Outcome;
 use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
 use crate::incident::{Incidents, OutsideChanges};
 use crate::membership::Membership;
@@ -37,6 +37,7 @@ use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
 use crate::shared_map::SharedMap;
 use crate::spec::Settings;
+use crate::state::StoredReply;
 use crate::state::publish::zone_of;
 use crate::state::regions::region_of;
 use crate::state::zone_changes::ZoneChanges;
@@ -94,13 +95,14 @@ split_snapshot! {
     pause: Option<Pause>,
     audit: Head,
     authorizations: Authorizations,
+    writers: Arc<crate::writer::WriterHistory>,
     membership: Membership,
     agents: BTreeMap<AgentId, AgentState>,
     deleted_zones: BTreeMap<DnsName, Timestamp>,
     tsig_keys: Arc<BTreeMap<DnsName, TsigKey>>,
     moves: VecDeque<Timestamp>,
     removals: crate::removals::Removals,
-    replies: SharedMap<RequestId, Outcome>,
+    replies: SharedMap<RequestId, StoredReply>,
     reply_order: VecDeque<(Timestamp, RequestId)>,
     update_order: VecDeque<(Timestamp, RequestId)>,
     bindings_used: Arc<BTreeMap<ResourceName, Timestamp>>,
@@ -293,26 +295,22 @@ impl State {
     pub(in crate::state) fn put_resource(&mut self, key: &ResourceKey, state: ResourceState) {
         let state = Arc::new(state);
         let before = self.data.0.resources.insert(key.clone(), state.clone());
-        self.uncheck_journey(key, before.as_deref(), Some(&state));
-        self.index.0.resource_changed(key, before.as_deref(), Some(&state));
-        self.index.0.rights_changed(&self.data.resources);
-        self.index_alert_rules(key);
+        self.index_resource(key, before.as_deref(), Some(&state));
     }
 
     /// Removes a resource.
     pub(in crate::state) fn remove_resource(&mut self, key: &ResourceKey) {
         let Some(before) = self.data.0.resources.remove(key) else { return };
-        self.uncheck_journey(key, Some(&before), None);
-        self.index.0.resource_changed(key, Some(&before), None);
-        self.index.0.rights_changed(&self.data.resources);
-        self.index_alert_rules(key);
+        self.index_resource(key, Some(&before), None);
         self.put_plan(key, None);
     }
 
     /// Stores when a window or freeze takes place; `None` if it is not declared any more.
     pub(in crate::state) fn put_plan(&mut self, key: &ResourceKey, plan: Option<Plan>) {
         let plan = plan.map(Arc::new);
-        self.unchecked.exclusions |= key.kind == ResourceKind::Maintenance;
+        if key.kind == ResourceKind::Maintenance {
+            self.uncheck_excluded_by(slice::from_ref(&key.name));
+        }
         if plan.is_some() {
             // Nothing else is due: what turned until now has had its effects.
             self.data.0.turned_at = self.data.at;
@@ -331,25 +329,41 @@ impl State {
             return Vec::new();
         }
         self.data.0.turned_at = at;
-        self.unchecked.exclusions = true;
-        self.index.0.windows.turn(at)
+        let turned = self.index.0.windows.turn(at);
+        self.uncheck_excluded_by(&turned);
+        turned
     }
 
-    /// Derives the rules about alerts again if this resource is one, and marks what it changes.
-    fn index_alert_rules(&mut self, changed: &ResourceKey) {
+    /// Indexes a resource that comes, changes or goes, and marks what it affects.
+    fn index_resource(
+        &mut self,
+        changed: &ResourceKey,
+        before: Option<&ResourceState>,
+        after: Option<&ResourceState>,
+    ) {
+        use ResourceKind::{AlertRoute, IncidentRule};
+        self.uncheck_journey(changed, before, after);
+        let (index, alerts) = (&mut self.index.0, &self.data.alerts);
+        index.resource_changed(changed, before, after, alerts);
         match changed.kind {
+            ResourceKind::Role | ResourceKind::Binding => {
+                index.rights_changed(&self.data.resources)
+            }
             // It holds notices back when these are due, and its end changes the alerts.
             ResourceKind::Silence => {
-                let state = self.data.resources.get(changed).map(|state| &**state);
-                self.index.0.groups.silence_changed(&changed.name, state);
+                index.groups.silence_changed(&changed.name, after, alerts);
                 self.uncheck_silenced(&changed.name);
                 self.unchecked.silences = true;
             }
-            ResourceKind::AlertRoute | ResourceKind::IncidentRule => {
-                self.index.0.groups.rules_changed(&self.data.resources, &self.data.alerts);
-                self.touch_groups();
-                self.uncheck_regions();
+            AlertRoute => {
+                let (moved, groups) = index.groups.route_changed(&changed.name, after, alerts);
+                // A cause that reaches other receivers now can release the alerts that it explains.
+                self.unchecked.muted.extend(moved);
+                self.unchecked.groups.extend(groups.into_iter().filter(|key| {
+                    index.groups.get(key).is_some() || self.data.groups.contains_key(key)
+                }));
             }
+            IncidentRule => index.groups.incident_rule_changed(&changed.name, after),
             // It may be the one that can tell people of the others that fail.
             ResourceKind::Receiver => {
                 self.unchecked.parts.insert(String::new());
@@ -357,8 +371,16 @@ impl State {
             ResourceKind::Slo => {
                 self.unchecked.objectives.insert(changed.name.clone());
             }
-            ResourceKind::Exclusion | ResourceKind::Maintenance => self.unchecked.exclusions = true,
+            ResourceKind::Exclusion | ResourceKind::Maintenance => {
+                self.uncheck_excluded(before.into_iter().chain(after));
+            }
             _ => {}
+        }
+        if matches!(changed.kind, AlertRoute | IncidentRule) {
+            self.uncheck_regions();
+            if self.data.logic_version < BOUNDS_MONITORING {
+                self.touch_groups();
+            }
         }
     }
 
@@ -394,6 +416,19 @@ impl State {
         self.index_alert(key, before.as_deref(), Some(&alert));
     }
 
+    /// Moves an alert to another page of its group. The caller evaluates both.
+    pub(in crate::state) fn move_alert(&mut self, key: &AlertKey, from: &GroupKey, to: &GroupKey) {
+        let Some(alert) = self.data.0.alerts.get_mut(key).map(Arc::make_mut) else { return };
+        let groups = &mut self.index.0.groups;
+        groups.leave(key, from);
+        groups.enter(key, to.clone());
+        alert.pages.insert(to.route_id(), to.page().into());
+        if alert.pages.len() > groups.sorted().of_alert.get(key).map_or(0, BTreeSet::len) {
+            let routes: BTreeSet<String> = groups.of(key).map(GroupKey::route_id).collect();
+            alert.pages.retain(|route, _| routes.contains(route));
+        }
+    }
+
     /// Removes an alert.
     pub(in crate::state) fn remove_alert(&mut self, key: &AlertKey) {
         let Some(before) = self.data.0.alerts.remove(key) else { return };
@@ -404,8 +439,12 @@ impl State {
         self.index.0.alerts.changed(key, before, after);
         let causes = before.into_iter().chain(after).flat_map(|alert| &alert.causes);
         self.unchecked.regions.extend(causes.filter_map(region_of));
-        let left = self.index.0.groups.alert_changed(key, before, after);
-        self.unchecked.groups.extend(left);
+        let labels = after.map(|alert| &alert.labels);
+        let has_other_pages = before.zip(after).is_some_and(|(old, new)| old.pages != new.pages);
+        if before.map(|alert| &alert.labels) != labels || has_other_pages {
+            self.index.0.windows.mutes.alert_changed(key, labels);
+            self.unchecked.groups.extend(self.index.0.groups.labels_changed(key, after));
+        }
         self.unchecked.parts.insert(key.about());
         self.unchecked.alerts.insert(key.clone());
     }

@@ -83,7 +83,7 @@ impl Group {
     fn apply(&mut self, second: u64, command: Command) {
         let (index, what) = (self.0.index() + 1, command.label());
         let (at, actor) = (Timestamp(1000 * second), Actor::system());
-        let entry = Entry { at, request_id: None, actor, command };
+        let entry = Entry { at, request_id: None, actor, command, digest: None };
         self.0.apply(index, &entry).outcome.result.expect(what);
         assert_eq!(*self.0.index, Index::of(self.0.snapshot()), "after {what}, entry {index}");
     }
@@ -132,13 +132,19 @@ fn binding() -> Resource {
     let [name, role] = ["guest", Role::ADMIN].map(|name| ResourceName::new(name).expect("a name"));
     let subjects = Vec::from([String::from("user:ann")]);
     let until = Some(Moment(Timestamp(3_600_000)));
-    let spec = ResourceSpec::Binding(RoleBinding { role, subjects, on: Vec::new(), until });
+    let spec = ResourceSpec::Binding(RoleBinding {
+        role,
+        subjects,
+        on: Vec::new(),
+        until,
+        limit_reads: false,
+    });
     Resource { name, spec }
 }
 
 fn maintenance() -> Resource {
     let spec = ResourceSpec::Maintenance(Maintenance {
-        matchers: Vec::from([String::from("service=shop")]),
+        matchers: Vec::from([String::from("service=shop")]).into(),
         effects: Effect::ALL.into(),
         reason: "a test".into(),
         start: "1970-01-01T01:00 UTC".into(),

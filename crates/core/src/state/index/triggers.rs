@@ -41,6 +41,11 @@ impl TriggerIndex {
         self.regions.iter()
     }
 
+    /// Returns the region whose failure starts a plan.
+    pub(in crate::state) fn region_of(&self, plan: &ResourceName) -> Option<&RegionName> {
+        self.regions.get(plan)
+    }
+
     /// Records that a resource comes, changes or goes.
     pub(super) fn changed(
         &mut self,

@@ -3,7 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::alert::{Calendars, Matchers, Mutes, Span};
+use crate::alert::{Alerts, Calendars, Coverage, Matchers, Span};
 use crate::id::ResourceName;
 use crate::plan::{Plan, next_turn, under_way};
 use crate::resource::{Effect, ResourceKey, ResourceKind, ResourceSpec, ResourceState};
@@ -14,8 +14,8 @@ use crate::time::Timestamp;
 pub(in crate::state) struct WindowIndex {
     /// Planned times of each window.
     pub(in crate::state) calendars: Calendars,
-    /// Matchers of the windows that mute alerts.
-    pub(in crate::state) mutes: Mutes,
+    /// Alerts that the muting windows match.
+    pub(in crate::state) mutes: Coverage,
     /// Windows that change the answers of services.
     steering: BTreeMap<ResourceName, SteeringWindow>,
     /// Next begin or end of each window.
@@ -54,24 +54,26 @@ impl WindowIndex {
     }
 
     /// Records that a resource comes, changes or goes.
-    pub(super) fn resource_changed(&mut self, key: &ResourceKey, after: Option<&ResourceState>) {
+    pub(super) fn resource_changed(
+        &mut self,
+        key: &ResourceKey,
+        after: Option<&ResourceState>,
+        alerts: &Alerts,
+    ) {
         if key.kind != ResourceKind::Maintenance {
             return;
         }
-        self.mutes.remove(&key.name);
-        self.steering.remove(&key.name);
-        let Some(ResourceSpec::Maintenance(window)) = after.map(|state| &state.spec) else {
-            return;
+        let (effects, covers) = match after.map(|state| &state.spec) {
+            Some(ResourceSpec::Maintenance(window)) => (&window.effects[..], window.covers().ok()),
+            _ => (&[][..], None),
         };
-        let Ok(covers) = window.covers() else { return };
-        let has = |effect: Effect| window.effects.contains(&effect);
+        let has = |effect: Effect| effects.contains(&effect);
+        self.mutes.rule_changed(&key.name, covers.clone().filter(|_| has(Effect::Mute)), alerts);
+        self.steering.remove(&key.name);
         let (drains, holds_failback) = (has(Effect::Drain), has(Effect::HoldFailback));
-        if drains || holds_failback {
-            let window = SteeringWindow { covers: covers.clone(), drains, holds_failback };
-            self.steering.insert(key.name.clone(), window);
-        }
-        if has(Effect::Mute) {
-            self.mutes.insert(key.name.clone(), covers);
+        if let Some(covers) = covers.filter(|_| drains || holds_failback) {
+            self.steering
+                .insert(key.name.clone(), SteeringWindow { covers, drains, holds_failback });
         }
     }
 

@@ -56,7 +56,9 @@ impl State {
         }
         match by.is_empty() {
             true => Ok(()),
-            false => self.index.rights.check(actor, &to_approve(resource)).map(drop),
+            false => {
+                self.check_right_to(actor, &to_approve(resource), Some(&resource.spec)).map(drop)
+            }
         }
     }
 

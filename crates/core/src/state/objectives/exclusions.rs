@@ -12,8 +12,11 @@ use crate::alert::{Matchers, Span};
 use crate::id::ResourceName;
 use crate::objective::{Excluded, LedgerEntry, Objective, PartialWindow, PartialWindows};
 use crate::plan::under_way;
-use crate::resource::{Effect, ExclusionType, ResourceKey, ResourceKind, ResourceSpec};
+use crate::resource::{
+    Effect, ExclusionType, ResourceKey, ResourceKind, ResourceSpec, ResourceState,
+};
 use crate::spec::Service;
+use crate::state::index::BOUNDS_MONITORING;
 use crate::state::{State, Work};
 use crate::time::Timestamp;
 
@@ -33,10 +36,58 @@ fn is_window(key: &ResourceKey) -> bool {
 }
 
 impl State {
+    /// Marks the objectives whose time these exclusions or windows can exclude.
+    pub(in crate::state) fn uncheck_excluded<'a>(
+        &mut self,
+        changed: impl Iterator<Item = &'a ResourceState>,
+    ) {
+        if self.data.logic_version < BOUNDS_MONITORING {
+            self.unchecked.exclusions = true;
+            return;
+        }
+        let (mut exclusions, mut windows) = (Vec::new(), Vec::new());
+        for state in changed {
+            match &state.spec {
+                ResourceSpec::Exclusion(one) if one.approved_by.is_some() => {
+                    exclusions.extend(one.covers());
+                }
+                ResourceSpec::Maintenance(one)
+                    if one.effects.contains(&Effect::ExcludeFromObjectives) =>
+                {
+                    windows.extend(one.covers());
+                }
+                _ => {}
+            }
+        }
+        let is_excluded = |name: &ResourceName| {
+            let labels = labels_of(&self.data, name);
+            labels.is_some_and(|labels| exclusions.iter().any(|one| one.matches(&labels)))
+        };
+        let is_in_window = |name: &ResourceName| {
+            let service = declared(&self.data, name).into_iter();
+            let mut endpoints = service.flat_map(|(_, service)| self.endpoints_of(&service.spec));
+            endpoints.any(|(.., labels)| windows.iter().any(|one| one.matches(&labels)))
+        };
+        let affected = self.data.objectives.keys().filter(|name| {
+            !exclusions.is_empty() && is_excluded(name) || !windows.is_empty() && is_in_window(name)
+        });
+        let affected: Vec<ResourceName> = affected.cloned().collect();
+        self.unchecked.objectives.extend(affected);
+    }
+
+    /// Marks the objectives of stored windows that began, ended or were planned again.
+    pub(in crate::state) fn uncheck_excluded_by(&mut self, windows: &[ResourceName]) {
+        let (resources, kind) = (self.data.resources.clone(), ResourceKind::Maintenance);
+        let keys = windows.iter().map(|name| ResourceKey { kind, name: name.clone() });
+        self.uncheck_excluded(keys.filter_map(|key| Some(&**resources.get(&key)?)));
+    }
+
     /// Returns all that excludes time from objectives.
     pub(super) fn exclusion_sources(&self) -> Vec<Source> {
         let (at, before) = (self.data.at, self.data.warned_at);
-        let sources = self.data.resources.iter().filter_map(|(key, state)| {
+        let kinds = [ResourceKind::Maintenance, ResourceKind::Exclusion].into_iter();
+        let stored = kinds.flat_map(|kind| kind.among(&self.data.resources));
+        let sources = stored.filter_map(|(key, state)| {
             let (kind, covers, span) = match &state.spec {
                 ResourceSpec::Exclusion(one) if one.approved_by.is_some() => {
                     (one.kind, one.covers(), one.span())
@@ -92,8 +143,9 @@ impl State {
 
     /// Returns the windows over any endpoint of a service, and `true` if they exclude all its time.
     fn windows_over(&self, service: &Service, sources: &[Source]) -> (Vec<PartialWindow>, bool) {
+        let all: Vec<_> = self.endpoints_of(service).collect();
         let over = |source: &Source| {
-            let covered = self.endpoints_of(service).filter(|(.., one)| source.covers.matches(one));
+            let covered = all.iter().filter(|(.., one)| source.covers.matches(one));
             let endpoints = covered.map(|(_, name, _)| String::from(name.as_str())).collect();
             PartialWindow { source: source.key.clone(), span: source.span, endpoints }
         };

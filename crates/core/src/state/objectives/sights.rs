@@ -1,6 +1,7 @@
 //! What an objective sees of a service: the served endpoints, whether they work, and since when.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::decision::Basis;
@@ -24,8 +25,22 @@ pub(super) fn of_service<'a>(
     let selection = &service.selection;
     // Clients get SERVFAIL during a withdrawal.
     let withdrawal = || data.authorizations.get(&service.spec.id)?.withdrawal.as_ref();
-    let refused = selection.refused || service.spec.is_exclusive() && withdrawal().is_some();
-    let served = selection.served.iter().filter(|_| !refused);
+    let refused = selection.refused
+        || service.write_outage().is_some()
+        || service.spec.is_exclusive() && withdrawal().is_some();
+    let of_family = |family| selection.served_to(family, &service.hosts);
+    // Clients that resolve a CNAME themselves may get any family.
+    let is_resolved =
+        selection.served.iter().any(|one| !service.hosts.ips(&one.address).is_empty());
+    let family = slo.family.filter(|_| is_resolved);
+    let served: Vec<_> =
+        family.map_or_else(|| selection.served.iter().collect(), |it| of_family(it).collect());
+    // A family without an answer counts as much as the one that has one.
+    let unanswered = family.or_else(|| service.failing_family(data));
+    let unanswered = unanswered.filter(|family| of_family(*family).next().is_none());
+    let unanswered =
+        unanswered.map(|_| served.iter().map(|one| one.weight).fold(0, u32::saturating_add));
+    let served = served.into_iter().filter(|_| !refused);
     let mut served: BTreeMap<_, _> = served.map(|one| (&one.endpoint, one.weight)).collect();
     let mut sights = BTreeMap::new();
     for (pool, endpoint) in service.spec.endpoints() {
@@ -39,8 +54,9 @@ pub(super) fn of_service<'a>(
         }
     }
     // A fallback is none of the endpoints. It tells clients that the service is down.
-    if refused || selection.basis == Basis::AllDown && !served.is_empty() {
-        let turn = TrailTurn { at: data.at, weight: Some(1), fitness: Fitness::Bad };
+    if refused || unanswered.is_some() || selection.basis == Basis::AllDown && !served.is_empty() {
+        let turn =
+            TrailTurn { at: data.at, weight: unanswered.max(Some(1)), fitness: Fitness::Bad };
         sights.insert("", Sight { place: "", turn });
     }
     sights
@@ -75,7 +91,7 @@ fn fitness_of(
     let fitness = match endpoint.verdict {
         Verdict::Down if agreeing().any(|check| is_fresh(&check)) => Fitness::Bad,
         Verdict::Up if agreeing().all(|check| is_fresh(&check)) => {
-            if is_slow() {
+            if is_slow() || endpoint.is_standby() && spec.follows_primary() {
                 return (Fitness::Bad, data.at);
             }
             Fitness::Good

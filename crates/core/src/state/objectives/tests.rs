@@ -64,7 +64,8 @@ impl Group {
     }
 
     fn apply(&mut self, actor: Actor, command: Command, id: Option<u128>) -> Result<(), String> {
-        let entry = Entry { at: self.now, actor, request_id: id.map(RequestId), command };
+        let entry =
+            Entry { at: self.now, actor, request_id: id.map(RequestId), command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         self.records.extend(applied.records);
         applied.outcome.result.map(drop).map_err(|refused| refused.to_string())
@@ -116,7 +117,16 @@ impl Group {
         let fingerprint = stored.endpoints[&target.endpoint].checks[&target.check].fingerprint;
         let (since, failure, abstention) =
             (Timestamp(self.now.0.saturating_add_signed(-ago)), None, None);
-        let seen = Observation { target, fingerprint, state, failure, latency, since, abstention };
+        let seen = Observation {
+            target,
+            fingerprint,
+            state,
+            failure,
+            latency,
+            since,
+            abstention,
+            role: None,
+        };
         self.must(Command::RecordObservations(Report {
             agent: AgentId(agent),
             boot: BootId(1),

@@ -4,6 +4,7 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use super::content::{ParcelContent, uses};
 use super::{nest, refused};
@@ -82,6 +83,9 @@ impl State {
         }
         self.check_clashes(apex, &content)?;
         self.check_room(&content)?;
+        let services: Vec<_> = content.services.iter().map(|one| &*one.spec).collect();
+        self.check_service_quotas(&services)
+            .map_err(|refusal| format!("in the new group, {refusal}; raise the quota first"))?;
         Ok(content)
     }
 
@@ -127,7 +131,7 @@ impl State {
             ("zones", data.zones.len(), usize::from(content.zone.is_some()), MAX_ZONES),
             ("services", data.services.len(), content.services.len(), MAX_SERVICES),
             ("overrides", data.overrides.len(), content.orders.len(), MAX_OVERRIDES),
-            ("pauses", data.pauses.len(), content.pauses.len(), MOST_PAUSES),
+            ("pauses", data.pauses.len(), self.arriving_pauses(content).len(), MOST_PAUSES),
             ("TSIG keys", data.tsig_keys.len(), keys.count(), TsigKey::MAX_KEYS),
         ];
         match counts.into_iter().find(|(_, has, come, most)| has + come > *most) {

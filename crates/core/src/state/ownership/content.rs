@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{OverrideId, ResourceName, ServiceId};
 use crate::name::DnsName;
 use crate::overrides::{Override, Pause};
-use crate::pauses::{PausedPart, pauses_of};
+use crate::pauses::PausedPart;
 use crate::revision::{Declaration, DeclarationKey};
 use crate::state::{ServiceState, State, Touch, Work, ZoneState};
 use crate::time::Timestamp;
@@ -26,7 +26,7 @@ pub(super) struct ParcelContent {
     pub(super) zone: Option<ZoneState>,
     pub(super) services: Vec<ServiceState>,
     pub(super) orders: Vec<Override>,
-    /// Longest pause of each paused service, even that of its region or of the whole group.
+    /// Pauses of single services. Before logic version 18, the longest pause that covers each.
     pub(super) pauses: Vec<(ServiceId, Pause)>,
     pub(super) tsig_keys: Vec<(DnsName, TsigKey)>,
     /// Declarations that belong to a set, each with the set's owner.
@@ -39,6 +39,10 @@ pub(super) struct ParcelContent {
     pub(super) serial: u32,
     /// Time until which caches may hold data of a deleted zone at the apex.
     pub(super) kept_until: Timestamp,
+    /// Last writers of the deleted exclusive services.
+    pub(super) writers: crate::writer::WriterHistory,
+    /// Pauses of regions and of the whole group.
+    pub(super) wide_pauses: super::pauses::WidePauses,
 }
 
 impl State {
@@ -51,7 +55,7 @@ impl State {
     }
 
     /// Returns the keys of a zone and of its services.
-    pub(super) fn declarations_within(&self, apex: &DnsName) -> Vec<DeclarationKey> {
+    pub(in crate::state) fn declarations_within(&self, apex: &DnsName) -> Vec<DeclarationKey> {
         let zone = self.data.zones.get(apex).map(|_| DeclarationKey::Zone(apex.clone()));
         let services = self.services_within(apex).into_iter().map(DeclarationKey::Service);
         zone.into_iter().chain(services).collect()
@@ -61,11 +65,7 @@ impl State {
         let data = &*self.data;
         let (zone, ids) = (data.zones.get(apex), self.services_within(apex));
         let services = || ids.iter().filter_map(|id| data.services.get(id));
-        let pauses = services().filter_map(|service| {
-            let pauses = pauses_of((data.pause.as_ref(), &data.pauses), &service.spec);
-            let (_, longest) = pauses.max_by_key(|(_, pause)| pause.expires_at)?;
-            Some((service.spec.id.clone(), longest.clone()))
-        });
+        let (pauses, wide_pauses) = self.pack_pauses(&ids);
         let keys = data.tsig_keys.iter().filter(|(name, _)| zone.is_some_and(|z| uses(z, name)));
         let sets = self.declarations_within(apex).into_iter().filter_map(|key| {
             let name = key.to_string();
@@ -78,13 +78,15 @@ impl State {
             zone: zone.cloned(),
             services: services().map(|service| without_opinions(service)).collect(),
             orders: ids.iter().flat_map(|id| self.orders_of(id)).cloned().collect(),
-            pauses: pauses.collect(),
+            pauses,
+            wide_pauses,
             tsig_keys: keys.map(|(name, key)| (name.clone(), key.clone())).collect(),
             sets: sets.collect(),
             rules: ids.iter().flat_map(|id| self.rules_of(id)).map(|rule| rule.name).collect(),
             number: self.entry_number(),
             serial: zone.map_or(deleted, ZoneState::serial),
             kept_until: self.deleted_kept_until(apex),
+            writers: self.writers_within(apex),
         }
     }
 
@@ -93,6 +95,7 @@ impl State {
         let (index, at) = (work.index, self.data.at);
         let lead = &mut self.ownership().lead;
         *lead = content.number.saturating_add(1).saturating_sub(index).max(*lead);
+        self.unpack_pauses(&content);
         Arc::make_mut(self.data.unindexed().tsig_keys).extend(content.tsig_keys);
         if let Some(zone) = content.zone {
             self.unpack_zone(work, zone, content.serial);
@@ -111,13 +114,11 @@ impl State {
             work.touch(&id, Touch::Observed);
             self.record_revision(work, &DeclarationKey::Service(id), None);
         }
-        for (id, pause) in content.pauses {
-            self.data.unindexed().pauses.insert(PausedPart::Service(id), pause);
-        }
         for (name, owner) in content.sets {
             self.data.unindexed().owners.insert(name, owner);
         }
         self.unpack_orders(content.orders);
+        self.replace_writers(apex, content.writers);
     }
 
     /// Stores a zone under the serial after the old group's last one.
@@ -147,6 +148,7 @@ impl State {
 
     /// Drops a zone with its services, their orders, and the TSIG keys that only it uses.
     pub(super) fn drop_zone(&mut self, work: &mut Work<'_>, apex: &DnsName) {
+        self.replace_writers(apex, Default::default());
         let Some(zone) = self.data.zones.get(apex).cloned() else { return };
         for id in self.services_within(apex) {
             let Some(service) = self.data.services.get(&id).cloned() else { continue };
@@ -154,8 +156,10 @@ impl State {
                 self.remove_order(order);
             }
             self.remove_service(&id);
+            let part = PausedPart::Service(id.clone());
+            self.forget_pause_origin(&part);
             let data = self.data.unindexed();
-            data.pauses.remove(&PausedPart::Service(id.clone()));
+            data.pauses.remove(&part);
             data.headroom.remove(&id);
             data.offline.services.remove(&id);
             self.settle_authorization(work, &id);

@@ -143,7 +143,11 @@ impl State {
         let owners = self.data.ownership.owners.iter();
         let lost = owners.filter(|(_, owner)| owner.group == group && !owner.held);
         let lost = lost.map(|(other, _)| other).filter(|other| *other == apex || nest(other, apex));
-        for other in lost.cloned().collect::<alloc::vec::Vec<DnsName>>() {
+        let lost: alloc::vec::Vec<DnsName> = lost.cloned().collect();
+        if !lost.is_empty() {
+            self.note_lost_zone(apex);
+        }
+        for other in lost {
             if let Some(owner) = Arc::make_mut(&mut self.ownership().owners).get_mut(&other) {
                 owner.held = true;
             }

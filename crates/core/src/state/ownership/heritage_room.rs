@@ -38,7 +38,7 @@ impl State {
     }
 
     fn check_room_of(&self, kind: ResourceKind, more: usize) -> Result<(), Rejection> {
-        let all = self.data.resources.iter().filter(|(key, _)| key.kind == kind);
+        let all = kind.among(&self.data.resources);
         let used: usize = all.map(|(key, state)| self.bytes_of(&key.name, &state.spec)).sum();
         if used + more <= MOST_BYTES {
             return Ok(());

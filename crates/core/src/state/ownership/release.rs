@@ -101,6 +101,7 @@ impl State {
             return refused(problem, format!("move zone {other}, or choose an apex beside it"));
         }
         self.check_aliases(apex)?;
+        self.check_writers_stopped(apex)?;
         self.check_dependencies(apex)?;
         self.services_within(apex).iter().try_for_each(|id| self.check_service_may_move(id))?;
         let leaving = self.declarations_within(apex);

@@ -4,6 +4,7 @@ mod heritage;
 mod model;
 mod moves;
 mod register;
+mod safeguards;
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -38,7 +39,7 @@ fn apex() -> DnsName {
 }
 
 fn try_at(state: &mut State, at: Timestamp, command: Command) -> Result<Reply, Rejection> {
-    let entry = Entry { at, request_id: None, actor: Actor::system(), command };
+    let entry = Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
     state.apply(state.index() + 1, &entry).outcome.result
 }
 
@@ -119,6 +120,7 @@ fn see(state: &mut State, opinions: [ObserverState; 2]) {
             latency: Duration::ZERO,
             since: NOON,
             abstention: None,
+            role: None,
         }
     };
     let observations = ["e1", "e2"].into_iter().zip(opinions).map(observation).collect();

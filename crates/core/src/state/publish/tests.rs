@@ -20,7 +20,13 @@ use crate::view::{Pick, RecordSet};
 
 fn apply(state: &mut State, command: Command) {
     let index = state.index() + 1;
-    let entry = Entry { at: Timestamp(index), actor: Actor::system(), request_id: None, command };
+    let entry = Entry {
+        at: Timestamp(index),
+        actor: Actor::system(),
+        request_id: None,
+        command,
+        digest: None,
+    };
     state.apply(index, &entry).outcome.result.expect("possible");
 }
 
@@ -233,7 +239,7 @@ fn records_that_lead_nowhere_or_hide_a_service_are_refused() {
         let index = state.index() + 1;
         let command = Command::ApplyZone { zone, if_revision: None };
         let (at, actor) = (Timestamp(index), Actor::system());
-        let entry = Entry { at, actor, request_id: None, command };
+        let entry = Entry { at, actor, request_id: None, command, digest: None };
         state.apply(index, &entry).outcome.result.map_err(|rejection| format!("{rejection}"))
     };
     let name = |text: &str| DnsName::new(text).expect("a name");
@@ -254,7 +260,7 @@ fn records_that_lead_nowhere_or_hide_a_service_are_refused() {
     let command = Command::ApplyService { service, if_revision: None };
     let index = state.index() + 1;
     let (at, actor) = (Timestamp(index), Actor::system());
-    let entry = Entry { at, actor, request_id: None, command };
+    let entry = Entry { at, actor, request_id: None, command, digest: None };
     assert!(state.apply(index, &entry).outcome.result.is_err(), "below a delegation");
 }
 

@@ -70,3 +70,16 @@ fn add(sets: &mut Vec<RecordSet>, ttl: Duration, data: RecordData) {
         None => sets.push(RecordSet { ttl, pick: Pick::All, records: [(data, 1)].into() }),
     }
 }
+
+/// Adds a wildcard that gives SERVFAIL, because resolvers would cache NXDOMAIN for a missing service.
+pub(super) fn refuse_missing(
+    apex: &DnsName,
+    names: &mut Vec<(DnsName, NameAnswers)>,
+    of_service: impl Fn(&DnsName) -> bool,
+) {
+    let Some(wildcard) = apex.child("*").ok().filter(|name| !of_service(name)) else { return };
+    if let Err(place) = names.binary_search_by(|(name, _)| name.cmp(&wildcard)) {
+        let terms = crate::view::NameTerms { refused: true, ..Default::default() };
+        names.insert(place, (wildcard, NameAnswers::new(terms, Vec::new().into())));
+    }
+}

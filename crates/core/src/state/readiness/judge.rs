@@ -89,6 +89,7 @@ impl State {
             check.find(PlanConcern::Target, problem, format!("check region and to: {edit}"));
         }
         for one in moves {
+            self.judge_way_back(&mut check, plan, one);
             let is_up = self.judge_target(&mut check, one, &edit);
             for step in plan.steps.iter().filter(|step| !one.is_done && one.takes(step)) {
                 judge_headroom(&mut check, data, step, one);
@@ -115,6 +116,42 @@ impl State {
         }
         check.findings.sort_by_key(|finding| finding.concern);
         check
+    }
+
+    /// Updates the finding that an open run keeps the plan of a failed region from starting.
+    pub(super) fn judge_start(&self, check: &mut PlanCheck, name: &ResourceName) {
+        const WAITS: &str = "its region is down, but it waits for run";
+        check.findings.retain(|finding| !finding.problem.starts_with(WAITS));
+        if let Some(run) = self.run_in_the_way(name) {
+            let problem = format!("{WAITS} {} of plan {}", run.id, run.plan);
+            let next = format!("finish that run, or end it: holdfast plan abort {}", run.id);
+            check.find(PlanConcern::Plan, problem, next);
+            check.urgent = true;
+        }
+    }
+
+    /// Finds a writer that a trigger has moved to a pool which no trigger would leave.
+    fn judge_way_back(&self, check: &mut PlanCheck, plan: &RecoveryPlan, one: &Move<'_>) {
+        let spec = &one.service.spec;
+        let fails_over = |plan: &RecoveryPlan| {
+            plan.direction == Direction::Away && plan.trigger != Trigger::Manual
+        };
+        if !one.is_done || !fails_over(plan) || self.data.drills.running().is_some() {
+            return;
+        }
+        let writer = self.plan_managed_writer(&spec.id).and_then(|name| spec.endpoint(name));
+        let Some((pool, _)) = writer else { return };
+        let mut plans = RecoveryPlan::all(&self.data.resources)
+            .filter(|(_, it)| fails_over(it) && it.covers(spec));
+        if !plans.any(|(_, it)| it.sources(spec).contains(&pool)) {
+            let problem = format!(
+                "no plan with a trigger fails {} over from pool {}, where it writes now",
+                spec.id, pool.name
+            );
+            let next =
+                "move it back, declare the mirrored plan, or use failover.exclusive.switchover";
+            check.find(PlanConcern::Target, problem, next.into());
+        }
     }
 
     /// Judges the pool that a service goes to. Returns `true` if it is up.

@@ -64,7 +64,10 @@ pub(super) fn of_plan(
                 all.push((0, call, Limit::Any));
                 continue;
             }
-            let is_measured = plan.direction == Direction::Away && Some(hook) == step.hook.as_ref();
+            let is_measured = (plan.direction == Direction::Away
+                || plan.direction == Direction::Back
+                    && data.logic_version >= crate::writer::DURABLE_WRITERS)
+                && Some(hook) == step.hook.as_ref();
             let takers = moves.iter().filter(|one| one.takes(step) && one.target.is_some());
             for (rank, one) in takers.take(PlanCheck::MOST_INQUIRIES).enumerate() {
                 let measure = measure(step, one).filter(|_| is_measured && !one.is_done);

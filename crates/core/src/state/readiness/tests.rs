@@ -57,7 +57,8 @@ impl Group {
     }
 
     fn must(&mut self, command: Command) {
-        let entry = Entry { at: self.now, actor: Actor::system(), request_id: None, command };
+        let entry =
+            Entry { at: self.now, actor: Actor::system(), request_id: None, command, digest: None };
         self.state.apply(self.state.index() + 1, &entry).outcome.result.expect("possible");
         let data = self.state.snapshot();
         let firing = data.alerts.iter().filter(|(_, alert)| alert.is_firing()).map(|(key, _)| key);
@@ -102,6 +103,7 @@ impl Group {
                 latency: Duration::from_millis(1),
                 since: self.now,
                 abstention: None,
+                role: None,
             }
         };
         let (sequence, observations) =
@@ -348,7 +350,8 @@ fn a_hook_gets_no_question_that_it_does_not_list() {
     assert!(check.unknown.starts_with("hook db is not asked for lag"), "{}", check.unknown);
     let (hook, action) = (read("db"), "lag".into());
     let command = Command::TestHook(HookTest { hook, action, service: None, from: None, to: None });
-    let entry = Entry { at: group.now, actor: Actor::system(), request_id: None, command };
+    let entry =
+        Entry { at: group.now, actor: Actor::system(), request_id: None, command, digest: None };
     let refused = group.state.apply(group.state.index() + 1, &entry).outcome.result;
     assert!(refused.is_err_and(|why| why.to_string().contains("add lag to its answers")));
 }

@@ -3,7 +3,9 @@
 use core::time::Duration;
 
 use super::*;
-use crate::alert::{Destination, Letter, OutboxChange};
+use crate::alert::{
+    Destination, GroupState, Labels, Letter, OutboxChange, OutsideAlert, OutsideReport,
+};
 use crate::copied::is_newer;
 use crate::id::GroupId;
 use crate::membership::Member;
@@ -145,5 +147,23 @@ fn a_backup_under_older_rules_gets_those_of_the_empty_group() {
         let (state, records) = State::from_backup(lost.snapshot().clone(), &members(&[]), &order);
         assert_eq!((state.data.logic_version, state.data.services.len()), (order.logic_version, 1));
         assert_eq!(records[0].content.event.kind(), "group.restored", "{version}");
+    }
+}
+
+#[test]
+fn a_delivered_alert_is_sent_again_under_its_key() {
+    for reached in [true, false] {
+        let mut lost = with_route(NOON);
+        let labels = Labels::new([("severity", "critical")]).expect("valid");
+        let report = OutsideReport { until: NOON + HOUR, ..OutsideReport::default() };
+        let alerts = Vec::from([OutsideAlert { labels, report }]);
+        apply(&mut lost, NOON, Command::ReportAlerts { alerts });
+        let (key, group) = lost.data.groups.iter().next().expect("it has a page");
+        let (key, mut group) = (key.clone(), GroupState::clone(group));
+        group.told.values_mut().for_each(|last| last.reached = reached);
+        lost.put_group(&key, Some(group));
+        let state = restored(&lost, HOUR / 60);
+        let due = state.data.outbox.due(state.data.at, 9);
+        assert_eq!(due.iter().any(|(to, _)| to.group == key), reached);
     }
 }

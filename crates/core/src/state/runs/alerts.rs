@@ -67,6 +67,11 @@ fn condition(
     });
     let (labels, id) = (labels.unwrap_or_default(), run.id.to_string());
     let labels = labels.iter().chain([("plan", run.plan.as_str()), ("run", id.as_str())]);
+    // The routes of a team take only alerts with its namespace.
+    let mut namespaces = run.targets.keys().map(crate::id::ServiceId::namespace);
+    let is_labelled = service.is_none() && data.logic_version >= crate::access::TEAMS;
+    let shared = namespaces.next().filter(|first| is_labelled && namespaces.all(|it| it == *first));
+    let labels = labels.chain(shared.map(|namespace| ("namespace", namespace)));
     let severity = family.severity(service.and_then(|service| service.spec.dns.tier));
     let subject: String = step.map_or_else(|| id.clone(), |step| format!("{id}:{}", step.name()));
     (AlertKey::new(family.label(), &subject), Condition::new(family, severity, labels))

@@ -67,7 +67,7 @@ impl State {
                 asks.push(Ask::new(verb, "plan", name));
             }
             for ask in &asks {
-                let found = rights.check(actor, ask)?;
+                let found = self.check_right(actor, ask)?;
                 // A use of the role breakglass is never hidden behind another binding.
                 binding = binding.filter(|known| rights.is_breakglass(known)).or(found);
             }
@@ -275,6 +275,7 @@ impl State {
             StepType::Approval => (StepState::Done, format!("approved by {}{because}", actor.name)),
             _ => (StepState::Overridden, format!("by {}{because}: {}", actor.name, record.note)),
         };
+        self.note_writer_step(work, run, (place, None), true);
         self.end_step(work, run, place, end);
         Ok(())
     }

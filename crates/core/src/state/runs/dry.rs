@@ -92,7 +92,7 @@ impl State {
     }
 
     /// Checks what the state knows of a step's conditions. Errors: one does not hold now.
-    fn would_hold(
+    pub(super) fn would_hold(
         &self,
         run: &PlanRun,
         step: &PlanStep,
@@ -177,6 +177,11 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
         }
         StepType::WaitTtl => format!("wait for the TTL of {}", Period(service.ttl.served)),
         StepType::Verify => format!("ask servers and resolvers for {}", service.spec.dns.name),
-        _ => format!("{} for pool {to}", would_for_all(step, target.ungraceful)),
+        _ => {
+            // A hook gets both pools, and decides itself on which one it acts.
+            let from = target.from.first().map(|from| format!(" from pool {from}"));
+            let call = would_for_all(step, target.ungraceful);
+            format!("{call}, moving{} to pool {to}", from.unwrap_or_default())
+        }
     }
 }

@@ -75,7 +75,11 @@ impl State {
     }
 
     /// Returns the verdict on an endpoint; unknown if too few opinions are fresh.
-    fn fresh_verdict(&self, service: &ServiceState, name: &EndpointName) -> Verdict {
+    pub(in crate::state) fn fresh_verdict(
+        &self,
+        service: &ServiceState,
+        name: &EndpointName,
+    ) -> Verdict {
         let Some(endpoint) = service.endpoints.get(name) else { return Verdict::Unknown };
         let (spec, observers) = (&service.spec, Observers::of(&self.data));
         let agreeing =
@@ -123,10 +127,12 @@ impl State {
     /// Returns `true` if one of these pools was last found down, or has an injected fault.
     pub(super) fn are_out(&self, id: &ServiceId, pools: &[PoolName]) -> bool {
         let lives = |pool| {
-            self.suffices((id, pool), |service, _, one| {
+            self.suffices((id, pool), |service, pool, one| {
                 let judged = service.endpoints.get(&one.name);
                 judged.is_none_or(|judged| judged.verdict != Verdict::Down)
                     && !service.guidance.fails(&one.name)
+                    && (self.data.logic_version < crate::selection::PER_FAMILY
+                        || !service.has_lost_ipv4(pool))
             })
         };
         !pools.iter().all(lives)

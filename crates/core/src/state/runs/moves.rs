@@ -112,6 +112,11 @@ impl State {
                     "the former writer is not fenced; see `holdfast explain {id}`"
                 ));
             }
+            if let Some(problem) =
+                self.data.services.get(&id).and_then(|it| it.switchover_refusal())
+            {
+                return Progress::Held(problem.into());
+            }
             // The old pool is authorized again if the new one fails during the withdrawal.
             let holder = self.data.authorizations.get(&id).and_then(|grant| grant.active());
             let is_there = |holder: &Served| {
@@ -225,6 +230,19 @@ impl State {
         let Some((id, to)) = turn.destination() else { return Progress::Done };
         if let Some((plan, layout)) = self.other_drains(turn) {
             return self.lead(work, turn, (&plan, layout));
+        }
+        // A switchover takes time and can be refused, so it comes before the placement ends.
+        let has_hook = self.service_of(turn).is_some_and(|it| it.spec.switchover().is_some());
+        let returns = self
+            .placement_of(&id)
+            .is_some_and(|it| turn.task.stage > 0 || it.from.as_ref() == Some(&to));
+        if has_hook && returns {
+            turn.task.stage = 1;
+            let plan = turn.run.plan.clone();
+            match self.lead(work, turn, (&plan, PoolLayout::to(to.clone(), PoolLayout::WHOLE))) {
+                Progress::Done => {}
+                other => return other,
+            }
         }
         if let Some(placed) = self.placement_of(&id) {
             let (back, before) = (placed.layout.pool != Some(to), self.former_place(&id));

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | the first effect behind a gate on lag | a recent lag | the gate is taken again |
 //! | a hook, plan, `wait_ttl` or `verify` behind a move | clients that are still moved | it is blocked |
+//! | the demotion of a writer, and the lag before it | a move that can follow | it is blocked |
 //! | the undo of a hook | clients that leave the target | it asks a person |
 
 use alloc::collections::BTreeMap;
@@ -13,12 +14,13 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::moves_clients;
-use super::tasks::{Progress, Turn};
+use super::tasks::{AGAIN_AFTER, Progress, Turn};
 use crate::guidance::PoolLayout;
 use crate::id::ServiceId;
-use crate::resource::{PlanStep, StepType};
-use crate::run::{PlanRun, StepState};
+use crate::resource::{Direction, PlanStep, StepType};
+use crate::run::{PlanRun, RunState, StepState};
 use crate::state::State;
+use crate::state::writers::is_demotion;
 use crate::time::Timestamp;
 
 /// Time for which a lag that has passed its gate counts.
@@ -52,7 +54,16 @@ pub(super) fn stale_gates(run: &PlanRun, next: &[(u16, u16)], at: Timestamp) -> 
 impl State {
     /// Returns what becomes of a task whose premise does not hold; `None` if it may go on.
     pub(super) fn lacking_premise(&self, turn: &mut Turn<'_>) -> Option<Progress> {
+        if self.is_needless_failover(turn) {
+            turn.run.heading = Some(RunState::Aborted);
+            turn.run.note = "the writer works again, and nothing was changed".into();
+            return Some(Progress::Open);
+        }
         let is_calling = turn.task.call.is_some() || turn.result.is_some();
+        if !is_calling && let Some(problem) = self.blocked_move(turn) {
+            turn.task.retry_at.get_or_insert(self.data.at + AGAIN_AFTER);
+            return Some(Progress::Held(format!("the writer stays, because {problem}")));
+        }
         let relies = match turn.step.r#type {
             StepType::Hook if is_calling => false,
             StepType::Hook if turn.undo => return self.stays_on_target(turn).map(Progress::Failed),
@@ -75,6 +86,45 @@ impl State {
             (turn.task.stage, turn.task.until) = (0, None);
         }
         Some(Progress::Held(problem))
+    }
+
+    /// Returns `true` if the writers of a triggered run have recovered before its first effect.
+    fn is_needless_failover(&self, turn: &Turn<'_>) -> bool {
+        let run = &*turn.run;
+        turn.step.r#type == StepType::Lag
+            && run.is_triggered()
+            && run.spec.direction == Direction::Away
+            && run.drill.is_none()
+            && run
+                .targets
+                .iter()
+                .all(|(id, it)| self.writer_of(id).is_some() && !self.are_out(id, &it.from))
+            && !run.steps.iter().any(|record| run.declared(record).is_some_and(has_effect))
+    }
+
+    /// Says what would hold the move for which a step prepares to demote a writer.
+    fn blocked_move(&self, turn: &Turn<'_>) -> Option<String> {
+        let run = &*turn.run;
+        let rest = &run.spec.steps[usize::from(run.steps[turn.place].step)..];
+        let first = rest.iter().find(|step| step.r#type != StepType::Lag)?;
+        if turn.undo || !is_demotion(first, false) {
+            return None;
+        }
+        let step = rest.iter().find(|step| moves_clients(step))?;
+        let problem_of = |id: &ServiceId| {
+            let service = self.data.services.get(id).filter(|it| it.writer.is_some())?;
+            let target = run.targets.get(id)?;
+            let to = service.spec.endpoints().find(|(pool, _)| pool.name == target.to)?;
+            // The move itself ends the drain of an earlier run.
+            if !service.guidance.drains(&target.to) && self.is_taken_out(service, to) {
+                return Some(format!("pool {} is drained", target.to));
+            }
+            self.would_hold(run, step, (id, target), service).err()
+        };
+        match &turn.task.service {
+            Some(id) => problem_of(id),
+            None => run.takers(turn.wave, turn.step).find_map(|(id, _)| problem_of(id)),
+        }
     }
 
     /// Says how the clients of a service are no longer where a run has led them, if they are not.

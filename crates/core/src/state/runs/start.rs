@@ -225,8 +225,10 @@ impl State {
             let id = &service.spec.id;
             let stays = match of {
                 RunOf::Region { back: true, .. } if !is_evacuated(service, &spec) => continue,
-                // Only a plan of its own knows how to move a writer.
-                RunOf::Region { .. } => service.spec.is_exclusive(),
+                // Without a switchover hook, only a plan of its own knows how to move a writer.
+                RunOf::Region { .. } => {
+                    service.spec.is_exclusive() && service.spec.switchover().is_none()
+                }
                 RunOf::Plan(_) => run.is_triggered() && !self.follows_triggers(service),
             };
             match self.target_of(service, &spec).filter(|_| !stays) {

@@ -10,6 +10,7 @@ use crate::resource::{
     Direction, Hook, HookNumber, HookType, PlanStep, StepType, Trigger, Ungraceful,
 };
 use crate::run::{PlanRun, RunState, RunTarget, StepTask};
+use crate::state::writers::{is_demotion, is_promotion};
 use crate::state::{ServiceState, State, Work};
 use crate::time::{Timestamp, for_certain};
 
@@ -186,14 +187,36 @@ impl State {
     fn call_hook(&mut self, work: &mut Work<'_>, turn: &mut Turn<'_>) -> Progress {
         let step = turn.step;
         let action = if turn.undo { &step.undo } else { &step.action };
+
+        let changes_role = is_promotion(step, turn.undo) || is_demotion(step, turn.undo);
+        if changes_role && self.service_of(turn).is_some_and(|it| it.spec.switchover().is_some()) {
+            // The switchover that the plan's move requests does both.
+            return Progress::Done;
+        }
         match turn.result.take() {
-            Some(result) if result.succeeded() => Progress::Done,
+            Some(result) if result.succeeded() => {
+                self.note_writer_step(
+                    work,
+                    turn.run,
+                    (turn.place, turn.task.service.as_ref()),
+                    true,
+                );
+                Progress::Done
+            }
             Some(result) => Progress::Failed(told(turn, &result)),
             None => {
                 let opened =
                     self.keep_calling(work, turn, action.as_deref().unwrap_or(step.name()));
                 if turn.task.call.is_none() {
                     return opened;
+                }
+                if turn.task.stage == 0 {
+                    self.note_writer_step(
+                        work,
+                        turn.run,
+                        (turn.place, turn.task.service.as_ref()),
+                        false,
+                    );
                 }
                 turn.task.stage = 1;
                 Progress::Open

@@ -1,12 +1,15 @@
 //! Runs of plans, in a group that is restored from its snapshot after every entry.
 
 mod boundaries;
+mod failover_events;
 mod moves;
 mod people;
 mod premises;
 mod regions;
 mod silence;
 mod steps;
+mod switchovers;
+mod writers;
 
 use alloc::string::ToString;
 use core::net::{IpAddr, Ipv4Addr};
@@ -41,7 +44,8 @@ fn person(name: &str) -> Actor {
 fn declared(name: &str) -> Service {
     let pool = |(place, name): (u8, &str)| {
         let address = Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, place)));
-        let endpoints = [Endpoint { name: named(name), address, port: 80, weight: 1 }].into();
+        let endpoints =
+            [Endpoint { name: named(name), address, port: 80, weight: 1, probe: None }].into();
         let (region, priority) = (Some(named(name)), place.into());
         Pool { name: named(name), region, priority, weight: 1, min_up: 1, endpoints }
     };
@@ -90,7 +94,7 @@ impl Site {
     }
 
     fn apply(&mut self, actor: Actor, command: Command) -> Result<Reply, Rejection> {
-        let entry = Entry { at: self.now, actor, request_id: None, command };
+        let entry = Entry { at: self.now, actor, request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         self.events.extend(applied.records.iter().map(|record| record.content.event.clone()));
         if let Some(checker) = &mut self.checker {
@@ -153,6 +157,7 @@ impl Site {
                     latency: Duration::ZERO,
                     since: self.now,
                     abstention: None,
+                    role: None,
                 });
             }
         }
@@ -210,7 +215,10 @@ impl Site {
 
     fn calls(&self) -> Vec<Arc<Call>> {
         let calls = self.state.data.calls.open.values();
-        calls.filter(|call| matches!(call.owner, CallOwner::Run(_))).cloned().collect()
+        calls
+            .filter(|call| matches!(call.owner, CallOwner::Run(_) | CallOwner::Writer(_)))
+            .cloned()
+            .collect()
     }
 
     /// Ends the only open call, which must have this action, and returns it.
@@ -218,7 +226,12 @@ impl Site {
     fn end(&mut self, action: &str, result: CallResult) -> Arc<Call> {
         let calls = self.calls();
         let actions: Vec<&str> = calls.iter().map(|call| call.action.as_str()).collect();
-        assert_eq!(actions, [action], "{}", self.run(1).note);
+        assert_eq!(
+            actions,
+            [action],
+            "{:?}",
+            self.state.data.runs.get(&RunId(1)).map(|run| &run.note)
+        );
         self.report(&calls[0], result);
         calls[0].clone()
     }

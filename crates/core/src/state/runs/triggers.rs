@@ -10,9 +10,10 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use crate::command::{Actor, Rejection};
+use crate::decision::{Selection, Served};
 use crate::event::Event;
 use crate::guidance::PoolLayout;
-use crate::id::{PoolName, ResourceName, ServiceId};
+use crate::id::{PoolName, RegionName, ResourceName, RunId, ServiceId};
 use crate::pauses::PausedPart;
 use crate::quorum::Verdict;
 use crate::resource::{Direction, RecoveryPlan, ResourceKey, ResourceKind, Trigger};
@@ -20,6 +21,10 @@ use crate::run::{PlanRun, RunOf, RunRequest};
 use crate::spec::Pool;
 use crate::state::{ServiceState, State, Touch, Work};
 use crate::time::Timestamp;
+use crate::writer::DURABLE_WRITERS;
+
+/// Logic version from which the plan of a region waits for open runs and for pauses of services.
+const REGION_PLANS_WAIT: u32 = 18;
 
 fn sources(plan: &RecoveryPlan, service: &ServiceState) -> Vec<PoolName> {
     plan.sources(&service.spec).iter().map(|pool| pool.name.clone()).collect()
@@ -41,10 +46,30 @@ impl State {
         })
     }
 
+    /// Returns `true` if a triggered run leads a service away from endpoints that are all down.
+    pub(in crate::state) fn is_failover_by_plan(&self, id: &ServiceId, to: &Selection) -> bool {
+        let Some(service) = self.data.services.get(id) else { return false };
+        let placed = service.guidance.placement.as_ref().filter(|it| !it.reached);
+        let run = placed.and_then(|placed| self.data.runs.get(&RunId(placed.run)));
+        let is_down = |one: &Served| self.fresh_verdict(service, &one.endpoint) == Verdict::Down;
+        let from = &service.selection.served;
+        self.data.logic_version >= DURABLE_WRITERS
+            && run.is_some_and(|run| run.is_triggered())
+            && !from.is_empty()
+            && from.iter().all(is_down)
+            && !to.served.iter().any(is_down)
+    }
+
     /// Marks the services of a plan with a trigger for a new decision, before and after a change.
     pub(in crate::state) fn touch_triggered(&self, work: &mut Work<'_>, key: &ResourceKey) {
         let plan = (key.kind == ResourceKind::Plan).then_some(&key.name);
         let plan = plan.and_then(|name| RecoveryPlan::named(&self.data.resources, name));
+        // The plan may be what promotes their writers.
+        for id in
+            plan.iter().flat_map(|plan| &plan.services).filter(|id| self.writer_of(id).is_some())
+        {
+            work.touch(id, Touch::Observed);
+        }
         let triggered = plan.filter(|plan| plan.trigger != Trigger::Manual);
         for id in triggered.iter().flat_map(|plan| &plan.services) {
             work.touch(id, Touch::Ordered);
@@ -144,7 +169,7 @@ impl State {
             let is_confirmed = || !data.settings.evacuate_by_others || self.others_see_down(region);
             let changes = match data.fired.contains(name) {
                 true => !is_down,
-                false => is_down && !is_paused() && is_confirmed(),
+                false => is_down && !is_paused() && !self.must_wait(name, region) && is_confirmed(),
             };
             changes.then(|| (name.clone(), is_down))
         });
@@ -158,6 +183,36 @@ impl State {
                 self.data.unindexed().fired.insert(name);
             }
         }
+    }
+
+    /// Returns `true` if the plan of a region would be refused for a reason that passes.
+    fn must_wait(&self, name: &ResourceName, region: &RegionName) -> bool {
+        let open = self.data.runs.values().filter(|run| run.is_open());
+        self.data.logic_version >= REGION_PLANS_WAIT
+            && (self.run_in_the_way(name).is_some()
+                || open.count() >= PlanRun::MOST_OPEN
+                || self.index.regions.services(region).all(|id| self.paused_until(id).is_some()))
+    }
+
+    /// Returns an open run that keeps the plan of a region that is down from starting.
+    pub(in crate::state) fn run_in_the_way(&self, name: &ResourceName) -> Option<&PlanRun> {
+        let is_due = self.data.logic_version >= REGION_PLANS_WAIT
+            && self.index.regions.is_down(self.index.triggers.region_of(name)?)
+            && !self.data.fired.contains(name);
+        let plan = RecoveryPlan::named(&self.data.resources, name).filter(|_| is_due)?;
+        let is_moved = |id: &ServiceId| {
+            self.data.services.get(id).is_some_and(|service| {
+                plan.covers(&service.spec)
+                    && self.follows_triggers(service)
+                    && self.target_of(service, plan).is_some()
+            })
+        };
+        let open = || self.data.runs.values().map(|run| &**run).filter(|run| run.is_open());
+        // A real run of the plan itself answers this failure, so no second one may follow.
+        if open().any(|run| run.plan == *name && run.drill.is_none()) {
+            return None;
+        }
+        open().find(|run| run.targets.keys().any(is_moved))
     }
 
     /// Returns the end of the warm-up, if the plan of a region that is down waits for it.

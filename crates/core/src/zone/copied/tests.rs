@@ -83,8 +83,13 @@ impl Group {
 
     fn try_apply(&mut self, command: Command) -> Result<Vec<Event>, Rejection> {
         let index = self.0.index() + 1;
-        let entry =
-            Entry { at: Timestamp(index), actor: Actor::system(), request_id: None, command };
+        let entry = Entry {
+            at: Timestamp(index),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
         let applied = self.0.apply(index, &entry);
         applied.outcome.result.map(|_: Reply| {
             applied.records.into_iter().map(|record| record.content.event).collect()

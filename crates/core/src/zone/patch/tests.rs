@@ -92,7 +92,13 @@ proptest! {
 
 fn apply(state: &mut State, request: u128, command: Command) -> Outcome {
     let actor = Actor::new(ActorKind::Person, "ada");
-    let entry = Entry { at: Timestamp(1), request_id: Some(RequestId(request)), actor, command };
+    let entry = Entry {
+        at: Timestamp(1),
+        request_id: Some(RequestId(request)),
+        actor,
+        command,
+        digest: None,
+    };
     state.apply(state.index() + 1, &entry).outcome
 }
 

@@ -84,7 +84,7 @@ impl Model {
         let mut state = self.state.lock().expect("not poisoned");
         state.1 += 1;
         let actor = Actor::new(ActorKind::Workload, "test");
-        let entry = Entry { at: Timestamp(1), request_id, actor, command };
+        let entry = Entry { at: Timestamp(1), request_id, actor, command, digest: None };
         let index = state.1;
         let applied = state.0.apply(index, &entry);
         let refusals =

@@ -142,6 +142,7 @@ fn after<K: Ord + Clone, V>(map: &SharedMap<K, V>, last: Option<&K>) -> Option<K
 /// Whether something else may come to be served, or with another TTL.
 fn has_other_prospects(old: &ServiceStatus, new: &ServiceStatus) -> bool {
     let same = old.spec == new.spec
+        && old.hosts == new.hosts
         && old.selection.same_answer(&new.selection)
         && old.ttl.served == new.ttl.served;
     !same

@@ -38,6 +38,10 @@ impl Presigner {
             for ttl in prospects.ttls() {
                 let sets = prospects.sets(prospect, *ttl);
                 self.sign_prospect(newest, name, &sets, prospects.is_single(prospect));
+                if kinds_of(&sets) == [Kind::CNAME] {
+                    let flattened = prospects.flattened(prospect, *ttl);
+                    self.sign_prospect(newest, name, &flattened, prospects.is_single(prospect));
+                }
                 if denied.insert(kinds_of(&sets)) {
                     let world = with_sets(newest.answers(), name, sets);
                     self.deny(newest, (&world, name));

@@ -1,6 +1,7 @@
 //! Host headers, credentials after redirects, and character encodings of HTTP checks.
 
 use encoding_rs::{EUC_KR, GB18030, ISO_2022_JP, KOI8_R, SHIFT_JIS, UTF_8, WINDOWS_1252};
+use holdfast_core::spec::ProbeAddress;
 
 use super::*;
 
@@ -122,4 +123,21 @@ async fn json_is_read_by_its_byte_order_mark_before_its_charset() {
             expect(&format!("{body:?}"), at, expecting(expected), Want::Pass).await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_probe_address_changes_only_where_each_hop_connects() {
+    let site = |request: Request<Incoming>| match authority_of(&request).as_str() {
+        "localhost" => redirect("http://shop.test/up"),
+        "shop.test" => text(200, ""),
+        _ => text(421, ""),
+    };
+    let mut public = endpoint("e", servers::http(site).await);
+    public.probe = Some(Box::new(ProbeAddress { address: public.address, port: public.port }));
+    (public.address, public.port) = (Address::Name("localhost".parse().expect("a name")), 80);
+    let check = CheckKind::Http(HttpCheck { follow_redirects: 1, ..http() });
+    let (prober, mut spec) = (NetProber::new(LOCAL(), clock()), spec(public, check, AMPLE));
+    assert_eq!(found(&prober.probe_debug(&spec).await), Want::Pass);
+    spec.endpoint.address = Address::Name("no-such-host.invalid".parse().expect("a name"));
+    assert_eq!(found(&prober.probe_debug(&spec).await), Want::Fail(P::Resolve, K::NoAddress));
 }

@@ -4,12 +4,17 @@ use super::*;
 
 /// 200 endpoints want 100 places of 16, beside the service of [`one`]. All work at first.
 async fn crowded(on_its_host: bool) -> Stage {
+    crowded_by("default", on_its_host).await
+}
+
+async fn crowded_by(namespace: &str, on_its_host: bool) -> Stage {
     let other = |n: u8| {
         let host = if on_its_host { 1 } else { n + 2 };
         endpoint(&format!("e{n}"), ([192, 0, 2, host], 1000 + u16::from(n)).into())
     };
     let rare = Check { interval: 10 * SECOND, timeout: 5 * SECOND, ..tcp_check() };
     let many = service("many", (0..200).map(other).collect(), vec![rare]);
+    let many = Service { id: ServiceId::new(&format!("{namespace}/many")).expect("valid"), ..many };
     let max_concurrency = if on_its_host { 512 } else { 16 };
     let config = SchedulerConfig { max_concurrency, per_host: 16, ..SchedulerConfig::default() };
     let stage = Stage::new(view(&[one(), many]), config);
@@ -91,5 +96,15 @@ async fn one_more_that_hangs_is_found_down_and_stays_so() {
         stage.script.set("a", Does::Hang);
         assert!(becomes(&stage, ObserverState::Down, 20 * SECOND).await, "after {after} s");
         assert!(!becomes(&stage, ObserverState::Unknown, 60 * SECOND).await, "after {after} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_namespace_that_begins_to_hang_delays_no_verdict() {
+    for (on_its_host, after) in [(false, 1), (false, 8), (true, 3), (true, 20)] {
+        let stage = crowded_by("noisy", on_its_host).await;
+        assert!(!becomes(&stage, ObserverState::Unknown, after * SECOND).await);
+        stage.script.set("a", Does::Refuse);
+        assert!(becomes(&stage, ObserverState::Down, 3 * SECOND).await, "after {after} s");
     }
 }

@@ -111,8 +111,9 @@ prop_compose! {
     pub(in crate::tests) fn observation()(
         target in target(), fingerprint: u64, state in observer_state(), failure in of(failure().boxed()),
         latency in any::<u64>().prop_map(Duration::from_nanos), since in stamp(), abstention in of(abstention().boxed()),
+        role in of(select(vec![EndpointRole::Primary, EndpointRole::Standby, EndpointRole::Lagging])),
     ) -> Observation {
-        Observation { target, fingerprint, state, failure, latency, since, abstention }
+        Observation { target, fingerprint, state, failure, latency, since, abstention, role }
     }
 }
 
@@ -412,7 +413,14 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             custody::heritage_command().boxed(),
             ownership::ownership_command().boxed(),
             attestation::attest().boxed(),
-            call::call_command().boxed()
+            call::call_command().boxed(),
+            (any::<u64>(), service_id(), dns_name(), vec(any::<IpAddr>(), 0..3))
+                .prop_map(|(agent, service, name, addresses)| {
+                    let lookups =
+                        vec![holdfast_core::hosts::HostLookup { service, name, addresses }];
+                    Command::RecordAddresses { agent: AgentId(agent), lookups }
+                })
+                .boxed()
         ],
         any::<u32>().prop_map(|version| Command::RaiseLogicVersion { version }),
         (any::<u64>(), agent_conditions()).prop_map(|(agent, reported)| {
@@ -430,10 +438,10 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
 
 prop_compose! {
     pub(in crate::tests) fn entry()(
-        at in stamp(), request_id: Option<u128>, actor in actor().boxed(),
+        at in stamp(), request_id: Option<u128>, digest: Option<u64>, actor in actor().boxed(),
         command in prop_oneof![client_command().boxed(), group_command().boxed()],
     ) -> Entry {
-        Entry { at, request_id: request_id.map(RequestId), actor, command }
+        Entry { at, request_id: request_id.map(RequestId), digest, actor, command }
     }
 }
 
@@ -456,6 +464,8 @@ pub(in crate::tests) fn outcome() -> impl Strategy<Value = Outcome> {
         (text(), text())
             .prop_map(|(problem, next_step)| Rejection::Ownership { problem, next_step }),
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Unsafe { problem, next_step }),
+        any::<u64>().prop_map(Rejection::RequestIdReused),
+        text().prop_map(Rejection::QuotaExceeded),
         (text(), text()).prop_map(|(name, zones)| Rejection::OutsideZones { name, zones }),
         (text(), text(), text()).prop_map(|(name, user, next_step)| Rejection::InUse {
             name,

@@ -20,13 +20,17 @@ prop_compose! {
 prop_compose! {
     pub(in crate::tests) fn selection()(
         active in of(pool_name()), refused: bool,
+        family in of((select(&AddressFamily::ALL[..]), of(pool_name()), vec(endpoint_name(), 0..2))).boxed(),
         served in vec((pool_name(), endpoint_name(), address(), any::<(u16, u32)>()), 0..3),
         basis in select(vec![Basis::Unjudged, Basis::Healthy, Basis::Ordered, Basis::AllDown, Basis::Split]),
     ) -> Selection {
         let one = |(pool, endpoint, address, (port, weight))| {
             Served { pool, endpoint, address, port, weight }
         };
-        Selection { active, served: served.into_iter().map(one).collect(), refused, basis }
+        let family = family.map(|(family, pool, endpoints)| {
+            Box::new(holdfast_core::decision::FamilyAnswer { family, pool, endpoints, basis })
+        });
+        Selection { active, served: served.into_iter().map(one).collect(), refused, basis, family }
     }
 }
 
@@ -265,7 +269,15 @@ fn generation_event() -> impl Strategy<Value = Event> {
 
 fn incident_event() -> impl Strategy<Value = Event> {
     use holdfast_core::authorization::AuthorizationStep as Step;
-    let steps = vec![Step::Granted, Step::Withdrawn, Step::Released, Step::Fenced, Step::Expired];
+    let steps = vec![
+        Step::Granted,
+        Step::Withdrawn,
+        Step::Released,
+        Step::Fenced,
+        Step::Expired,
+        Step::Unwritable,
+        Step::Writable,
+    ];
     prop_oneof![
         (any::<u64>(), endpoint_name(), select(steps)).prop_map(|(epoch, endpoint, step)| {
             Event::AuthorizationChanged { epoch: Epoch(epoch), endpoint, step }

@@ -23,6 +23,8 @@ pub(super) fn guided() -> impl Strategy<Value = Event> {
             back,
             reason
         }),
+        (pool_name(), any::<bool>(), text())
+            .prop_map(|(pool, force, reason)| G::SwitchoverRequested { pool, force, reason }),
         fault.prop_map(G::FaultInjected),
         told().prop_map(|(drill, reason)| G::FaultWithdrawn { drill, reason }),
         (pool_name(), text()).prop_map(|(pool, reason)| G::MoveApproved { pool, reason }),
@@ -38,6 +40,8 @@ pub(super) fn steer() -> impl Strategy<Value = Command> {
             .prop_map(|(order, lasting, ticket)| SteerRequest::Order { order, lasting, ticket }),
         pool_name().prop_map(SteerRequest::Approve),
         Just(SteerRequest::Unplace),
+        (pool_name(), any::<bool>())
+            .prop_map(|(pool, force)| SteerRequest::Switchover { pool, force }),
     ];
     (service_id(), request, text(), vec(resource_name(), 0..3)).prop_map(
         |(service, request, reason, overriding)| Command::Steer {

@@ -60,6 +60,8 @@ pub(super) fn ownership_event() -> impl Strategy<Value = Event> {
 pub(crate) fn kept_ownership() -> impl Strategy<Value = Ownership> {
     (release(), text(), any::<(u32, u64, bool)>()).prop_map(|(release, why, (last, lead, held))| {
         let ReleaseProof { apex, from, epoch, index, .. } = release.proof.clone();
+        let carried =
+            held.then(|| ("shop".parse().expect("a name"), lead.is_multiple_of(2).then(eu)));
         Ownership {
             last_group: last,
             voters: [(eu(), [AgentId(index)].into())].into(),
@@ -67,6 +69,7 @@ pub(crate) fn kept_ownership() -> impl Strategy<Value = Ownership> {
             releases: [(apex.clone(), release)].into(),
             declined: [(apex, why)].into(),
             lead,
+            carried_pauses: carried.into_iter().collect(),
             ..Ownership::default()
         }
     })

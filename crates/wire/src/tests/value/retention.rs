@@ -26,8 +26,8 @@ fn hold() -> impl Strategy<Value = LegalHold> {
 }
 
 fn cursor() -> impl Strategy<Value = StreamCursor> {
-    let parts = (resource_name(), any::<u64>(), text());
-    parts.prop_map(|(name, sent, problem)| StreamCursor { name, sent, problem })
+    let parts = (resource_name(), any::<u64>(), text(), any::<u64>());
+    parts.prop_map(|(name, sent, problem, rewinds)| StreamCursor { name, sent, problem, rewinds })
 }
 
 fn pruning() -> impl Strategy<Value = Pruning> {
@@ -53,6 +53,8 @@ pub(super) fn retention_command() -> impl Strategy<Value = Command> {
         scope().prop_map(RetentionChange::PlaceHold),
         any::<u64>().prop_map(RetentionChange::ReleaseHold),
         resource_name().prop_map(RetentionChange::ForgetStream),
+        (resource_name(), any::<u64>())
+            .prop_map(|(name, from)| RetentionChange::RewindStream { name, from }),
     ];
     let report = prop_oneof![
         pruning().prop_map(RetentionReport::Prune),
@@ -72,6 +74,7 @@ pub(super) fn retention_event() -> impl Strategy<Value = Event> {
         hold().prop_map(RetentionNews::HoldPlaced),
         hold().prop_map(RetentionNews::HoldReleased),
         cursor().prop_map(RetentionNews::StreamForgotten),
+        cursor().prop_map(RetentionNews::StreamRewound),
     ];
     prop_oneof![
         (news, text()).prop_map(|(news, reason)| Event::RetentionChanged { news, reason }),

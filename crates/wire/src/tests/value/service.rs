@@ -3,8 +3,9 @@
 use super::*;
 
 prop_compose! {
-    pub(in crate::tests) fn endpoint()(name in endpoint_name(), address in address(), port: u16, weight: u16) -> Endpoint {
-        Endpoint { name, address, port, weight }
+    pub(in crate::tests) fn endpoint()(name in endpoint_name(), address in address(), port: u16, weight: u16, probe in of((address(), any::<u16>()))) -> Endpoint {
+        let probe = probe.map(|(address, port)| Box::new(ProbeAddress { address, port }));
+        Endpoint { name, address, port, weight, probe }
     }
 }
 
@@ -43,13 +44,24 @@ prop_compose! {
         expect_status in vec(any::<(u16, u16)>(), 0..3),
         expect_body in of(body()),
         max_latency in of(ms()),
+        standby_status in vec(any::<(u16, u16)>().prop_map(|(from, to)| StatusRange { from, to }), 0..3),
     ) -> HttpCheck {
         let expect_status =
             expect_status.into_iter().map(|(from, to)| StatusRange { from, to }).collect();
         HttpCheck {
             tls, version, method, path, host, headers, port, expect_status, expect_body, max_latency,
-            follow_redirects, reuse_connection,
+            follow_redirects, reuse_connection, standby_status,
         }
+    }
+}
+
+prop_compose! {
+    fn database_check()(
+        engine in select(vec![DatabaseEngine::Postgres, DatabaseEngine::Mysql, DatabaseEngine::Redis]),
+        (user, password, database) in (of(text()), of(text()), of(text())),
+        port in any::<Option<u16>>(), tls in of(tls_options().boxed()), max_lag in of(ms()),
+    ) -> DatabaseCheck {
+        DatabaseCheck { engine, port, user, password, database, tls, max_lag }
     }
 }
 
@@ -57,6 +69,7 @@ pub(in crate::tests) fn check_kind() -> impl Strategy<Value = CheckKind> {
     let bytes = || vec(any::<u8>(), 0..8);
     prop_oneof![
         http_check().boxed().prop_map(CheckKind::Http),
+        database_check().boxed().prop_map(CheckKind::Database),
         (any::<Option<u16>>(), bytes(), bytes())
             .prop_map(|(port, send, expect)| CheckKind::Tcp(TcpCheck { port, send, expect })),
         (any::<Option<u16>>(), text(), of(tls_options().boxed()))
@@ -100,9 +113,11 @@ prop_compose! {
         failback in select(vec![Failback::Auto, Failback::Manual]),
         hold_down in ms(), cooldown in ms(), max_moves: u16, window in ms(), all_down in all_down().boxed(),
         exclusive in of((ms(), any::<bool>(), of(resource_name())).boxed()),
+        switchover in of((resource_name(), of(ms())).boxed()),
         prevent_cross_region: bool, reroute in of((region(), matches(), ms()).boxed()),
     ) -> FailoverRules {
-        let exclusive = exclusive.map(|(lease, guarded, fence)| Exclusive { lease, guarded, fence });
+        let switchover = switchover.map(|(hook, max_lag)| SwitchoverRules { hook, max_lag });
+        let exclusive = exclusive.map(|(lease, guarded, fence)| Exclusive { lease, guarded, fence, switchover });
         let reroute = reroute.map(|(region, matches, after)| {
             let regions = vec![ClientRegion { region, matches, at: None }];
             Box::new(Reroute { regions, after })
@@ -194,12 +209,12 @@ prop_compose! {
 prop_compose! {
     pub(in crate::tests) fn service()(
         id in service_id(),
-        (name, ttl, txt, https) in (dns_name(), some_ms(), vec(text(), 0..3), of(params().boxed())),
+        (name, read_name, ttl, txt, https) in (dns_name(), of(dns_name()), some_ms(), vec(text(), 0..3), of(params().boxed())),
         (ttl_min, tier) in (of(ms()), of((0_u8..5).prop_map(|n| Tier::new(n).expect("0 to 4")))),
         policy in policy(),
         pools in vec(pool().boxed(), 0..3), checks in vec(check().boxed(), 0..3),
         quorum in quorum().boxed(), failover in rules().boxed(), context in service_context().boxed(),
     ) -> Service {
-        Service { id, dns: ServiceDns { txt, ttl_min, tier, https: https.map(|params| ServiceBinding { params }), ..ServiceDns::new(name, ttl) }, policy, pools, checks, quorum, failover, context }
+        Service { id, dns: ServiceDns { txt, read_name, ttl_min, tier, https: https.map(|params| ServiceBinding { params }), ..ServiceDns::new(name, ttl) }, policy, pools, checks, quorum, failover, context }
     }
 }

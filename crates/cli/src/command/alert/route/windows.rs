@@ -84,7 +84,8 @@ fn quiet_times(
     let tree = alert_routes(&Resources::from([(key.clone(), Arc::clone(state))]));
     let mut all = Vec::new();
     for way in tree.path(labels).ways.iter().filter(|way| way.receiver.is_some()) {
-        let receivers: Vec<String> = steps(way).into_iter().map(|step| step.receiver).collect();
+        let receivers: Vec<String> =
+            steps(way, labels).into_iter().map(|step| step.receiver).collect();
         let quiet = Quiet { route: key.name.to_string(), receivers: receivers.join(", ") };
         all.extend(way.quiet.iter().map(|window| (window.clone(), Some(quiet.clone()))));
     }

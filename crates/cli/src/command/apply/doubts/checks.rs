@@ -41,13 +41,13 @@ fn of_mysql(service: &Service, check: &Check) -> Option<String> {
             .pools
             .iter()
             .flat_map(|pool| &pool.endpoints)
-            .any(|endpoint| endpoint.port == MYSQL_PORT),
+            .any(|endpoint| endpoint.probed().1 == MYSQL_PORT),
     };
     let marks = ["mysql_native_password", "caching_sha2_password", "MariaDB"];
     (is_mysql || marks.iter().any(|mark| greeting.contains(mark))).then(|| {
         format!(
             "check {} seems to probe MySQL or MariaDB, which block an agent after max_connect_errors connections \
-             without a login; use a heartbeat check or an http check of a health port, or set host_cache_size=0 on the server",
+             without a login; use a check of type mysql, or set host_cache_size=0 on the server",
             check.name
         )
     })

@@ -22,10 +22,10 @@ pub(crate) const MAX_ASKED: usize = 64;
 /// The names of the services that a run declares.
 pub(in crate::command::apply) fn names_of_services(documents: &[Manifest]) -> BTreeSet<&DnsName> {
     let names = documents.iter().filter_map(|document| match document {
-        Manifest::Service(service) => Some(&service.dns.name),
+        Manifest::Service(service) => Some(&service.dns),
         Manifest::Zone(_) | Manifest::Resource(_) => None,
     });
-    names.collect()
+    names.flat_map(|dns| dns.read_name.iter().chain([&dns.name])).collect()
 }
 
 /// Warns of the records whose target neither these services, nor the zone, nor the cluster has. `left` is how many names the

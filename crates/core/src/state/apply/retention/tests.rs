@@ -33,7 +33,7 @@ impl Group {
     }
 
     fn apply(&mut self, actor: Actor, command: Command) -> Result<Reply, String> {
-        let entry = Entry { at: self.now, actor, request_id: None, command };
+        let entry = Entry { at: self.now, actor, request_id: None, command, digest: None };
         let applied = self.state.apply(self.state.index() + 1, &entry);
         self.records.extend(applied.records);
         applied.outcome.result.map_err(|refusal| refusal.to_string())
@@ -73,10 +73,14 @@ impl Group {
 
     /// Reports a cursor, and returns the one that the group keeps.
     fn sends(&mut self, sent: u64) -> u64 {
-        let name = "siem".parse().expect("a name");
-        let report = RetentionReport::Stream(StreamCursor { name, sent, problem: String::new() });
-        self.apply(Actor::system(), Command::ReportRetention(report)).expect("possible");
-        self.state.data.retention.sent_by_all()
+        self.reports(sent, 0).expect("possible")
+    }
+
+    fn reports(&mut self, sent: u64, rewinds: u64) -> Result<u64, String> {
+        let (name, problem) = ("siem".parse().expect("a name"), String::new());
+        let report = RetentionReport::Stream(StreamCursor { name, sent, problem, rewinds });
+        self.apply(Actor::system(), Command::ReportRetention(report))?;
+        Ok(self.state.data.retention.sent_by_all())
     }
 }
 
@@ -141,4 +145,24 @@ fn a_pruning_never_overtakes_a_stream_whose_cursor_makes_no_records() {
     group.prune(group.chosen()).expect("it is sent");
     group.change(RetentionChange::ForgetStream("siem".parse().expect("a name"))).expect("known");
     assert_eq!(group.state.data.retention.sent_by_all(), u64::MAX);
+}
+
+#[test]
+fn a_rewind_skips_nothing_and_wins_over_reports_and_prunings_in_flight() {
+    let mut group = Group::new();
+    let back = |from| RetentionChange::RewindStream { name: "siem".parse().expect("a name"), from };
+    group.change(back(1)).expect_err("there is no such stream");
+    assert_eq!([0, 1].map(|sent| group.sends(sent)), [0, 1]);
+    for from in [0, 3, u64::MAX] {
+        assert!(group.change(back(from)).is_err_and(|why| why.contains("from 1 to 2")));
+    }
+    let in_flight = group.chosen();
+    group.change(back(1)).expect("it was sent");
+    assert!(group.records.iter().any(|one| one.content.event.kind() == "audit.stream_rewound"));
+    group.reports(2, 0).expect_err("it predates the rewind");
+    group.refuses(in_flight, "changed since");
+    group.refuses(group.chosen(), "has not sent");
+    assert_eq!(group.reports(1, 1), Ok(1));
+    let command = Command::ChangeRetention { change: back(1), reason: "gap".into() };
+    assert_eq!(command.needed_version(), 18);
 }

@@ -147,7 +147,7 @@ mod tests {
 
     fn apply(state: &mut State, command: Command) {
         let (at, actor) = (Timestamp(1), Actor::system());
-        let entry = Entry { at, request_id: None, actor, command };
+        let entry = Entry { at, request_id: None, actor, command, digest: None };
         let applied = state.apply(state.index() + 1, &entry);
         assert!(applied.outcome.result.is_ok(), "{:?}", applied.outcome.result);
     }

@@ -141,7 +141,7 @@ fn endpoint_at(address: IpAddr, port: u16) -> Endpoint {
     };
     written.expect("a text takes what is written");
     let name: EndpointName = name.parse().expect("letters, digits and hyphens within");
-    Endpoint { name, address: Address::Ip(address), port, weight: 1 }
+    Endpoint { name, address: Address::Ip(address), port, weight: 1, probe: None }
 }
 
 impl State {
@@ -173,7 +173,10 @@ impl State {
                 format!("at most {most} endpoints come and go with an update; send several");
             return refuse(UpdateCode::Refused, problem);
         }
-        registered.iter().try_for_each(|one| self.check_one_registered(zone, one, draft))
+        registered.iter().try_for_each(|one| self.check_one_registered(zone, one, draft))?;
+        let services: Vec<&Service> = registered.iter().map(|one| &one.service).collect();
+        self.check_service_quotas(&services)
+            .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))
     }
 
     /// Checks the names of new endpoints, which must be free; the service's own name does not
@@ -187,7 +190,9 @@ impl State {
             );
             return refuse(UpdateCode::Refused, problem);
         }
-        let checked = service.check_takes_registrations().and_then(|()| service.validate());
+        let checked = service
+            .check_takes_registrations()
+            .and_then(|()| service.validate_under(self.data.logic_version));
         checked.or_else(|error| refuse(UpdateCode::Refused, format!("{error}")))?;
         self.ask_rules_of_endpoints(service)
             .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))?;

@@ -42,7 +42,7 @@ fn spool(origin: u64, orders: &[&OfflineOrder], stands: bool) -> SpoolReplay {
 
 fn replay(shop: &mut Shop, spool: SpoolReplay) {
     let (actor, command) = (Actor::new(ActorKind::Agent, "a1"), Command::ReplaySpool(spool));
-    let entry = Entry { at: shop.now, actor, request_id: None, command };
+    let entry = Entry { at: shop.now, actor, request_id: None, command, digest: None };
     let applied = shop.state.apply(shop.state.index() + 1, &entry);
     assert_eq!(applied.outcome.result, Ok(Reply::Done));
     let mut taken = applied.records.iter().filter(|record| record.content.event.kind() == TAKEN);

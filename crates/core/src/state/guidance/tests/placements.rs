@@ -113,22 +113,20 @@ fn a_sticky_client_moves_once_during_a_ramp() {
 
 #[test]
 fn a_service_that_is_declared_anew_during_a_ramp_gets_no_share_that_it_would_refuse() {
-    let changes: [fn(&mut Service); 2] = [
-        |service| service.pools[1].endpoints[0].address = Address::Name(named("us.example.net")),
-        |service| {
-            service.failover.exclusive = Some(crate::spec::Exclusive::default());
-            service.failover.failback = crate::spec::Failback::Manual;
-        },
-    ];
-    for change in changes {
-        let mut shop = Shop::new(|_| {});
-        shop.place(to("us", 50)).expect("possible");
-        let mut service = Service::clone(&shop.service().spec);
-        change(&mut service);
-        shop.apply(Command::ApplyService { service, if_revision: None }).expect("possible");
+    let mut shop = Shop::new(|_| {});
+    shop.place(to("us", 50)).expect("possible");
+    let mut service = Service::clone(&shop.service().spec);
+    let mut declare = |service: &Service| {
+        shop.apply(Command::ApplyService { service: service.clone(), if_revision: None })
+            .expect("possible");
         shop.up("us");
-        assert_eq!(shop.serves(), "eu");
-    }
+        shop.serves()
+    };
+    service.pools[1].endpoints[0].address = Address::Name(named("us.example.net"));
+    assert_eq!(declare(&service), "eu us");
+    service.failover.exclusive = Some(crate::spec::Exclusive::default());
+    service.failover.failback = crate::spec::Failback::Manual;
+    assert_eq!(declare(&service), "eu");
 }
 
 #[test]

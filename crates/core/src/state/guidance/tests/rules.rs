@@ -63,7 +63,7 @@ fn a_pin_hides_no_change_that_would_leave_too_few_regions_after_it() {
 fn a_region_is_turned_off_when_only_endpoints_without_verdicts_remain() {
     let mut shop = under(json!({ "min_regions": 3 }));
     let address = Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 9)));
-    let endpoint = Endpoint { name: named("new"), address, port: 80, weight: 1 };
+    let endpoint = Endpoint { name: named("new"), address, port: 80, weight: 1, probe: None };
     let service = super::shop();
     shop.apply(Command::RegisterEndpoint { service, pool: named("eu"), endpoint }).expect("more");
     is_ruled(shop.order(Order::Drain(Scope::Endpoint(named("eu")))), "would keep 2 of the 3");
@@ -84,7 +84,8 @@ fn the_checker_finds_an_order_that_passed_a_rule() {
             overriding: [named("careful")].into(),
         };
         let before = shop.state.view();
-        let entry = Entry { at: shop.now, actor: Actor::system(), request_id: None, command };
+        let entry =
+            Entry { at: shop.now, actor: Actor::system(), request_id: None, command, digest: None };
         let records = shop.state.apply(shop.state.index() + 1, &entry).records;
         assert_eq!(records[0].content.event.kind(), "rule.overridden");
         let (mut checker, node) = (Checker::new(), AgentId(1));

@@ -321,7 +321,8 @@ fn a_release_names_the_services_from_logic_version_17_on() {
         let mut global = Two::new().global.snapshot().clone();
         global.logic_version = version;
         let (mut state, command) = (State::restore(global), release(&apex(), EU));
-        let entry = Entry { at: NOON, request_id: None, actor: Actor::system(), command };
+        let entry =
+            Entry { at: NOON, request_id: None, actor: Actor::system(), command, digest: None };
         let records = state.apply(state.index() + 1, &entry).records;
         let named = records.iter().filter(|one| one.content.event.kind() == "service.released");
         assert_eq!(named.count(), expected, "under version {version}");
@@ -336,4 +337,34 @@ fn a_pin_travels_with_its_zone() {
     see(&mut two.region, [Up, Up]);
     assert_eq!((two.region.data.overrides.len(), serves(&two.region).as_str()), (1, "e2"));
     assert!(two.global.data.overrides.is_empty());
+}
+
+#[test]
+fn a_zone_is_declined_where_it_exceeds_an_inherited_quota() {
+    let mut two = Two::new();
+    let spec = ResourceSpec::read(ResourceKind::Quota, json!({ "endpoints": 1 })).expect("valid");
+    let resource = Resource { name: named("default"), spec };
+    apply(&mut two.global, Command::ApplyResource { resource, if_revision: None });
+    let due = crate::heritage::Heritage::due(&two.global.view(), &two.region.view());
+    apply(&mut two.region, Command::Inherit(due.expect("it is new").into()));
+    two.send(&apex(), EU);
+    assert!(two.global.data.ownership.declined[&apex()].contains("limits endpoints to 1"));
+}
+
+#[test]
+fn a_zone_does_not_leave_a_freeze_of_its_region() {
+    let mut two = Two::new();
+    two.send(&apex(), EU);
+    let freeze = json!({
+        "matchers": ["service=shop"], "reason": "sale", "ask": "ann",
+        "start": "2027-01-15T08:00 UTC", "duration": "1h",
+    });
+    apply(&mut two.region, resource(ResourceKind::Freeze, freeze));
+    let (declared, until) = (two.region.index(), NOON + HOUR);
+    let spans = Vec::from([crate::alert::Span { from: NOON, until }]);
+    let plan = crate::plan::Plan { declared, rules: String::new(), until, spans };
+    apply(&mut two.region, Command::RecordPlan { term: 1, key: named("freeze/one"), plan });
+    let refused = attempt(&mut two.region, release(&apex(), GroupId::GLOBAL));
+    assert_eq!(refused.map_err(|why| why.reason()), Err("FROZEN"));
+    try_at(&mut two.region, until, release(&apex(), GroupId::GLOBAL)).expect("it is over");
 }

@@ -197,10 +197,10 @@ fn a_dry_run_says_what_each_step_would_do_now() {
     let down = Some("db: pool us is not up");
     let expected = [
         ("db: wait until pool us is up", down),
-        ("db: call demote of hook pg for pool us", None),
+        ("db: call demote of hook pg, moving from pool eu to pool us", None),
         ("db: wait for a lag of at most 1m, asking hook pg", None),
         ("db: lead 100 % to pool us", down),
-        ("db: call promote of hook pg for pool us", None),
+        ("db: call promote of hook pg, moving from pool eu to pool us", None),
     ];
     assert_eq!(told, expected);
 }

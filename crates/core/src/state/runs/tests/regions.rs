@@ -200,3 +200,53 @@ fn a_person_lets_an_evacuation_go_on_without_a_service_that_has_nowhere_to_go() 
     site.pass(10 * MINUTE);
     assert_eq!(["cart", "db", "shop"].map(|name| site.serves(name)), ["eu", "us", "us"]);
 }
+
+/// Five services that are up, and a plan with these steps that starts when `eu` fails.
+fn with_region_plan(steps: &Value) -> Site {
+    let mut site = Site::with((0..5).map(|number| declared(&format!("s{number}"))).collect());
+    site.plan("leave", json!({ "region": "eu", "trigger": "auto", "steps": steps }));
+    site
+}
+
+#[test]
+fn the_plan_of_a_region_starts_when_the_run_in_its_way_has_ended() {
+    let mut site = with_region_plan(&json!([{ "type": "drain" }]));
+    let steps = json!([{ "type": "approval" }, { "type": "switch" }]);
+    site.plan("own", json!({ "services": ["s0"], "steps": steps }));
+    site.start(RunOf::Plan(named("own"))).expect("possible");
+    site.see("s", &["eu"], ObserverState::Down);
+    site.pass(MINUTE);
+    assert_eq!(site.state.data.runs.len(), 1);
+    assert_eq!(site.alerts_of("PlanNotReady/leave"), ["PlanNotReady/leave"]);
+    site.change(RunChange::Abort);
+    site.pass(MINUTE);
+    assert_eq!((site.run(2).state, site.run(2).targets.len()), (RunState::Succeeded, 5));
+    assert_eq!((site.state.data.runs.len(), site.alerts_of("PlanNotReady/leave").len()), (2, 0));
+}
+
+#[test]
+fn an_open_run_of_the_plan_itself_answers_the_failure_of_its_region() {
+    let mut site = with_region_plan(&json!([{ "type": "approval" }, { "type": "drain" }]));
+    site.start(RunOf::Plan(named("leave"))).expect("possible");
+    site.see("s", &["eu"], ObserverState::Down);
+    site.change(RunChange::Abort);
+    site.pass(MINUTE);
+    assert_eq!(site.state.data.runs.len(), 1);
+}
+
+#[test]
+fn endpoints_that_were_never_up_neither_fake_nor_hide_the_failure_of_a_region() {
+    let mut site = with_region_plan(&json!([{ "type": "drain" }]));
+    site.checker = None;
+    for number in 0..50 {
+        let service = declared(&format!("new{number}"));
+        site.must(Command::ApplyService { service, if_revision: None });
+    }
+    site.see("new", &["us"], ObserverState::Up);
+    site.see("new", &["eu"], ObserverState::Down);
+    site.restore();
+    site.pass(MINUTE);
+    assert_eq!((site.state.data.runs.len(), site.alerts_of("Region").len()), (0, 0));
+    site.see("s", &["eu"], ObserverState::Down);
+    assert_eq!(site.state.data.runs.len(), 1);
+}

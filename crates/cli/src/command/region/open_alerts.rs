@@ -1,0 +1,45 @@
+//! Warns of incidents that nobody resolves once a region's group has ended.
+
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, alerts};
+use crate::failure::Failure;
+use crate::output::{note, shown};
+use crate::survey::PATIENCE;
+use crate::words;
+
+/// Most alerts that the warning names.
+const MOST_NAMED: usize = 5;
+
+/// Names the alerts that receivers know as firing. A group that does not answer stops no removal.
+pub(super) async fn warn(group: &Client) {
+    let mut open = Vec::new();
+    let _complete = tokio::time::timeout(PATIENCE, collect(group, &mut open)).await;
+    if !open.is_empty() {
+        let keys: Vec<&str> = open.iter().map(String::as_str).collect();
+        let names = words::first(&keys, MOST_NAMED);
+        note(&format!(
+            "! the group has not resolved {}, which then stays open at its receivers; \
+             close it there, or move the zones first and wait until it is resolved",
+            shown(&names)
+        ));
+    }
+}
+
+async fn collect(group: &Client, open: &mut Vec<String>) -> Result<(), Failure> {
+    let consistency: i32 = pb::Consistency::Stale.into();
+    let listed = group.call_harmless("list alerts", async |channel| {
+        let message = pb::ListAlertsRequest { consistency, ended: true, ..Default::default() };
+        alerts(channel).list_alerts(group.request(message)).await
+    });
+    for alert in listed.await?.value.alerts {
+        let message = pb::GetAlertRequest { consistency, key: alert.key.clone(), group: 0 };
+        let answer = group.call_harmless("read an alert", async |channel| {
+            alerts(channel).get_alert(group.request(message.clone())).await
+        });
+        if !answer.await?.value.told.is_empty() {
+            open.push(alert.key);
+        }
+    }
+    Ok(())
+}

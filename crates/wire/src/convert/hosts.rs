@@ -1,0 +1,50 @@
+//! Resolved addresses of host-name endpoints.
+
+use holdfast_core::AgentId;
+use holdfast_core::hosts::{HostLookup, Hosts, ResolvedHost};
+
+use super::Convert;
+use super::primitive::{parse, parse_each, texts};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as internal;
+use crate::pb::v1 as pb;
+
+impl Convert for Hosts {
+    type Proto = Vec<pb::ResolvedHost>;
+
+    fn to_proto(&self) -> Self::Proto {
+        let hosts = self.0.iter().map(|(name, host)| pb::ResolvedHost {
+            name: name.to_string(),
+            addresses: texts(&host.addresses),
+            agent: host.agent.map(|agent| agent.0),
+        });
+        hosts.collect()
+    }
+
+    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
+        let mut hosts = Self::default();
+        for host in proto {
+            let addresses = parse_each("hosts.addresses", &host.addresses)?;
+            let resolved = ResolvedHost { addresses, agent: host.agent.map(AgentId) };
+            hosts.0.insert(parse("hosts.name", &host.name)?, resolved);
+        }
+        Ok(hosts)
+    }
+}
+
+impl Convert for HostLookup {
+    type Proto = internal::HostLookup;
+
+    fn to_proto(&self) -> Self::Proto {
+        let (service, name) = (self.service.to_string(), self.name.to_string());
+        internal::HostLookup { service, name, addresses: texts(&self.addresses) }
+    }
+
+    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
+        Ok(Self {
+            service: parse("service", &proto.service)?,
+            name: parse("name", &proto.name)?,
+            addresses: parse_each("addresses", &proto.addresses)?,
+        })
+    }
+}

@@ -1,0 +1,241 @@
+#!/usr/bin/env python3
+"""Writes three million audit records with one agent, and fails unless its memory reaches a plateau.
+
+HOLDFAST_BIN names the binary, which should be optimised. All traffic stays on loopback. Two manifests
+with different checks of closed ports are applied in turn, so the verdicts of all endpoints keep
+changing while the replicated state keeps its size. A failed run keeps its directory.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import re
+import shutil
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from http.client import HTTPConnection
+from pathlib import Path
+
+SERVICES, ENDPOINTS = 40, 50
+# The write phase has this many steps. The first third is the warm-up.
+STEPS = 12
+# Allowed growth of the median from the second third to the last one.
+GROWTH_MB = 10
+# Allowed excess of any later peak over the peak of the first half.
+PEAK_MB = 48
+
+CONFIG = """
+node = {{ name = "a", data_dir = "data" }}
+listen = {{ peer = "{peer}", api = "{api}", dns = ["{dns}"], http = "{http}" }}
+cluster = {{ id = "memory", members = [{{ name = "a", region = "eu", peer = "{peer}", api = "{api}" }}] }}
+tls = {{ cert = "a.pem", key = "a.key", ca = "ca.pem" }}
+secrets = {{ keys = ["file:seal.key"] }}
+probe = {{ allow_loopback = true }}
+raft = {{ snapshot_every = 1000 }}
+"""
+CONTEXT = """
+endpoints = ["{api}"]
+tls = {{ cert = "operator.pem", key = "operator.key", ca = "ca.pem" }}
+"""
+
+
+def reserve(stack: contextlib.ExitStack) -> str:
+    """Returns an address that refuses connections until the stack closes."""
+    bound = stack.enter_context(socket.socket())
+    bound.bind(("127.0.0.1", 0))
+    return f"127.0.0.1:{bound.getsockname()[1]}"
+
+
+def wait_until(what: str, condition: Callable[[], bool], pause: float = 0.05) -> None:
+    deadline = time.monotonic() + 600
+    while not condition():
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out waiting for {what}")
+        time.sleep(pause)
+
+
+def manifest(check: str, interval: str, addresses: list[str]) -> str:
+    def document(kind: str, name: str, spec: object) -> str:
+        return json.dumps({"apiVersion": "holdfast/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
+
+    servers = [{"name": "ns.memory.test", "addresses": ["127.0.0.1"]}]
+    documents = [document("Zone", "memory.test", {"name_servers": servers})]
+    endpoints = [{"name": f"e{n}", "address": address} for n, address in enumerate(addresses)]
+    for n in range(SERVICES):
+        spec = {
+            "dns": {"name": f"s{n}.memory.test"},
+            "pools": [{"name": "all", "endpoints": endpoints}],
+            "checks": [{"name": check, "type": "tcp", "interval": interval, "timeout": "400ms", "fall": 1}],
+        }
+        documents.append(document("Service", f"s{n}", spec))
+    return "\n---\n".join(documents)
+
+
+class Agent:
+    """A single agent in the current directory, whose anonymous memory is sampled every 50 ms."""
+
+    def __init__(self, binary: Path) -> None:
+        self.binary = binary
+        with contextlib.ExitStack() as stack:
+            self.listen = {name: reserve(stack) for name in ("peer", "api", "dns", "http")}
+        Path("agent.toml").write_text(CONFIG.format(**self.listen))
+        Path("context.toml").write_text(CONTEXT.format(**self.listen))
+        self.run("ca init --cluster memory --dir .")
+        self.run("ca issue agent a --address 127.0.0.1 --dir .")
+        self.run("ca issue user operator --dir .")
+        self.run("secret new-key seal.key")
+        self.samples: list[float] = []
+        self.began = time.monotonic()
+        self.start()
+        threading.Thread(target=self.keep_sampling, daemon=True).start()
+
+    def run(self, command: str, output: int = subprocess.PIPE) -> str:
+        words = [str(self.binary), "--context", "context.toml", "--yes", "--timeout", "10m", *command.split()]
+        done = subprocess.run(words, stdout=output, stderr=subprocess.PIPE, text=True)
+        if done.returncode:
+            sys.exit(f"holdfast {command} failed: {done.stderr}{done.stdout or ''}")
+        return done.stdout or ""
+
+    def start(self) -> None:
+        with open("agent.log", "a") as log:
+            self.process = subprocess.Popen([self.binary, "agent", "--config", "agent.toml"], stdout=log, stderr=log)
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+    def keep_sampling(self) -> None:
+        while True:
+            with contextlib.suppress(OSError):
+                status = Path(f"/proc/{self.process.pid}/status").read_text()
+                self.samples.extend(int(size) * 1024 / 1e6 for size in re.findall(r"RssAnon:\s+(\d+)", status))
+            time.sleep(0.05)
+
+    def records(self) -> int:
+        """Returns the number of durable records, or 0 while the agent starts."""
+        if self.process.poll() is not None:
+            sys.exit("the agent exited; see agent.log")
+        with contextlib.suppress(OSError), contextlib.closing(HTTPConnection(self.listen["http"], timeout=30)) as http:
+            http.request("GET", "/metrics")
+            found = re.search(rb"^holdfast_audit_durable_sequence\S* (\S+)", http.getresponse().read(), re.MULTILINE)
+            return int(float(found[1])) if found else 0
+        return 0
+
+    def await_records(self, count: int) -> None:
+        wait_until(f"{count} records", lambda: self.records() >= count)
+
+    def report(self, phase: str) -> list[float]:
+        """Prints a row for the time since the last one, and returns its samples."""
+        wait_until("a sample", lambda: bool(self.samples))
+        samples, self.samples = self.samples, []
+        usage = subprocess.run(["du", "-sB1", "data/audit"], capture_output=True, text=True).stdout
+        seconds, disk = time.monotonic() - self.began, int(usage.split()[0]) / 1e6
+        figures = (seconds, self.records(), statistics.median(samples), max(samples), disk)
+        print(f"{phase:<12}" + "".join(f"{figure:>12,.0f}" for figure in figures), flush=True)
+        return samples
+
+
+def write(agent: Agent, records: int) -> list[list[float]]:
+    """Returns the samples of each step."""
+    steps, turn = [], 0
+    for step in range(1, STEPS + 1):
+        while (before := agent.records()) <= records * step // STEPS:
+            agent.run(f"apply -f {turn % 2}.yaml")
+            agent.await_records(before + SERVICES * ENDPOINTS)
+            turn += 1
+        steps.append(agent.report("write"))
+    return steps
+
+
+def exercise(agent: Agent, records: int) -> dict[str, float]:
+    """Restarts the agent, reads the whole log, prunes its verdicts, and returns the peak of each phase."""
+    agent.run("apply -f 2.yaml")
+    agent.process.kill()
+    agent.process.wait()
+    agent.samples.clear()
+    agent.start()
+    agent.await_records(records)
+    agent.run("status")
+    peaks = {"restart": max(agent.report("restart"))}
+    # The scrub begins with the agent, and runs beside these.
+    reads = {
+        "verify": "audit verify",
+        "checkpoint": "audit checkpoint",
+        "export": "audit export",
+        "backup": "backup create -",
+    }
+    for phase, command in reads.items():
+        agent.run(command, subprocess.DEVNULL)
+        peaks[phase] = max(agent.report(phase))
+    rule = "audit retention set probe=1s --below-floor --reason measurement"
+    due = json.loads(agent.run(f"{rule} --dry-run -o json"))["classes"][0]["pruned"]
+    agent.run(rule)
+
+    def is_pruned() -> bool:
+        classes = json.loads(agent.run("audit retention show -o json"))["retention"]["pruned"]
+        return any(pruned["records"] >= due for pruned in classes)
+
+    wait_until("the pruning", is_pruned, pause=1)
+    agent.run("audit verify")
+    peaks["prune"] = max(agent.report("prune"))
+
+    def is_compacted() -> bool:
+        older = sorted(Path("data/audit/segments").glob("[0-9]*"))[:-1]
+        return not any((segment / "overwritten").exists() for segment in older)
+
+    wait_until("the compaction", is_compacted, pause=1)
+    agent.run("audit verify")
+    peaks["compact"] = max(agent.report("compact"))
+    print(f"pruned at least {due:,} records")
+    return peaks
+
+
+def measure(binary: Path, records: int) -> None:
+    with contextlib.ExitStack() as stack:
+        addresses = [reserve(stack) for _ in range(ENDPOINTS)]
+        # The last manifest leaves the processors to the reads.
+        for turn, interval in enumerate(("500ms", "500ms", "30s")):
+            Path(f"{turn}.yaml").write_text(manifest(f"c{turn}", interval, addresses))
+        agent = Agent(binary)
+        stack.callback(agent.stop)
+        agent.await_records(1)
+        titles = ("seconds", "records", "median MB", "peak MB", "disk MB")
+        print(f"{'phase':<12}" + "".join(f"{title:>12}" for title in titles))
+        steps = write(agent, records)
+        medians = [statistics.median(samples) for samples in steps]
+        third, half = STEPS // 3, STEPS // 2
+        growth = statistics.mean(medians[-third:]) - statistics.mean(medians[third:-third])
+        limit = max(map(max, steps[:half])) + PEAK_MB
+        peaks = {"write": max(map(max, steps[half:])), **exercise(agent, records)}
+    print(f"growth in the last third: {growth:.1f} MB, limit {GROWTH_MB} MB")
+    print(f"highest later peak: {max(peaks.values()):.0f} MB, limit {limit:.0f} MB")
+    failures = [f"the peak of {phase}" for phase, peak in peaks.items() if peak > limit]
+    if growth > GROWTH_MB:
+        failures.append("the growth")
+    if failures:
+        sys.exit(f"no plateau; above the limit: {', '.join(failures)}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--records", type=int, default=3_000_000, help="records to write")
+    records = parser.parse_args().records
+    if "HOLDFAST_BIN" not in os.environ:
+        parser.error("set HOLDFAST_BIN to the binary that deploy/build prints")
+    binary = Path(os.environ["HOLDFAST_BIN"]).resolve()
+    directory = tempfile.mkdtemp(prefix="holdfast-memory-")
+    print(f"working in {directory}")
+    with contextlib.chdir(directory):
+        measure(binary, records)
+    shutil.rmtree(directory)
+
+
+if __name__ == "__main__":
+    main()
