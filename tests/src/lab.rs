@@ -173,7 +173,9 @@ fn sweep() -> Result<()> {
         let owner = name.strip_prefix(PREFIX).and_then(|rest| rest.split('-').next());
         let Some(owner) = owner.filter(|owner| owner.parse::<u32>().is_ok()) else { continue };
         if !Path::new("/proc").join(owner).exists() {
-            for pid in must("ip", ["netns", "pids", name])?.split_whitespace() {
+            // A test that ended after the listing has removed its namespaces itself.
+            let Ok(pids) = must("ip", ["netns", "pids", name]) else { continue };
+            for pid in pids.split_whitespace() {
                 // It may have ended meanwhile.
                 drop(must("kill", ["-9", pid]));
             }
