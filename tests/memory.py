@@ -19,7 +19,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from http.client import HTTPConnection
 from pathlib import Path
 
@@ -30,6 +30,8 @@ STEPS = 12
 GROWTH_MB = 10
 # Allowed excess of any later peak over the peak of the first half.
 PEAK_MB = 48
+# A wait fails after this long without progress. Compaction pauses for 60 s between passes.
+STALL_SECONDS = 300
 
 CONFIG = """
 node = {{ name = "a", data_dir = "data" }}
@@ -53,11 +55,16 @@ def reserve(stack: contextlib.ExitStack) -> str:
     return f"127.0.0.1:{bound.getsockname()[1]}"
 
 
-def wait_until(what: str, condition: Callable[[], bool], pause: float = 0.05) -> None:
-    deadline = time.monotonic() + 600
-    while not condition():
-        if time.monotonic() > deadline:
-            sys.exit(f"timed out waiting for {what}")
+def wait_for(what: str, remaining: Callable[[], Hashable], pause: float = 0.05) -> None:
+    """Waits until `remaining` returns zero or an empty value. Each value not seen before counts as progress."""
+    seen: set[Hashable] = set()
+    progressed = time.monotonic()
+    while left := remaining():
+        if left not in seen:
+            seen.add(left)
+            progressed = time.monotonic()
+        elif time.monotonic() - progressed > STALL_SECONDS:
+            sys.exit(f"no progress for {STALL_SECONDS} s while waiting for {what}; remaining: {left}")
         time.sleep(pause)
 
 
@@ -129,11 +136,11 @@ class Agent:
         return 0
 
     def await_records(self, count: int) -> None:
-        wait_until(f"{count} records", lambda: self.records() >= count)
+        wait_for(f"{count} records", lambda: max(0, count - self.records()))
 
     def report(self, phase: str) -> list[float]:
         """Prints a row for the time since the last one, and returns its samples."""
-        wait_until("a sample", lambda: bool(self.samples))
+        wait_for("a sample", lambda: not self.samples)
         samples, self.samples = self.samples, []
         usage = subprocess.run(["du", "-sB1", "data/audit"], capture_output=True, text=True).stdout
         seconds, disk = time.monotonic() - self.began, int(usage.split()[0]) / 1e6
@@ -175,22 +182,22 @@ def exercise(agent: Agent, records: int) -> dict[str, float]:
         agent.run(command, subprocess.DEVNULL)
         peaks[phase] = max(agent.report(phase))
     rule = "audit retention set probe=1s --below-floor --reason measurement"
-    due = json.loads(agent.run(f"{rule} --dry-run -o json"))["classes"][0]["pruned"]
+    due: int = json.loads(agent.run(f"{rule} --dry-run -o json"))["classes"][0]["pruned"]
     agent.run(rule)
 
-    def is_pruned() -> bool:
+    def unpruned() -> int:
         classes = json.loads(agent.run("audit retention show -o json"))["retention"]["pruned"]
-        return any(pruned["records"] >= due for pruned in classes)
+        return max(0, due - sum(int(pruned["records"]) for pruned in classes))
 
-    wait_until("the pruning", is_pruned, pause=1)
+    wait_for("the pruning", unpruned, pause=1)
     agent.run("audit verify")
     peaks["prune"] = max(agent.report("prune"))
 
-    def is_compacted() -> bool:
+    def uncompacted() -> tuple[str, ...]:
         older = sorted(Path("data/audit/segments").glob("[0-9]*"))[:-1]
-        return not any((segment / "overwritten").exists() for segment in older)
+        return tuple(segment.name for segment in older if (segment / "overwritten").exists())
 
-    wait_until("the compaction", is_compacted, pause=1)
+    wait_for("the compaction", uncompacted, pause=1)
     agent.run("audit verify")
     peaks["compact"] = max(agent.report("compact"))
     print(f"pruned at least {due:,} records")

@@ -125,6 +125,12 @@ groups:
         annotations:
           summary: "receiver {{ $labels.receiver }} refused {{ $value }} notifications, which nobody got"
           runbook: docs/runbooks/notifications-refused.md
+      - alert: HoldfastMonitoringStopped
+        expr: holdfast_monitoring_stopped > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "monitoring of group {{ $labels.group }} has stopped, so Holdfast pages nobody"
+          runbook: docs/runbooks/monitoring-stopped.md
       - alert: HoldfastGroupPanicked
         expr: holdfast_raft_panics_total > 0
         labels: { severity: critical }

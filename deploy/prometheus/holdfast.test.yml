@@ -72,6 +72,7 @@ tests:
       - { series: 'holdfast_audit_divergent_peers{job="holdfast", instance="a1"}', values: "0x70 1 0x9" }
       - { series: 'holdfast_probe_self_suspect{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_offline_orders{job="holdfast", instance="a1"}', values: "1x80" }
+      - { series: 'holdfast_monitoring_stopped{job="holdfast", instance="a1", group="1"}', values: "1x80" }
       - { series: 'holdfast_raft_panics_total{job="holdfast", instance="a1", group="1", stage="apply"}', values: "1x80" }
       - { series: 'holdfast_dns_panics_total{job="holdfast", instance="a1"}', values: "1x80" }
       - { series: 'holdfast_dns_dropped_total{job="holdfast", instance="a1", why="queue"}', values: "0+5x80" }
@@ -99,5 +100,6 @@ tests:
           - { labels: '{alertname="HoldfastQueriesLost"}', value: 1 }
           - { labels: '{alertname="HoldfastReceiverFails"}', value: 1 }
           - { labels: '{alertname="HoldfastNotificationsRefused"}', value: 1 }
+          - { labels: '{alertname="HoldfastMonitoringStopped"}', value: 1 }
           - { labels: '{alertname="HoldfastGroupPanicked"}', value: 1 }
           - { labels: '{alertname="HoldfastPanic"}', value: 1 }

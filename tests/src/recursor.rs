@@ -98,7 +98,7 @@ impl Recursor {
         let dir = folder(dir, program)?;
         let host = lab.host(program, address)?;
         let mut command = host.command(program);
-        configure(kind, (&dir, address), agents, &mut command)?;
+        configure(kind, &dir, address, agents, &mut command)?;
         let process = Process::start(program, &mut command, &dir.join("log"))
             .with_context(|| format!("{program} is missing; .ci/install installs it"))?;
         let recursor = Self { host, kind, process };
@@ -145,7 +145,8 @@ impl Recursor {
 
 fn configure(
     kind: Kind,
-    (dir, at): (&Path, Ipv4Addr),
+    dir: &Path,
+    at: Ipv4Addr,
     agents: &[Ipv4Addr],
     command: &mut Command,
 ) -> Result<()> {

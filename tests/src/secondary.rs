@@ -65,7 +65,7 @@ impl Secondary {
             each("request-xfr")
         );
         must("nsd", ["-v"]).context("nsd is missing; .ci/install installs it")?;
-        start(lab, ("nsd", at), &dir, &config, &["-d", "-c"])
+        start(lab, "nsd", at, &dir, &config, &["-d", "-c"])
     }
 
     /// Starts Knot.
@@ -91,7 +91,7 @@ impl Secondary {
              acl: told\n"
         );
         must("knotd", ["-V"]).context("knotd is missing; .ci/install installs it")?;
-        start(lab, ("knotd", at), &dir, &config, &["-c"])
+        start(lab, "knotd", at, &dir, &config, &["-c"])
     }
 
     /// Starts BIND.
@@ -112,7 +112,7 @@ impl Secondary {
              zone \"{ZONE}\" {{ type secondary; file \"zone\"; primaries {{ {primaries}}}; }};\n"
         );
         must("named", ["-v"]).context("named is missing; .ci/install installs it")?;
-        start(lab, ("named", at), &dir, &config, &["-4", "-g", "-n", "1", "-c"])
+        start(lab, "named", at, &dir, &config, &["-4", "-g", "-n", "1", "-c"])
     }
 }
 
@@ -124,7 +124,8 @@ pub(crate) fn folder(dir: &Path, name: &str) -> Result<std::path::PathBuf> {
 
 fn start(
     lab: &mut Lab,
-    (program, at): (&str, Ipv4Addr),
+    program: &str,
+    at: Ipv4Addr,
     dir: &Path,
     config: &str,
     words: &[&str],

@@ -57,7 +57,8 @@ impl Writer {
     /// Starts the server, and follows its grant at one agent.
     async fn start(
         cluster: &Cluster,
-        (name, address): (&'static str, SocketAddr),
+        name: &'static str,
+        address: SocketAddr,
         agent: usize,
     ) -> Result<Self> {
         let server = Some(site::start(name, &[address], cluster.dir()).await?);
@@ -119,9 +120,9 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     rules.exclusive =
         Some(pb::Exclusive { lease_ms: millis(LEASE), guarded: true, ..Default::default() });
     cluster.api.apply_service(service).await?;
-    let mut old = Writer::start(&cluster, ("a-1", a), 0).await?;
+    let mut old = Writer::start(&cluster, "a-1", a, 0).await?;
     old.step_up().await?;
-    let mut new = Writer::start(&cluster, ("b-1", b), 1).await?;
+    let mut new = Writer::start(&cluster, "b-1", b, 1).await?;
     // An agent acknowledges nothing while a lease from before its start could last.
     sleep(over_after(LEASE)).await;
     let name = Name::from_ascii(format!("{}.", spec::name_of(SERVICE)))?;

@@ -53,7 +53,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let began = Instant::now();
     let timeout = (args.interval / 2).min(Duration::from_secs(1));
     let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: 3 };
-    declare(&cluster, (args.services, probing), (&a, &b), false).await?;
+    declare(&cluster, args.services, probing, &a, &b, false).await?;
     eprintln!("declared after {:.1} s", began.elapsed().as_secs_f64());
     let names = names(args.services)?;
     cluster.api.await_up(2, LIMIT).await?;
@@ -141,8 +141,10 @@ pub(super) fn names(services: usize) -> Result<Vec<Name>> {
 /// Declares the services; with `regional`, each pool is in the region of its name.
 pub(super) async fn declare(
     cluster: &Cluster,
-    (count, probing): (usize, Probing),
-    (a, b): (&[SocketAddr], &[SocketAddr]),
+    count: usize,
+    probing: Probing,
+    a: &[SocketAddr],
+    b: &[SocketAddr],
     regional: bool,
 ) -> Result<()> {
     cluster.api.apply_zone(spec::zone()).await?;

@@ -88,7 +88,7 @@ pub(crate) async fn evacuate(args: &EvacuateArgs, setup: &Setup) -> Result<Repor
     let _region_b = site::start("region-b", &b, cluster.dir()).await?;
     let timeout = (args.interval / 2).min(Duration::from_secs(1));
     let probing = Probing { interval: args.interval, timeout, confirm: timeout, fall: 3 };
-    mass::declare(&cluster, (services, probing), (&a, &b), true).await?;
+    mass::declare(&cluster, services, probing, &a, &b, true).await?;
     cluster.api.await_up(2, mass::LIMIT).await?;
     let names = mass::names(services)?;
     mass::moved(&cluster, &names, &a).await?;

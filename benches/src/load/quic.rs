@@ -49,7 +49,8 @@ impl Client {
 
 /// Asks these questions, over and over, for this long. Errors: a server that closes a connection or falls silent.
 pub(crate) fn run(
-    (server, tls): (SocketAddr, Arc<ClientConfig>),
+    server: SocketAddr,
+    tls: Arc<ClientConfig>,
     questions: &Arc<Vec<DnsQuery>>,
     span: Duration,
 ) -> Result<Outcome> {

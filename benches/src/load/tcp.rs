@@ -32,7 +32,8 @@ struct Connection {
 
 /// Asks these questions, over and over, for this long. Errors: a server that closes a connection.
 pub(crate) fn run(
-    (server, tls): (SocketAddr, Option<Arc<ClientConfig>>),
+    server: SocketAddr,
+    tls: Option<Arc<ClientConfig>>,
     questions: &[DnsQuery],
     span: Duration,
 ) -> Result<Outcome> {

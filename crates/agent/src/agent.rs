@@ -9,9 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_audit::{AuditLog, AuditStore};
-use holdfast_consensus::{
-    Fatal, Group, GroupConfig, Groups, Listens, Member, RaftRole, Seams, Storage, Timings,
-};
+use holdfast_consensus::{Fatal, Group, Groups, Member, RaftRole, Seams, Storage};
 use holdfast_core::AgentId;
 use holdfast_core::seam::{Clock, Entropy};
 use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Transfers};
@@ -21,10 +19,12 @@ use holdfast_wire::tls::ServerTls;
 use tokio_util::sync::CancellationToken;
 
 use crate::audit_bridge::AuditBridge;
-use crate::config::{AgentConfig, InitialMember};
+use crate::config::AgentConfig;
+use crate::context::AgentContext;
 use crate::convergence::Convergences;
 use crate::copies::Copies;
 use crate::drills::{Drilling, cuttable};
+use crate::error::AgentError;
 use crate::gate::Gate;
 use crate::leases::Leasing;
 use crate::observatory::Observatory;
@@ -37,8 +37,8 @@ use crate::outlook::Outlook;
 use crate::peers::Peers;
 use crate::probing::Probing;
 use crate::publishing;
+use crate::raft_config::{group_config, member_of};
 use crate::replicas::Replicas;
-use crate::run::AgentError;
 use crate::succession::Succession;
 use crate::switchboard::{Parts, Switchboard};
 use crate::tasks::Tasks;
@@ -188,12 +188,14 @@ impl RunningAgent {
     /// Starts a tier: the region's under `global`, else the global one.
     pub(crate) async fn begin(
         config: &AgentConfig,
-        seams: AgentSeams,
+        mut seams: AgentSeams,
         failed: Option<&holdfast_consensus::StartError>,
         global: Option<GlobalTier>,
     ) -> Result<Self, AgentError> {
-        let seams = crate::barrier::behind(config.barrier.as_ref(), seams);
-        let (tasks, (seams, cut)) = (Tasks::new(CancellationToken::new()), cuttable(seams));
+        if let Some(barrier) = &config.barrier {
+            barrier.wrap(&mut seams.wire, &mut seams.prober);
+        }
+        let (tasks, cut) = (Tasks::new(CancellationToken::new()), cuttable(&mut seams.wire));
         let (audit, bridge, group) = open_stores(config, &seams, &tasks, failed).await?;
         let id = config.node.id;
         let peers = Peers::new(config.cluster.id.clone(), id, group.clone(), seams.wire.clone());
@@ -215,8 +217,9 @@ impl RunningAgent {
         let switchboard = switchboard_of(config, &group);
         let (chain, carrier) = (audit.clone(), bridge.clone());
         let replicas = Arc::new(Replicas::new(group.clone(), chain, carrier, peers.clone()));
-        let gate = Arc::new(Gate::new(replicas.clone(), global.as_ref()));
-        let drilling = Drilling::begin(config, &tasks, (&group, &peers), observatory.clone(), cut);
+        let global_group = global.as_ref().map(|tier| tier.group.clone());
+        let gate = Arc::new(Gate::new(replicas.clone(), global_group));
+        let drilling = Drilling::begin(config, &tasks, &group, &peers, observatory.clone(), cut);
         switchboard.connect(Parts {
             hub: hub.clone(),
             confirm: probing.clone(),
@@ -248,15 +251,27 @@ impl RunningAgent {
         agent.begin_duties(cast, id);
         publishing::begin(&agent.tasks, id, &agent.group, &seams.publisher, &config.node.data_dir);
         crate::freshness::begin(&agent.tasks, &agent.group, config, &seams.publisher);
-        Leasing::begin(&agent, config, seams.publisher, seams.clock);
+        let context = agent.context();
+        Leasing::begin(&context, config, seams.publisher, seams.clock);
         crate::host_names::begin(&agent.tasks, &agent.group, id, seams.prober);
         crate::placing::begin(&agent.tasks, &agent.group, config);
-        crate::courier::begin(&agent, config);
-        crate::feed::begin(&agent, config);
-        crate::inherit::begin(&agent, config);
+        crate::courier::begin(&context, config);
+        agent.begin_feed(config);
+        crate::inherit::begin(&context, config);
         agent.begin_forming(config);
         agent.enter(&config.node.region);
         Ok(agent)
+    }
+
+    /// Returns the handles that features need to start their tasks.
+    pub(crate) fn context(&self) -> AgentContext {
+        AgentContext {
+            group: self.group.clone(),
+            global: self.global().map(|tier| tier.group.clone()),
+            audit: self.audit.clone(),
+            tasks: self.tasks.clone(),
+            answers: self.answers.clone(),
+        }
     }
 
     /// Ends everything in good order: tasks end, leadership is handed over, the audit log settles.
@@ -281,7 +296,7 @@ impl RunningAgent {
     /// succeeds, so it goes on in the background.
     fn begin_forming(&self, config: &AgentConfig) {
         if config.founding.is_some() {
-            return crate::region::members::begin(self, config);
+            return crate::region::members::begin(&self.context(), config);
         }
         let voters = config.cluster.members.iter().filter(|member| member.votes);
         let members: Arc<Vec<Member>> = Arc::new(voters.map(member_of).collect());
@@ -457,63 +472,4 @@ fn scheduler_config(config: &AgentConfig) -> SchedulerConfig {
         per_host: config.probe.per_host,
         max_targets: config.probe.max_targets,
     }
-}
-
-pub(crate) fn member_of(member: &InitialMember) -> Member {
-    Member {
-        id: member.id,
-        name: member.name.to_string(),
-        region: member.region.to_string(),
-        address: member.peer.to_string(),
-        api_address: member.api.to_string(),
-    }
-}
-
-/// Where others reach this agent, by where it listens. One that listens at all addresses is where its own line among the
-/// members says, and else does not know.
-pub(crate) fn listens(config: &AgentConfig) -> Option<Listens> {
-    let line = config.cluster.members.iter().find(|member| member.id == config.node.id);
-    let is_known = |address: &SocketAddr| !address.ip().is_unspecified();
-    let peer = Some(config.listen.peer).filter(is_known).or(line.map(|line| line.peer))?;
-    let beside = SocketAddr::new(peer.ip(), config.listen.api.port());
-    let api = Some(config.listen.api).filter(is_known).unwrap_or(beside);
-    Some(Listens { peer: peer.to_string(), api: api.to_string() })
-}
-
-pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfig {
-    let me = config.cluster.members.iter().find(|member| member.id == config.node.id);
-    let api = me.map_or(config.listen.api, |member| member.api);
-    let peer = me.map_or(config.listen.peer, |member| member.peer);
-    let me = Member {
-        id: config.node.id,
-        name: config.node.name.to_string(),
-        region: config.node.region.to_string(),
-        address: peer.to_string(),
-        api_address: api.to_string(),
-    };
-    let mut group = GroupConfig::new(&config.cluster.id, config.cluster.group, me, storage);
-    group.listens = listens(config);
-    group.timings = Timings {
-        heartbeat: config.raft.heartbeat,
-        election_min: config.raft.election_min,
-        election_max: config.raft.election_max,
-    };
-    group.shortest_heartbeat = (!config.raft.is_set).then_some(config.raft.heartbeat);
-    group.may_vote = config.node.roles.voter;
-    group.snapshot_every = config.raft.snapshot_every;
-    group.opens_when_told = true;
-    // Members that lag by less than a fifth of the way to the next snapshot catch up from the log.
-    group.keep_entries = config.raft.snapshot_every / 5;
-    group.peers = config
-        .cluster
-        .members
-        .iter()
-        .filter(|member| member.id != config.node.id)
-        .map(member_of)
-        .collect();
-    if let Some(founding) = &config.founding {
-        group.peers.extend(founding.peers().filter(|peer| peer.id != config.node.id));
-        group.founding = Some(founding.clone());
-    }
-    group
 }

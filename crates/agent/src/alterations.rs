@@ -13,15 +13,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join3;
 use holdfast_audit::{Alteration, AuditLog, Scrubbed};
+use holdfast_consensus::Group;
 use holdfast_core::attestation::Attestation;
 use holdfast_core::audit::{Hash, Head};
+use holdfast_core::logic_version::ATTESTATIONS;
 use holdfast_core::seam::Clock;
-use holdfast_core::{Actor, ActorKind, Command, RequestId, Timestamp};
+use holdfast_core::{Actor, ActorKind, AgentId, Command, RequestId, Timestamp};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::facts::AgentFacts;
+use crate::config::AgentConfig;
+use crate::context::AgentContext;
 
 /// 1 while an alteration is young.
 pub(crate) const ALTERED: &str = "holdfast_audit_altered";
@@ -52,24 +56,19 @@ pub(crate) fn latest(audit: &AuditLog, now: Timestamp) -> Option<String> {
 }
 
 /// Begins to scrub the store, and to tell its alterations.
-pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
-    let (audit, token) = (facts.replicas().audit.clone(), facts.tasks().cancel_token());
-    let watch = Arc::new(Watch { facts: facts.clone(), audit, clock });
-    facts.tasks().supervise("scrub", move || {
-        let (watch, token) = (watch.clone(), token.clone());
-        async move {
-            let all = futures_util::future::join3(
-                watch.keep_scrubbing(),
-                watch.keep_compacting(),
-                watch.keep_telling(),
-            );
-            token.run_until_cancelled(all).await;
-        }
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig, clock: Arc<dyn Clock>) {
+    let actor = Actor::new(ActorKind::Agent, config.node.name.to_string());
+    let (group, audit) = (agent.group.clone(), agent.audit.clone());
+    let watch = Arc::new(Watch { agent: config.node.id, actor, group, audit, clock });
+    agent.tasks.run("scrub", watch, |watch| async move {
+        join3(watch.keep_scrubbing(), watch.keep_compacting(), watch.keep_telling()).await;
     });
 }
 
 struct Watch {
-    facts: AgentFacts,
+    agent: AgentId,
+    actor: Actor,
+    group: Group,
     audit: AuditLog,
     clock: Arc<dyn Clock>,
 }
@@ -124,12 +123,12 @@ impl Watch {
     async fn keep_telling(&self) {
         loop {
             // The layout of the store follows the logic version. A short delay is harmless.
-            self.audit.set_logic_version(self.facts.group().logic_version());
+            self.audit.set_logic_version(self.group.logic_version());
             let is_altered = latest(&self.audit, self.clock.now()).is_some();
             metrics::gauge!(ALTERED).set(u8::from(is_altered));
             let alterations = self.audit.alterations();
             if let Some(untold) = alterations.iter().find(|one| one.told_at.is_none())
-                && self.tell(untold, request_id(&self.facts, &alterations)).await
+                && self.tell(untold, request_id(self.agent, &self.group, &alterations)).await
             {
                 let (audit, told, now) = (self.audit.clone(), untold.clone(), self.clock.now());
                 drop(spawn_blocking(move || audit.note_told(&told, now)).await);
@@ -140,8 +139,8 @@ impl Watch {
 
     /// Returns `true` once the group has recorded an alteration.
     async fn tell(&self, alteration: &Alteration, id: RequestId) -> bool {
-        let group = self.facts.group();
-        if group.logic_version() < Attestation::FROM {
+        let group = &self.group;
+        if group.logic_version() < ATTESTATIONS {
             return false;
         }
         let replicated = group.view().borrow().audit.map_or(0, |head| head.length);
@@ -150,15 +149,14 @@ impl Watch {
             last: alteration.last.unwrap_or(replicated),
             reason: alteration.reason.clone(),
         });
-        let actor = Actor::new(ActorKind::Agent, self.facts.config().node.name.to_string());
-        let outcome = group.propose(Some(id), actor, command).await;
+        let outcome = group.propose(Some(id), self.actor.clone(), command).await;
         outcome.is_ok_and(|outcome| outcome.result.is_ok())
     }
 }
 
 /// Returns an id that stays the same while this agent repeats a request, so that it is recorded once.
-fn request_id(facts: &AgentFacts, alterations: &[Alteration]) -> RequestId {
-    let (agent, boot) = (facts.config().node.id, facts.group().boot());
+fn request_id(agent: AgentId, group: &Group, alterations: &[Alteration]) -> RequestId {
+    let boot = group.boot();
     let hash = Hash::of(format!("altered {agent} {boot:?} {alterations:?}").as_bytes());
     RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place])))
 }

@@ -31,7 +31,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::failovers::Tap;
-use crate::telemetry::UNSETTLED;
+
+/// How many decisions did not settle, which is a defect of this program.
+pub(crate) const UNSETTLED: &str = "holdfast_decisions_unsettled_total";
 
 /// Batches that wait at the most.
 const BUFFER_BATCHES: usize = 20_000;

@@ -18,8 +18,6 @@ use holdfast_probe::{ProbeSpec, Prober};
 use holdfast_wire::peer::{Message, PeerAddress, Wire, WireError};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::agent::AgentSeams;
-
 /// The addresses of agents and endpoints that an agent does not reach. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct Barrier(Arc<Mutex<BTreeSet<SocketAddr>>>);
@@ -34,6 +32,14 @@ impl Barrier {
     /// Bars these addresses, and no others.
     pub fn bar(&self, addresses: BTreeSet<SocketAddr>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+    }
+
+    /// Puts an agent's messages and probes behind this barrier.
+    pub(crate) fn wrap(&self, wire: &mut Arc<dyn Wire>, prober: &mut Arc<dyn Prober>) {
+        let barred =
+            Arc::new(Barred { barrier: self.clone(), wire: wire.clone(), prober: prober.clone() });
+        *wire = barred.clone();
+        *prober = barred;
     }
 
     fn bars(&self, address: SocketAddr) -> bool {
@@ -58,14 +64,6 @@ impl Barrier {
         sleep_until(end).await;
         Err(WireError::Timeout(timeout))
     }
-}
-
-/// Puts an agent's messages and probes behind its barrier, if it has one.
-pub(crate) fn behind(barrier: Option<&Barrier>, seams: AgentSeams) -> AgentSeams {
-    let Some(barrier) = barrier else { return seams };
-    let (wire, prober) = (seams.wire.clone(), seams.prober.clone());
-    let barred = Arc::new(Barred { barrier: barrier.clone(), wire, prober });
-    AgentSeams { wire: barred.clone(), prober: barred, ..seams }
 }
 
 struct Barred {

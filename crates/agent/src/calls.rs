@@ -17,9 +17,9 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{AgentConfig, Calls, Tls};
+use crate::error::AgentError;
 use crate::facts::AgentFacts;
-use crate::life::listen;
-use crate::run::AgentError;
+use crate::life::ports::listen;
 
 /// New certificate files are seen after this time at most.
 const LOOK_EVERY: Duration = Duration::from_secs(10);

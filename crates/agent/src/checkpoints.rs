@@ -8,16 +8,17 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_audit::AuditCheckpoint;
+use holdfast_audit::{AuditCheckpoint, AuditLog};
 use holdfast_backup::store::Store;
-use holdfast_consensus::RaftRole;
+use holdfast_consensus::Group;
 use holdfast_core::audit::Head;
 use holdfast_core::seam::Clock;
-use holdfast_wire::tls::{DocumentSignature, TlsMaterial};
+use holdfast_wire::tls::DocumentSignature;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::AgentConfig;
-use crate::facts::AgentFacts;
+use crate::context::{AgentContext, is_leader};
+use crate::renewal::Renewal;
 
 /// Time of the last checkpoint that a store has taken from this agent.
 pub(crate) const LAST_WRITTEN: &str = "holdfast_audit_last_checkpoint_timestamp_seconds";
@@ -56,15 +57,19 @@ impl CheckpointProblems {
     }
 }
 
-/// Signs a checkpoint at its own time. Errors: the key cannot sign, or the certificate has ended.
+/// Signs a checkpoint at its own time; without TLS it stays unsigned.
+///
+/// Errors: the key cannot sign, or the certificate has ended.
 pub(crate) fn signed(
     checkpoint: AuditCheckpoint,
-    by: &TlsMaterial,
+    certificate: Option<&Renewal>,
 ) -> Result<AuditCheckpoint, String> {
+    let Some(certificate) = certificate else { return Ok(checkpoint) };
+    let by = certificate.material();
     if by.expires() <= checkpoint.at {
         return Err("its certificate has ended, so nobody would accept the signature".to_owned());
     }
-    let signature = DocumentSignature::of(&checkpoint.statement(), by, checkpoint.at);
+    let signature = DocumentSignature::of(&checkpoint.statement(), &by, checkpoint.at);
     let DocumentSignature { chain, bytes, .. } = signature.map_err(|error| error.to_string())?;
     Ok(AuditCheckpoint { certificates: chain, signature: bytes, ..checkpoint })
 }
@@ -76,25 +81,30 @@ pub fn check_checkpoints(config: &AgentConfig) -> Result<(), String> {
 }
 
 /// Begins to write checkpoints, if the configuration names a store for them.
-pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
-    let (config, tasks) = (facts.config(), facts.tasks());
+pub(crate) fn begin(
+    agent: &AgentContext,
+    config: &AgentConfig,
+    certificate: Option<Arc<Renewal>>,
+    problems: &Arc<CheckpointProblems>,
+    clock: Arc<dyn Clock>,
+) {
     if config.audit.export.is_empty() {
         return;
     }
     let target = |(place, store)| Target {
         place,
         store: crate::stores::open(store, config),
-        facts: facts.clone(),
+        cluster: config.cluster.id.clone(),
+        every: config.audit.checkpoint_every,
+        group: agent.group.clone(),
+        audit: agent.audit.clone(),
+        certificate: certificate.clone(),
+        problems: problems.clone(),
         clock: clock.clone(),
     };
     let targets: Arc<[Target]> = config.audit.export.iter().enumerate().map(target).collect();
-    let token = tasks.cancel_token();
-    tasks.supervise("checkpoints", move || {
-        let (targets, token) = (targets.clone(), token.clone());
-        async move {
-            let all = futures_util::future::join_all(targets.iter().map(Target::keep_writing));
-            token.run_until_cancelled(all).await;
-        }
+    agent.tasks.run("checkpoints", targets, |targets| async move {
+        futures_util::future::join_all(targets.iter().map(Target::keep_writing)).await;
     });
 }
 
@@ -102,19 +112,23 @@ pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
 struct Target {
     place: usize,
     store: Store,
-    facts: AgentFacts,
+    cluster: String,
+    every: Duration,
+    group: Group,
+    audit: AuditLog,
+    certificate: Option<Arc<Renewal>>,
+    problems: Arc<CheckpointProblems>,
     clock: Arc<dyn Clock>,
 }
 
 impl Target {
     async fn keep_writing(&self) {
-        let (every, group) = (self.facts.config().audit.checkpoint_every, self.facts.group());
+        let (every, group, problems) = (self.every, &self.group, &self.problems);
         let (mut written, mut due) = (Head::EMPTY, Instant::now());
-        let problems = self.facts.checkpoint_problems();
         loop {
             sleep(LOOK_EVERY).await;
             let head = group.view().borrow().audit.unwrap_or(Head::EMPTY);
-            if group.status().borrow().role != RaftRole::Leader {
+            if !is_leader(group) {
                 problems.set(self.place, None);
                 continue;
             }
@@ -136,15 +150,15 @@ impl Target {
     /// Errors: why the store has no checkpoint of this head.
     async fn write(&self, head: Head) -> Result<(), String> {
         let failed = |why: String| format!("{} got no checkpoint: {why}", self.store);
-        let (audit, now) = (self.facts.replicas().audit.clone(), self.clock.now());
+        let (audit, now) = (self.audit.clone(), self.clock.now());
         let mut durable = audit.durable();
         // What has not arrived by then is the reason of the failure.
         drop(timeout(ON_THE_WAY, durable.wait_for(|it| it.sequence >= head.length)).await);
-        let cluster = self.facts.config().cluster.id.clone();
+        let cluster = self.cluster.clone();
         let made = tokio::task::spawn_blocking(move || audit.checkpoint(cluster, head, now)).await;
         let made = made.map_err(|error| failed(error.to_string()))?;
         let unsigned = made.map_err(|error| failed(error.to_string()))?;
-        let checkpoint = self.facts.signed(unsigned).map_err(failed)?;
+        let checkpoint = signed(unsigned, self.certificate.as_deref()).map_err(failed)?;
         let (name, bytes) = (checkpoint.file_name(), checkpoint.to_json().into_bytes());
         self.store.put(&name, bytes).await.map_err(|error| failed(error.to_string()))?;
         let seconds = Duration::from_millis(now.0).as_secs_f64();

@@ -31,7 +31,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::telemetry::CONVERGED;
+/// How long clients were told the old answer, which TTLs decide.
+pub(crate) const CONVERGED: &str = "holdfast_failover_converged_seconds";
 
 /// Services that are followed at once; changes of others are counted.
 const AT_ONCE: usize = 8;
@@ -235,7 +236,7 @@ impl Following {
         let seen = Stopwatch { begun: Instant::now(), already: self.clock.now().since(since) };
         let mut curve = Curve::default();
         loop {
-            let round = self.round((service, epoch), &mut curve, seen).await;
+            let round = self.round(service, epoch, &mut curve, seen).await;
             let followed = seen.elapsed();
             match round {
                 Round::Gone => return None,
@@ -252,7 +253,8 @@ impl Following {
 
     async fn round(
         &mut self,
-        (service, epoch): (&ServiceId, Epoch),
+        service: &ServiceId,
+        epoch: Epoch,
         curve: &mut Curve,
         since: Stopwatch,
     ) -> Round {

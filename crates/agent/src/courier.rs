@@ -5,14 +5,14 @@
 
 use std::time::Duration;
 
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::courier::{errands, voters_report};
 use holdfast_core::regions::ZoneMove;
 use holdfast_core::{Actor, ActorKind, Command, GroupId, Timestamp};
 use tokio::time::sleep;
 
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
 
 /// Pause between two looks at the views, which change far more often than owners do.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -28,10 +28,10 @@ fn would_precede(now: Timestamp, released: Timestamp) -> bool {
 }
 
 /// Begins the task `courier`, if this is the region tier.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
-    let Some(global) = agent.global() else { return };
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
+    let Some(global) = &agent.global else { return };
     let actor = Actor::new(ActorKind::Agent, config.node.name.as_str());
-    let courier = Courier { global: global.group.clone(), region: agent.group.clone(), actor };
+    let courier = Courier { global: global.clone(), region: agent.group.clone(), actor };
     agent.tasks.run("courier", courier, Courier::run);
 }
 
@@ -56,7 +56,7 @@ impl Courier {
     }
 
     fn due(&self) -> Vec<(GroupId, Command)> {
-        if self.region.status().borrow().role != RaftRole::Leader {
+        if !is_leader(&self.region) {
             return Vec::new();
         }
         let global = self.global.view().borrow().clone();

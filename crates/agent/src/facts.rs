@@ -19,11 +19,11 @@ use holdfast_probe::{LONGEST_DOUBT, Sentinels as _};
 use crate::checkpoints::{self, CheckpointProblems};
 use crate::config::AgentConfig;
 use crate::disk::Disk;
-use crate::http::HealthPart;
 use crate::margin::quorum_margin;
 use crate::objectives::Indicators;
 use crate::offline::Desk;
 use crate::outlook::Outlook;
+use crate::readiness::HealthPart;
 use crate::region::facts::RegionFacts;
 use crate::renewal::Renewal;
 use crate::replicas::Replicas;
@@ -144,14 +144,11 @@ impl AgentFacts {
 
     /// Signs a checkpoint with the certificate in use; without TLS it stays as it is.
     pub(crate) fn signed(&self, checkpoint: AuditCheckpoint) -> Result<AuditCheckpoint, String> {
-        match &self.sources.certificate {
-            Some(certificate) => checkpoints::signed(checkpoint, &certificate.material()),
-            None => Ok(checkpoint),
-        }
+        checkpoints::signed(checkpoint, self.sources.certificate.as_deref())
     }
 
     /// Why stores did not take the last checkpoint.
-    pub(crate) fn checkpoint_problems(&self) -> &CheckpointProblems {
+    pub(crate) fn checkpoint_problems(&self) -> &Arc<CheckpointProblems> {
         &self.checkpoint_problems
     }
 

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::AgentConfig;
-use crate::http::HealthPart;
+use crate::readiness::HealthPart;
 use crate::tasks::Tasks;
 
 /// Longest time between two confirmations, and so the most by which the mark comes early.

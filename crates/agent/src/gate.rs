@@ -17,14 +17,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use holdfast_api::{HoldsBack, Upgrade, VersionGate};
-use holdfast_consensus::{Group, GroupStatus, MemberStatus, RaftRole, Rules};
+use holdfast_consensus::{Group, MemberStatus, Rules};
+use holdfast_core::logic_version::REGION_GROUPS;
 use holdfast_core::{Actor, AgentId, Command, State, Timestamp, View};
 use holdfast_wire::agent::ReplicaStatus;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::context::leads;
 use crate::replicas::Replicas;
-use crate::tiers::GlobalTier;
 
 /// How soon the members' knowledge is looked at once this agent leads: a new cluster soon begins with the newest rules.
 const FIRST_LOOK: Duration = Duration::from_millis(20);
@@ -39,9 +40,6 @@ const CLOCKS_APART: Duration = Duration::from_secs(2);
 
 /// A group without declarations is new for this time.
 const NEW_FOR: Duration = Duration::from_secs(60);
-
-/// First logic version with region groups.
-const REGIONS: u32 = 15;
 
 /// The version gate of one agent.
 #[derive(Debug)]
@@ -95,16 +93,9 @@ fn is_new(view: &View, began: Option<Timestamp>, term: u64) -> bool {
     is_current && is_empty && began.is_some_and(|began| view.answers.at.since(began) < NEW_FOR)
 }
 
-/// Tells whether this agent leads a quorum.
-///
-/// One that is cut off may take itself for the leader for long.
-pub(crate) fn leads(status: &GroupStatus) -> bool {
-    status.role == RaftRole::Leader && status.quorum_ok
-}
-
 impl Gate {
-    pub(crate) fn new(replicas: Arc<Replicas>, global: Option<&GlobalTier>) -> Self {
-        Self { replicas, global: global.map(|tier| tier.group.clone()) }
+    pub(crate) fn new(replicas: Arc<Replicas>, global: Option<Group>) -> Self {
+        Self { replicas, global }
     }
 
     fn outlook_of(&self, standings: &BTreeMap<AgentId, ReplicaStatus>) -> Option<Upgrade> {
@@ -148,7 +139,7 @@ impl Gate {
         }
         if let Some(global) = &self.global {
             // A group is founded under rules that know regions, whatever a view says after a start.
-            let version = global.logic_version().max(REGIONS);
+            let version = global.logic_version().max(REGION_GROUPS);
             return (version > group.logic_version()).then_some(version);
         }
         let (wait, now, is_new) = {

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_consensus::Group;
-use holdfast_core::hosts::{FLATTENS, HostLookup};
+use holdfast_core::hosts::HostLookup;
+use holdfast_core::logic_version::CNAME_FLATTENING;
 use holdfast_core::observation::ObserverState;
 use holdfast_core::quorum::Verdict;
 use holdfast_core::view::ServiceStatus;
@@ -53,7 +54,7 @@ async fn run(group: &Group, agent: AgentId, prober: &dyn Prober) {
         }
         seen = view;
         if let Some(own) =
-            seen.agents.get(&agent).filter(|_| seen.answers.logic_version >= FLATTENS)
+            seen.agents.get(&agent).filter(|_| seen.answers.logic_version >= CNAME_FLATTENING)
         {
             let actor = Actor::new(ActorKind::Agent, own.name.to_string());
             for lookups in changes(&seen, &named, agent, prober).await.chunks(BATCH) {

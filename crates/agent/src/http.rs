@@ -18,11 +18,11 @@ use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::serve::Listener;
 use holdfast_wire::door::{Connection, ConnectionLimits, Door, Port};
-use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::region::facts::{is_of_region, is_ready};
+use crate::readiness::HealthPart;
+use crate::region::facts::{is_ready, measure_parts};
 use crate::telemetry::Exposition;
 
 /// Connections at once.
@@ -30,18 +30,6 @@ pub(crate) const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { total: 256, local: 32, per_address: 64 };
 /// How long a connection may say nothing: between two requests, within one, and while it is answered.
 pub(crate) const SILENCE: Duration = Duration::from_secs(30);
-
-/// Whether one part of an agent is ready.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct HealthPart {
-    /// The part: `dns`, `last-known-good`, `signing`, `certificate`, `quorum`, `replica`, `audit` or `tasks`.
-    /// A region tier adds `global`, and its own with `region-` before them.
-    pub part: &'static str,
-    /// Whether it is ready.
-    pub ready: bool,
-    /// Why not, or how it stands.
-    pub detail: String,
-}
 
 #[derive(Clone)]
 struct Shared {
@@ -72,13 +60,6 @@ pub(crate) async fn serve(
     let served = axum::serve(entrance, routes(shared));
     if let Err(error) = served.with_graceful_shutdown(cancel.cancelled_owned()).await {
         tracing::error!(%error, "the HTTP listener failed");
-    }
-}
-
-/// Records for the metrics which parts are ready.
-pub(crate) fn measure_parts(parts: &[HealthPart]) {
-    for HealthPart { part, ready, .. } in parts.iter().filter(|part| !is_of_region(part)) {
-        metrics::gauge!("holdfast_ready", "part" => *part).set(f64::from(u8::from(*ready)));
     }
 }
 

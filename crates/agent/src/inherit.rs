@@ -8,11 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_api::Heir;
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use tokio::time::sleep;
 
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
 
 /// Pause between two looks at the views, which bounds their cost in a busy group.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -24,9 +24,9 @@ const RETRY: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Begins the task, if this is the region tier.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
-    let Some(global) = agent.global() else { return };
-    let (global, region) = (global.group.clone(), agent.group.clone());
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
+    let Some(global) = &agent.global else { return };
+    let (global, region) = (global.clone(), agent.group.clone());
     let name = config.node.name.to_string();
     let heir = Heir::new(Arc::new(global.clone()), Arc::new(region.clone()), name);
     agent.tasks.run("inherit", (Arc::new(heir), global, region), follow);
@@ -42,7 +42,7 @@ async fn follow((heir, global, region): (Arc<Heir>, Group, Group)) {
             sleep(PAUSE).await;
             continue;
         }
-        if region.status().borrow().role != RaftRole::Leader {
+        if !is_leader(&region) {
             sleep(COURTESY).await;
         }
         let has_quorum = region.status().borrow().quorum_ok;

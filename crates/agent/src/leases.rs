@@ -20,8 +20,8 @@ use holdfast_wire::command::Proposal;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::AgentContext;
 
 /// Pause after a read or a proposal that failed.
 const RETRY: Duration = Duration::from_millis(100);
@@ -41,7 +41,7 @@ pub(crate) struct Leasing {
 impl Leasing {
     /// Starts the tasks `lease` and `withdrawals`.
     pub(crate) fn begin(
-        agent: &RunningAgent,
+        agent: &AgentContext,
         config: &AgentConfig,
         publisher: Publisher,
         clock: Arc<dyn Clock>,

@@ -7,6 +7,9 @@
 //! [`run`] is a whole agent on real sockets and disks. [`RunningAgent`] is its inside, with the world passed in
 //! through seams, which is what the simulation runs. What happens in the background is a supervised task with a name.
 //!
+//! The modules form layers, lowest first: `config`, `context`, the features, `telemetry`, `supervisor`. A module never
+//! imports from a higher layer, and `failover` imports no other feature.
+//!
 //! What must never become true: two leaves that meet anywhere else; DNS that waits for anything else to start or
 //! that stops before everything else has.
 
@@ -21,12 +24,14 @@ mod certificate;
 mod checkpoints;
 mod collector;
 pub mod config;
+mod context;
 mod convergence;
 mod copies;
 mod courier;
 mod disk;
 mod drills;
 mod effects;
+mod error;
 mod facts;
 mod failovers;
 mod feed;
@@ -55,6 +60,8 @@ mod placing;
 mod privileges;
 mod probing;
 mod publishing;
+mod raft_config;
+mod readiness;
 mod region;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]
@@ -65,6 +72,7 @@ mod released_keys;
 mod renewal;
 mod replicas;
 mod residence;
+mod restart;
 mod restoring;
 mod retention;
 mod revocations;
@@ -96,17 +104,19 @@ pub use certificate::{CertificateError, certificate};
 pub use checkpoints::check_checkpoints;
 pub use collector::check_collectors;
 pub use config::{AgentConfig, ConfigError};
+pub use error::AgentError;
 pub use facts::AgentFacts;
 pub use handover::{HandoverError, Start};
 pub use holdfast_host::{replace_files, write_files};
 pub use holdfast_probe::{AddressPolicy, ProbeReport};
 pub use hooks::check_commands;
-pub use http::HealthPart;
 pub use keyring::{KeySourceError, check_keys};
 pub use privileges::PrivilegeError;
+pub use readiness::HealthPart;
+pub use region::handle::RegionTier;
 pub use region::{RegionHost, keep_region};
 pub use retention::check_retention;
-pub use run::{AgentError, run};
+pub use run::run;
 pub use seams::{SystemClock, SystemEntropy};
 pub use tasks::{TaskStatus, Tasks};
-pub use tiers::{GlobalTier, RegionTier};
+pub use tiers::GlobalTier;

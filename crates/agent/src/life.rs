@@ -17,12 +17,12 @@
 //!
 //! Invariant: while this runs or has not been told that its place was taken, nobody else opens the data directory.
 
-mod ports;
+pub(crate) mod ports;
 mod region;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +39,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::ports::listen;
 use self::ports::{ApiParts, api_of, bind, serve_api, serve_http, serve_peers};
 pub(crate) use self::region::Lasting;
 use crate::agent::{AgentSeams, AuditStorage, RunningAgent};
@@ -48,6 +47,7 @@ use crate::certificate::certificate;
 use crate::config::AgentConfig;
 use crate::drills::Kill;
 use crate::effects;
+use crate::error::AgentError;
 use crate::facts::{self, AgentFacts, Sources};
 use crate::failovers;
 use crate::handover::{Station, Successor, Waits, released};
@@ -58,8 +58,8 @@ use crate::onlooker::Onlooker;
 use crate::pages;
 use crate::region::keep_region;
 use crate::renewal::Renewal;
+use crate::restart::{CLOSING, FIRST_PAUSE, LONGEST_PAUSE, LONGEST_UNREADABLE, lost};
 use crate::restoring;
-use crate::run::{AgentError, last_known_good};
 use crate::seams::{KnownTime, SystemClock, SystemEntropy};
 use crate::telemetry::Exposition;
 use crate::troubles;
@@ -74,15 +74,10 @@ fn is_known(data_dir: &Path) -> bool {
     IDENTITY.iter().any(|file| data_dir.join(file).exists())
 }
 
-/// How long connections of peers and of the API may take to end.
-pub(crate) const CLOSING: Duration = Duration::from_secs(1);
-
-/// The first pause before an agent that ended by itself runs again.
-pub(crate) const FIRST_PAUSE: Duration = Duration::from_secs(1);
-/// The longest; who has run for some of them begins with the first again.
-pub(crate) const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// The longest where the log cannot be read, which people have to act on: each try ends the API that says so.
-pub(crate) const LONGEST_UNREADABLE: Duration = Duration::from_secs(600);
+/// Where the last view is kept.
+pub(crate) fn last_known_good(config: &AgentConfig) -> PathBuf {
+    config.node.data_dir.join("answers.lkg")
+}
 
 /// Everything of an agent but DNS, which outlives it.
 pub(crate) struct Inside<'a> {
@@ -312,6 +307,7 @@ impl Inside<'_> {
     ) -> AgentFacts {
         let config = &self.config;
         let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
+        let context = agent.context();
         let indicators = self.begin_exchanges(agent, &dns_addresses);
         let facts = AgentFacts::new(Sources {
             config: config.clone(),
@@ -327,15 +323,16 @@ impl Inside<'_> {
             geo: self.dns.map(|dns| dns.geo().clone()).unwrap_or_default(),
             xdp: self.dns.map(|dns| dns.xdp().clone()).unwrap_or_default(),
             started_at: self.started_at,
-            certificate,
+            certificate: certificate.clone(),
             indicators,
             waits: agent.waits(),
-            offline: Desk::open(&self.offline, agent, config),
+            offline: Desk::open(&self.offline, &context, config),
             region: self.region.facts.clone(),
         });
-        crate::alterations::begin(&facts, self.clock.clone());
-        crate::checkpoints::begin(&facts, self.clock.clone());
-        crate::backups::begin(agent, config, sealer);
+        crate::alterations::begin(&context, config, self.clock.clone());
+        let problems = facts.checkpoint_problems();
+        crate::checkpoints::begin(&context, config, certificate, problems, self.clock.clone());
+        crate::backups::begin(&context, config, sealer);
         facts
     }
 
@@ -361,7 +358,10 @@ impl Inside<'_> {
             crate::welcome::begin(&agent.tasks, &agent.group);
         }
         let facts = self.begin_work(&agent, tls.clone(), &sealer);
-        troubles::begin(facts.tasks(), &facts, &self.keys, self.clock.clone());
+        let regional = Arc::new(facts.region().clone());
+        let keyring =
+            crate::keyring::begin(&agent.tasks, &agent.group, regional, &self.keys, config);
+        troubles::begin(&agent.tasks, &facts, keyring, self.clock.clone());
         crate::telemetry::push::begin(&facts, self.clock.clone());
         let (serving, peers_stop) = (CancellationToken::new(), CancellationToken::new());
         let mut servers = JoinSet::new();
@@ -384,7 +384,7 @@ impl Inside<'_> {
                 () = shutdown.cancelled() => Ok(()),
                 () = renewal.cancelled() => Err(AgentError::Renewed),
                 Some(ended) = servers.join_next() => ended.unwrap_or_else(|error| Err(AgentError::Ended(error.to_string()))),
-                error = lost(&agent, pause) => Err(error),
+                error = lost(&agent.group, pause) => Err(error),
                 killed = agent.drilling.killed(&mut so_far.killed_by) => {
                     kill = Some(killed);
                     Ok(())
@@ -447,11 +447,12 @@ impl Inside<'_> {
         agent.begin_copying(&self.transfers, dns_addresses, Arc::new(SystemEntropy), policy);
         agent.begin_converging(Arc::new(KnownTime(agent.group.clone())));
         effects::begin(&agent.tasks, &agent.group, &self.keys, config);
-        failovers::begin(agent, self.clock.clone(), config);
-        crate::retention::begin(agent, config, self.clock.clone());
+        let context = agent.context();
+        failovers::begin(&context, agent.bridge.tap().clone(), self.clock.clone(), config);
+        crate::retention::begin(&context, config, self.clock.clone());
         windows::begin(&agent.tasks, &agent.group);
         crate::hooks::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone());
-        pages::begin(agent, self.clock.clone(), &self.keys, config);
+        pages::begin(&context, self.clock.clone(), &self.keys, config);
         objectives::begin(&agent.tasks, &agent.group, &self.keys, config, self.clock.clone())
     }
 
@@ -500,17 +501,6 @@ impl Inside<'_> {
     }
 }
 
-/// Waits until the group has ended by itself, and for a pause in which the API says so.
-pub(crate) async fn lost(agent: &RunningAgent, pause: Duration) -> AgentError {
-    let reason = agent.group.lost().await;
-    tracing::error!(reason, again_in = ?pause, "the group has ended on this agent and is started again");
-    sleep(pause).await;
-    match agent.group.is_unreadable() {
-        true => AgentError::Unreadable(reason),
-        false => AgentError::Lost(reason),
-    }
-}
-
 /// What the next try to run has to know of those before.
 struct SoFar {
     /// Whether an agent has lived in the data directory, in this process or before.
@@ -543,10 +533,11 @@ fn look_on(
     let tls = certificate(config, clock.now()).ok();
     let begun = tls.and_then(|tls| {
         let tls = tls.map(|tls| Renewal::new(config, clock.clone(), tls));
-        let seams = (wire(tls.as_deref()), clock.clone() as Arc<dyn Clock>);
-        let mut onlooker = Onlooker::begin(config, seams.clone(), publisher, why)?;
+        let wire = wire(tls.as_deref());
+        let mut onlooker = Onlooker::begin(config, wire.clone(), clock.clone(), publisher, why)?;
         let below = region::remembered(config);
-        let below = below.and_then(|config| region::look_on(&config, seams, publisher, why));
+        let below =
+            below.and_then(|config| region::look_on(&config, wire, clock.clone(), publisher, why));
         onlooker.region = below.map(Box::new);
         tls.into_iter().for_each(|tls| onlooker.renew(tls));
         Some(onlooker)

@@ -13,9 +13,9 @@ use holdfast_wire::peer::Wire;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::group_config;
 use crate::config::AgentConfig;
 use crate::peers::Peers;
+use crate::raft_config::group_config;
 use crate::renewal::Renewal;
 use crate::seams::SystemEntropy;
 use crate::tasks::Tasks;
@@ -33,7 +33,8 @@ impl Onlooker {
     /// Begins to follow; `why` the agent does not run. `None` where the data directory is another agent's.
     pub(crate) fn begin(
         config: &AgentConfig,
-        (wire, clock): (Arc<dyn Wire>, Arc<dyn Clock>),
+        wire: Arc<dyn Wire>,
+        clock: Arc<dyn Clock>,
         publisher: &Publisher,
         why: &str,
     ) -> Option<Self> {
@@ -47,7 +48,7 @@ impl Onlooker {
         publishing::begin(&tasks, config.node.id, &group, publisher, data_dir);
         if !group.id().is_regional() {
             let peers = Peers::new(config.cluster.id.clone(), config.node.id, group.clone(), wire);
-            feed::start(&tasks, config, (&group, peers), publisher, watch::channel(None).1);
+            feed::start(&tasks, config, &group, peers, publisher, watch::channel(None).1);
         }
         Some(Self { group, tasks, region: None })
     }

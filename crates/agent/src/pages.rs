@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::resource::{ResourceSpec, StatusPage};
 use holdfast_core::seam::Clock;
 use holdfast_core::{ResourceName, Timestamp, View};
@@ -25,8 +25,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
 use crate::effects::open_receiver;
 
 /// Longest time between two renewals of the pages.
@@ -36,7 +36,7 @@ const LEAST: Duration = Duration::from_secs(2);
 
 /// Begins to keep the pages of the agent's group.
 pub(crate) fn begin(
-    agent: &RunningAgent,
+    agent: &AgentContext,
     clock: Arc<dyn Clock>,
     keys: &SealingKeys,
     config: &AgentConfig,
@@ -101,7 +101,7 @@ impl Pages {
         for (name, page) in kept {
             match self.write(&view, name, at).await {
                 Ok(files) => {
-                    let receiver = page.receiver.as_ref().filter(|_| self.leads());
+                    let receiver = page.receiver.as_ref().filter(|_| is_leader(&self.group));
                     ready.extend(receiver.map(|receiver| Ready { name, receiver, files }));
                 }
                 Err(why) => tracing::error!(page = %name, why, "a status page is not written"),
@@ -113,13 +113,7 @@ impl Pages {
 
     /// Returns `true` if this agent writes or sends a page.
     fn keeps(&self, page: &StatusPage) -> bool {
-        self.directory.is_some() || page.receiver.is_some() && self.leads()
-    }
-
-    fn leads(&self) -> bool {
-        let status = self.group.status();
-        let role = status.borrow().role;
-        role == RaftRole::Leader
+        self.directory.is_some() || page.receiver.is_some() && is_leader(&self.group)
     }
 
     /// Returns the files of a page, after it has written them to the directory, if there is one.

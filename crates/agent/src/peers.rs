@@ -75,7 +75,7 @@ impl Peers {
                 .ok_or_else(|| WireError::Unreachable(format!("agent {to} is not a member")))?;
             (member.address.clone(), status.generation)
         };
-        self.send((&PeerAddress { id: to, address }, generation), kind, body, timeout).await
+        self.send(&PeerAddress { id: to, address }, generation, kind, body, timeout).await
     }
 
     /// The other members with their regions. A group that has stopped here still knows the last ones.
@@ -99,12 +99,13 @@ impl Peers {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
-        self.send((to, self.group.generation()), kind, body, timeout).await
+        self.send(to, self.group.generation(), kind, body, timeout).await
     }
 
     async fn send(
         &self,
-        (to, generation): (&PeerAddress, u64),
+        to: &PeerAddress,
+        generation: u64,
         kind: MessageKind,
         body: Vec<u8>,
         timeout: Duration,

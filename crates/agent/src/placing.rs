@@ -6,14 +6,15 @@
 
 use std::time::Duration;
 
-use holdfast_consensus::{Group, Member, RaftRole};
+use holdfast_consensus::{Group, Member};
+use holdfast_core::logic_version::AGENT_ROLES;
 use holdfast_core::membership::MembershipChange;
-use holdfast_core::roles::AgentRoles;
 use holdfast_core::{Actor, ActorKind, Command, GroupId};
 use tokio::time::sleep;
 
-use crate::agent::member_of;
 use crate::config::{AgentConfig, Node, misplaced};
+use crate::context::is_leader;
+use crate::raft_config::member_of;
 use crate::tasks::Tasks;
 
 /// Pause between two looks at what is left to do.
@@ -44,7 +45,7 @@ async fn declare_roles((group, node): (Group, Node)) {
     let (agent, roles, mut views) = (node.id, node.roles, group.steady_view());
     loop {
         let differ = views.wait_for(|view| {
-            view.answers.logic_version >= AgentRoles::FROM
+            view.answers.logic_version >= AGENT_ROLES
                 && view.agents.contains_key(&agent)
                 && view.roles_of(agent) != roles
         });
@@ -64,7 +65,7 @@ async fn declare_roles((group, node): (Group, Node)) {
 async fn add_learners((group, mut learners): (Group, Vec<Member>)) {
     while !learners.is_empty() {
         sleep(LOOK_EVERY).await;
-        if group.status().borrow().role != RaftRole::Leader {
+        if !is_leader(&group) {
             continue;
         }
         learners.retain(|one| {

@@ -40,6 +40,8 @@ pub(crate) fn begin(
 ) {
     let (views, to, token) = (group.steady_view(), publisher.clone(), tasks.cancel_token());
     tasks.supervise("publish", move || follow(me, to.clone(), views.clone(), token.clone()));
+    let (views, to, token) = (group.early_view(), publisher.clone(), tasks.cancel_token());
+    tasks.supervise("publish_early", move || follow(me, to.clone(), views.clone(), token.clone()));
     let (views, to, token) = (group.relayed(), publisher.clone(), tasks.cancel_token());
     tasks.supervise("relay", move || follow(me, to.clone(), views.clone(), token.clone()));
     let (told, to, token) = (group.clone(), publisher.clone(), tasks.cancel_token());

@@ -17,9 +17,9 @@ use holdfast_core::seam::Clock;
 use holdfast_wire::tls::{ClientTls, LiveTls, ServerTls, TlsMaterial};
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::listens;
 use crate::certificate::certificate;
 use crate::config::{AgentConfig, Tls};
+use crate::raft_config::listens;
 use crate::revocations::{self, Revoked};
 use crate::tasks::Tasks;
 

@@ -26,7 +26,7 @@ use holdfast_core::{State, stored};
 use holdfast_seal::SealingKeys;
 use tokio::sync::Mutex;
 
-use crate::handover::released;
+use crate::handover::release::released;
 
 /// The folder in which an audit store is filled.
 const FILLING: &str = "restore.new";
@@ -102,10 +102,10 @@ impl Restoring {
         };
         let (at, index, logic_version) = (place.at, place.index, self.group.logic_version());
         let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup };
-        let ends = (audit_after, state.audit);
+        let head = state.audit;
         let (state, added) = at_length(|| State::from_backup(state, &members, &order));
         if let Some(records) = records {
-            let filled = self.fill(records, ends, (added, state.index())).await;
+            let filled = self.fill(records, audit_after, head, added, state.index()).await;
             let kept = filled.and_then(|()| self.keep(place.generation).map_err(not_stored));
             if kept.is_err() {
                 // What stays is removed before the next attempt.
@@ -129,8 +129,10 @@ impl Restoring {
     async fn fill(
         &self,
         mut records: BackupRecords,
-        (after, head): (Head, Head),
-        (added, index): (Vec<Record>, u64),
+        after: Head,
+        head: Head,
+        added: Vec<Record>,
+        index: u64,
     ) -> Result<(), NoRestore> {
         let folder = self.data_dir.join(FILLING);
         let config = holdfast_audit::Config { group: self.group.id(), ..Default::default() };

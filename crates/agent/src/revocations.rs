@@ -60,12 +60,8 @@ impl Revoked {
 
 /// Begins to follow the revocations of a group.
 pub(crate) fn begin(tasks: &Tasks, group: &Group, tls: Arc<Renewal>) {
-    let (group, cancel) = (group.clone(), tasks.cancel_token());
-    tasks.supervise("revocations", move || {
-        let (group, tls, cancel) = (group.clone(), tls.clone(), cancel.clone());
-        async move {
-            cancel.run_until_cancelled(follow(&group, &tls)).await;
-        }
+    tasks.run("revocations", (group.clone(), tls), |(group, tls)| async move {
+        follow(&group, &tls).await;
     });
 }
 

@@ -1,9 +1,7 @@
 //! A whole agent on real sockets and disks: DNS first and last, and everything else ([`Inside`]) between. Takes the place
 //! of a running agent where told to.
 
-use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,24 +14,25 @@ use holdfast_core::seam::{Clock, Entropy};
 use holdfast_core::steer::Place;
 use holdfast_core::view::Answers;
 use holdfast_dns::{
-    ChaosConfig, CookieSecret, DnsConfig, DnsError, DnsServer, EncryptedConfig, Geo, GeoError,
-    Inherited, LastKnownGood, SigningContext, Transfers, XdpFallback,
+    ChaosConfig, CookieSecret, DnsConfig, DnsServer, EncryptedConfig, Geo, Inherited,
+    LastKnownGood, SigningContext, Transfers, XdpFallback,
 };
 use holdfast_wire::pb::v1 as pb;
 use rustix::fs::Mode;
 use tokio_util::sync::CancellationToken;
 
-use crate::certificate::{CertificateError, certificate};
+use crate::certificate::certificate;
 use crate::config::{AgentConfig, DnsTls};
 use crate::disk::Disk;
+use crate::error::AgentError;
 use crate::facts::AgentFacts;
-use crate::handover::{self, Given, HandoverError, Predecessor, Start, Waits};
-use crate::http;
-use crate::keyring::KeySourceError;
-use crate::life::{FIRST_PAUSE, Inside, LONGEST_PAUSE, Lasting};
+use crate::handover::{self, Given, Predecessor, Start, Waits};
+use crate::life::{Inside, Lasting, last_known_good};
 use crate::offline::Offline;
-use crate::privileges::{Account, PrivilegeError};
+use crate::privileges::Account;
 use crate::publishing::removed_file;
+use crate::readiness::HealthPart;
+use crate::restart::{FIRST_PAUSE, LONGEST_PAUSE};
 use crate::seams::{SystemClock, SystemEntropy};
 use crate::telemetry;
 
@@ -43,91 +42,6 @@ const LKG_EVERY: Duration = Duration::from_millis(500);
 const CERTIFICATE_EVERY: Duration = Duration::from_secs(10);
 /// An agent that is told to stop answers DNS for so long at most, whatever its disk does.
 const LAST_ANSWERS: Duration = Duration::from_secs(3);
-
-/// Why an agent does not start, or ended by itself.
-#[derive(Debug, thiserror::Error)]
-pub enum AgentError {
-    /// The data directory cannot be used.
-    #[error("node.data_dir: {path}: {source}; the agent needs to read and write there")]
-    DataDir {
-        /// The directory.
-        path: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
-    /// The account cannot be assumed.
-    #[error("{0}")]
-    Privileges(#[source] PrivilegeError),
-    /// An address cannot be listened on.
-    #[error("{key}: cannot listen on {address}: {source}; is another process using it? (ss -ltnp)")]
-    Listen {
-        /// The key.
-        key: &'static str,
-        /// The address.
-        address: SocketAddr,
-        /// Why.
-        source: io::Error,
-    },
-    /// The certificates cannot be used.
-    #[error("tls: {0}")]
-    Tls(#[source] CertificateError),
-    /// DNS cannot be served.
-    #[error("dns: {0}")]
-    Dns(#[source] DnsError),
-    /// A database of places cannot be used.
-    #[error("dns.geo: {0}")]
-    Geo(#[source] GeoError),
-    /// The audit store cannot be opened.
-    #[error("audit: {0}")]
-    Audit(#[source] holdfast_audit::OpenError),
-    /// A sealing key cannot be read.
-    #[error("{0}")]
-    Secrets(#[source] Arc<KeySourceError>),
-    /// Another agent runs with the data directory.
-    #[error(
-        "an agent runs with node.data_dir {}: stop it first, or take its place without a lost answer by `--replace`",
-        data_dir.display()
-    )]
-    Runs {
-        /// The directory.
-        data_dir: PathBuf,
-    },
-    /// The running agent is not replaced.
-    #[error("replacing the running agent: {0}")]
-    Handover(#[source] HandoverError),
-    /// The group cannot be started.
-    #[error("raft: {0}")]
-    Group(#[source] holdfast_consensus::StartError),
-    /// The group ended by itself.
-    #[error("the group ended on this agent: {0}")]
-    Lost(String),
-    /// The log of the group cannot be read.
-    #[error("{0}")]
-    Unreadable(String),
-    /// The group is to be started anew on its directory.
-    #[error("the group is started anew")]
-    Renewed,
-    /// A listener ended by itself.
-    #[error("{0}")]
-    Ended(String),
-}
-
-impl AgentError {
-    /// Whether trying again may help without a change of the configuration or of the cluster.
-    pub(crate) fn may_pass(&self) -> bool {
-        use holdfast_consensus::StartError as Group;
-        let final_one = |error: &Group| {
-            matches!(
-                error,
-                Group::Config(_)
-                    | Group::WrongDirectory { .. }
-                    | Group::LogLost { .. }
-                    | Group::Wiped { .. }
-            )
-        };
-        !matches!(self, Self::Group(error) if final_one(error))
-    }
-}
 
 /// Runs an agent until `shutdown`, or until another one has taken its place; `start` says what becomes of one that runs
 /// with this data directory. Errors: why it does not start, or what ended by itself.
@@ -151,8 +65,8 @@ async fn run_whole(
     // What it stores is for its own account alone, whatever the shell that starts it allows.
     rustix::process::umask(Mode::RWXU.complement());
     #[cfg(debug_assertions)]
-    if std::env::var_os("HOLDFAST_FAILPOINT").is_some_and(|name| name == "alerting") {
-        holdfast_core::failpoint::break_alerting();
+    if let Ok(name) = std::env::var("HOLDFAST_FAILPOINT") {
+        holdfast_core::failpoint::enable(&name);
     }
     let clock = Arc::new(SystemClock);
     let started_at = clock.now();
@@ -174,10 +88,11 @@ async fn run_whole(
     let (predecessor, inherited) = before.map_or((None, Inherited::default()), |(other, given)| {
         (Some(other), Inherited::new(given.0, given.1))
     });
-    let mut parts = (clock.clone(), transfers.clone(), inherited);
+    let mut sockets = inherited;
     let mut pause = FIRST_PAUSE;
     let dns = loop {
-        match start_dns(&config, &answers, parts, dns_stop.clone()).await {
+        let stop = dns_stop.clone();
+        match start_dns(&config, &answers, clock.clone(), transfers.clone(), sockets, stop).await {
             // An address may be missing for a while. Who has just started the agent for the first time is told.
             Err(error) if predecessor.is_none() && last_known_good(&config).exists() => {
                 tracing::error!(%error, again_in = ?pause, "DNS does not run, and is tried again");
@@ -187,7 +102,7 @@ async fn run_whole(
             }
             started => break started?,
         }
-        parts = (clock.clone(), transfers.clone(), Inherited::default());
+        sockets = Inherited::default();
         pause = LONGEST_PAUSE.min(2 * pause);
     };
     let inside = Inside {
@@ -278,7 +193,9 @@ fn account_of(config: &AgentConfig) -> Result<Option<Account>, AgentError> {
 async fn start_dns(
     config: &AgentConfig,
     answers: &holdfast_dns::AnswersSource,
-    (clock, transfers, inherited): (Arc<SystemClock>, Arc<Transfers>, Inherited),
+    clock: Arc<SystemClock>,
+    transfers: Arc<Transfers>,
+    inherited: Inherited,
     stop: CancellationToken,
 ) -> Result<Option<DnsServer>, AgentError> {
     if config.listen.dns.is_empty() {
@@ -348,11 +265,6 @@ async fn places(config: &AgentConfig) -> Result<Geo, AgentError> {
     loaded.expect("loading does not panic and is not aborted").map_err(AgentError::Geo)
 }
 
-/// Where the last view is kept.
-pub(crate) fn last_known_good(config: &AgentConfig) -> PathBuf {
-    config.node.data_dir.join("answers.lkg")
-}
-
 impl NodeFacts for AgentFacts {
     fn answering(&self) -> Option<Arc<dyn holdfast_api::node::Answering>> {
         Some(Arc::new(self.waits()?))
@@ -397,7 +309,7 @@ impl NodeFacts for AgentFacts {
     }
 
     fn readiness(&self) -> Vec<ReadinessPart> {
-        let part = |part: http::HealthPart| ReadinessPart {
+        let part = |part: HealthPart| ReadinessPart {
             name: part.part.to_owned(),
             ready: part.ready,
             detail: part.detail,
@@ -447,8 +359,8 @@ impl NodeFacts for AgentFacts {
     }
 
     fn for_newcomer(&self, address: IpAddr) -> holdfast_api::Newcomer {
-        let own =
-            crate::agent::listens(self.config()).and_then(|at| at.peer.parse::<SocketAddr>().ok());
+        let own = crate::raft_config::listens(self.config())
+            .and_then(|at| at.peer.parse::<SocketAddr>().ok());
         self.config().shared.for_newcomer(own.map(|own| own.ip()), address)
     }
 

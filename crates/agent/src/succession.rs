@@ -148,7 +148,7 @@ impl Succession {
             self.replicas.group.stand_for_election(false);
             let may_end = memory.reign.is_none_or(|reign| reign.may_end(enough, now));
             if may_end && now >= memory.next_try {
-                self.hand_over(status, (&why, is_deaf)).await;
+                self.hand_over(status, &why, is_deaf).await;
                 memory.next_try = Instant::now() + memory.pause;
                 memory.pause = (memory.pause * 2).min(LONGEST_PAUSE);
             }
@@ -186,7 +186,7 @@ impl Succession {
         long.then(|| why.to_owned())
     }
 
-    async fn hand_over(&self, status: &GroupStatus, (why, is_deaf): (&str, bool)) {
+    async fn hand_over(&self, status: &GroupStatus, why: &str, is_deaf: bool) {
         let Some(heir) = self.heir(status, is_deaf).await else {
             tracing::error!(
                 why,

@@ -27,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::Telemetry;
+use crate::convergence::CONVERGED;
 pub(crate) use exposition::Exposition;
 
 /// hickory logs every query at INFO; under a flood its log would be the outage.
@@ -38,12 +39,6 @@ const SECONDS: [f64; 17] = [
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     5.0, 10.0, 30.0,
 ];
-
-/// How long clients were told the old answer, which TTLs decide.
-pub(crate) const CONVERGED: &str = "holdfast_failover_converged_seconds";
-
-/// How many decisions did not settle, which is a defect of this program.
-pub(crate) const UNSETTLED: &str = "holdfast_decisions_unsettled_total";
 
 /// Buckets for what TTLs decide, up to the longest that a failover is followed.
 const TTLS: [f64; 12] =

@@ -37,7 +37,7 @@ pub(crate) fn zone() -> Zone {
 }
 
 /// A pool of one endpoint.
-pub(crate) fn pool(name: &str, priority: u16, (endpoint, address): (&str, &str)) -> Pool {
+pub(crate) fn pool(name: &str, priority: u16, endpoint: &str, address: &str) -> Pool {
     Pool {
         name: name.parse().expect("valid"),
         region: None,
@@ -93,7 +93,7 @@ pub(crate) fn view_of_objectives(
     at: Timestamp,
     objectives: impl IntoIterator<Item = (String, serde_json::Value)>,
 ) -> View {
-    let service = service(Duration::from_secs(5), vec![pool("eu", 1, ("e", "192.0.2.1"))]);
+    let service = service(Duration::from_secs(5), vec![pool("eu", 1, "e", "192.0.2.1")]);
     let declare = |(name, mut spec): (String, serde_json::Value)| {
         spec["service"] = "shop".into();
         let spec = ResourceSpec::read(ResourceKind::Slo, spec).expect("it can be read");

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use holdfast_audit::AuditLog;
 use holdfast_consensus::{Group, Storage};
 use holdfast_core::RegionName;
 use holdfast_dns::{AnswersSource, Publisher};
@@ -17,27 +16,9 @@ use holdfast_wire::peer::{Message, PeerHandler, PeerRefusal, Sender, WireError};
 use tokio::sync::watch;
 
 use crate::agent::{AgentSeams, RunningAgent};
+use crate::config::AgentConfig;
 use crate::feed::{Feed, Waits};
-use crate::switchboard::Switchboard;
-use crate::tasks::Tasks;
-
-/// The region tier, for tasks of the global one. It keeps the region's stores open.
-#[derive(Debug, Clone)]
-pub struct RegionTier {
-    /// The region, whose name the group has.
-    pub region: RegionName,
-    /// The region's group.
-    pub group: Group,
-    /// What its lane of DNS answers from.
-    pub answers: AnswersSource,
-    /// Where its views go.
-    pub publisher: Publisher,
-    /// Its audit log.
-    pub audit: AuditLog,
-    /// Its background tasks.
-    pub tasks: Tasks,
-    switchboard: Arc<Switchboard>,
-}
+use crate::region::handle::RegionTier;
 
 /// The global tier, for tasks of the region's.
 #[derive(Debug, Clone)]
@@ -98,9 +79,19 @@ impl RunningAgent {
         }
     }
 
-    /// Lets the feed take its messages.
-    pub(crate) fn connect_feed(&self, feed: Arc<Feed>) {
-        self.switchboard.feed.get_or_init(|| feed);
+    /// Starts the feed and routes its peer messages to it, if this is the global tier.
+    pub(crate) fn begin_feed(&self, config: &AgentConfig) {
+        if self.global().is_none() {
+            let feed = crate::feed::start(
+                &self.tasks,
+                config,
+                &self.group,
+                self.peers.clone(),
+                &self.tiers.publisher,
+                self.region(),
+            );
+            self.switchboard.feed.get_or_init(|| feed);
+        }
     }
 
     /// What this tier's API asks the feed, which the global tier runs.
@@ -124,7 +115,7 @@ impl RunningAgent {
             publisher: self.tiers.publisher.clone(),
             audit: self.audit.clone(),
             tasks: self.tasks.clone(),
-            switchboard: self.switchboard.clone(),
+            handler: self.switchboard.clone(),
         }));
     }
 
@@ -138,15 +129,15 @@ impl RunningAgent {
 
 /// Passes each message to the tier of its group. The global tier refuses those of unknown groups.
 struct ByGroup {
-    own: Arc<Switchboard>,
+    own: Arc<dyn PeerHandler>,
     region: watch::Receiver<Option<RegionTier>>,
 }
 
 impl ByGroup {
-    fn of(&self, message: &Message) -> Arc<Switchboard> {
+    fn of(&self, message: &Message) -> Arc<dyn PeerHandler> {
         let region = self.region.borrow();
         let region = region.as_ref().filter(|tier| tier.group.id() == message.group);
-        region.map_or(&self.own, |tier| &tier.switchboard).clone()
+        region.map_or(&self.own, |tier| &tier.handler).clone()
     }
 }
 

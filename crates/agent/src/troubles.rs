@@ -16,17 +16,17 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_core::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
-use holdfast_core::attestation::Attestation;
-use holdfast_core::regions::SPANS_GROUPS;
-use holdfast_core::sealing::SealingState;
+use holdfast_core::logic_version::{
+    ATTESTATIONS, CROSS_GROUP_STATE, MANAGED_CREDENTIALS, QUORUM_ALERTS, SEALING_KEY_ROTATION,
+};
 use holdfast_core::seam::Clock;
 use holdfast_core::{Actor, ActorKind, AgentId, AgentName, Command, Rejection, Timestamp};
-use holdfast_seal::SealingKeys;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::disk::Disk;
 use crate::facts::AgentFacts;
+use crate::keyring::KeyTrouble;
 use crate::margin::lacks_spare_voter;
 use crate::tasks::Tasks;
 
@@ -86,10 +86,8 @@ struct Troubles {
     sequence: Arc<AtomicU64>,
 }
 
-/// Begins to keep the sealing keys of this agent, and to report its troubles.
-pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, keys: &SealingKeys, clock: Arc<dyn Clock>) {
-    let keyring =
-        crate::keyring::begin(tasks, (facts.group(), facts.region()), keys, facts.config());
+/// Begins to report the troubles of this agent.
+pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, keyring: KeyTrouble, clock: Arc<dyn Clock>) {
     let node = &facts.config().node;
     let (found, now) = (facts.clone(), clock.clone());
     let troubles = Troubles {
@@ -98,7 +96,7 @@ pub(crate) fn begin(tasks: &Tasks, facts: &AgentFacts, keys: &SealingKeys, clock
         group: facts.group().clone(),
         clock,
         look: Arc::new(move || {
-            let is_known = found.group().logic_version() >= SealingState::FROM;
+            let is_known = found.group().logic_version() >= SEALING_KEY_ROTATION;
             Health { keys_fail: is_known && keyring.holds(), ..look(&found, now.now()) }
         }),
         sequence: Arc::default(),
@@ -116,22 +114,22 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
             .certificate_expires()
             .and_then(|ends| severity_of_end(ends.since(now), group.logic_version())),
         audit_halted: facts.audit_halted() || facts.replicas().has_lasting_hole(),
-        audit_altered: group.logic_version() >= Attestation::FROM
+        audit_altered: group.logic_version() >= ATTESTATIONS
             && crate::alterations::latest(&facts.replicas().audit, now).is_some(),
         // A disk that hangs could also hold up this question.
         disk_full: !disk_hangs && facts.disk().and_then(Disk::problem).is_some(),
         disk_hangs,
         keys_fail: false,
-        quorum_at_risk: group.logic_version() >= AgentTrouble::QUORUM_FROM
+        quorum_at_risk: group.logic_version() >= QUORUM_ALERTS
             && lacks_spare_voter(&status, &view.agents, fires),
-        region_lost: group.logic_version() >= SPANS_GROUPS
+        region_lost: group.logic_version() >= CROSS_GROUP_STATE
             && !group.id().is_regional()
             && facts.region().lacks_quorum(),
     }
 }
 
 fn severity_of_end(left: Duration, logic_version: u32) -> Option<Severity> {
-    let is_new = logic_version >= holdfast_core::credentials::Credentials::FROM;
+    let is_new = logic_version >= MANAGED_CREDENTIALS;
     let stages: &[(u32, Severity)] = if is_new { &CERTIFICATE_STAGES } else { &EARLIER_STAGES };
     stages.iter().find(|(days, _)| left < DAY * *days).map(|(_, severity)| *severity)
 }

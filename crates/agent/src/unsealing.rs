@@ -1,10 +1,13 @@
-//! Opens the secrets of checks before a probe: state and views have them sealed.
+//! Opens the secrets of checks and resources before they are used: state and views have them sealed.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
+use holdfast_core::resource::secret_context::stored_contexts;
+use holdfast_core::resource::{ResourceKey, ResourceSpec};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
+use holdfast_notify::Delivery;
 use holdfast_probe::{ProbeSpec, Prober};
 use holdfast_seal::{SealingKeys, change_secrets, check_context, has_sealed};
 
@@ -41,4 +44,25 @@ impl Prober for Unsealing {
             }
         }
     }
+}
+
+/// Returns a declaration with its secrets opened.
+///
+/// Errors: the outcome of each request that needs them.
+pub(crate) fn unsealed(
+    key: &ResourceKey,
+    spec: &ResourceSpec,
+    keys: &SealingKeys,
+) -> Result<ResourceSpec, Delivery> {
+    let mut open = spec.clone();
+    for (field, secret) in open.secrets() {
+        let Some(opened) = keys.open_any(secret, &stored_contexts(key, spec, field)) else {
+            continue;
+        };
+        // Another agent may have the key, and may lead soon.
+        let opened = opened.map_err(|error| Delivery::later(format!("{field}: {error}")))?;
+        let opened = String::from_utf8(opened);
+        *secret = opened.map_err(|_| Delivery::Refused(format!("{field}: it is not text")))?;
+    }
+    Ok(open)
 }

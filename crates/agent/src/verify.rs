@@ -10,13 +10,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::id::RunId;
 use holdfast_core::propagation::{Expected, Sighting};
 use holdfast_core::{Actor, Command, Epoch, ServiceId, View};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::context::is_leader;
 use crate::convergence::{Outside, question};
 
 /// Services that are looked at side by side.
@@ -41,7 +42,7 @@ impl Verifier {
             |view: &Arc<View>| view.runs.values().any(|run| run.unverified().next().is_some());
         let rounds = async {
             while let Ok(view) = views.wait_for(is_wanted).await.map(|view| view.clone()) {
-                let leads = self.group.status().borrow().role == RaftRole::Leader;
+                let leads = is_leader(&self.group);
                 if leads {
                     self.round(&view).await;
                 }

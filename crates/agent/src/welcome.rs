@@ -8,13 +8,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_consensus::{Group, Member, RaftRole};
+use holdfast_consensus::{Group, Member};
 use holdfast_core::credentials::{CredentialChange, JoinToken};
 use holdfast_core::hash::Hash;
 use holdfast_core::membership::{self, MembershipChange};
 use holdfast_core::{Actor, Command};
 use tokio::time::sleep;
 
+use crate::context::is_leader;
 use crate::tasks::Tasks;
 
 /// Pause between two looks at the tokens.
@@ -26,20 +27,14 @@ const MOST_REFUSALS: u32 = 6;
 
 /// Begins to let agents in while this one leads.
 pub(crate) fn begin(tasks: &Tasks, group: &Group) {
-    let (group, cancel) = (group.clone(), tasks.cancel_token());
-    tasks.supervise("welcome", move || {
-        let (group, cancel) = (group.clone(), cancel.clone());
-        async move {
-            cancel.run_until_cancelled(keep_looking(&group)).await;
-        }
-    });
+    tasks.run("welcome", group.clone(), |group| async move { keep_looking(&group).await });
 }
 
 async fn keep_looking(group: &Group) {
     let mut refusals: BTreeMap<Hash, u32> = BTreeMap::new();
     loop {
         sleep(LOOK_EVERY).await;
-        if group.status().borrow().role != RaftRole::Leader {
+        if !is_leader(group) {
             continue;
         }
         let known = group.view().borrow().credentials.clone();

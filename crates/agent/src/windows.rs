@@ -15,7 +15,6 @@ use holdfast_core::{Actor, Command, View};
 use holdfast_wire::command::Proposal;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep_until};
-use tokio_util::sync::CancellationToken;
 
 use crate::tasks::Tasks;
 
@@ -28,12 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Begins to plan the windows of a group, while this agent leads.
 pub(crate) fn begin(tasks: &Tasks, group: &Group) {
-    let (group, token) = (group.clone(), tasks.cancel_token());
-    tasks.supervise("windows", move || run(group.clone(), token.clone()));
-}
-
-async fn run(group: Group, cancel: CancellationToken) {
-    cancel.run_until_cancelled(keep_planned(&group)).await;
+    tasks.run("windows", group.clone(), |group| async move { keep_planned(&group).await });
 }
 
 /// Renews plans whenever this agent leads, until the group ends on it.

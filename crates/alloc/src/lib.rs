@@ -56,7 +56,7 @@ pub fn keep_sweeping() {
             // Those without other work have ended since the last sweep, so sweeps keep none alive.
             let workers = runtime.metrics().num_workers();
             let spare = THREADS.load(Ordering::Relaxed).saturating_sub(workers).min(MOST_SPARE);
-            on_spare_threads(&runtime, (spare, LONGEST_HOLD), allocator::free_own_pages);
+            on_spare_threads(&runtime, spare, LONGEST_HOLD, allocator::free_own_pages);
             allocator::give_back();
         }
     };
@@ -68,16 +68,17 @@ pub fn keep_sweeping() {
 /// Runs `work` on each worker that is free within `hold`, and returns when all its tasks have ended.
 fn on_each_worker(runtime: &Handle, hold: Duration, work: impl Fn() + Clone + Send + 'static) {
     let workers = runtime.metrics().num_workers();
-    meet(runtime, (workers, hold), work, |visit| runtime.spawn(async move { visit() }));
+    meet(runtime, workers, hold, work, |visit| runtime.spawn(async move { visit() }));
 }
 
 /// Runs `work` on so many threads for blocking work, and returns when all have done it.
 fn on_spare_threads(
     runtime: &Handle,
-    (count, hold): (usize, Duration),
+    count: usize,
+    hold: Duration,
     work: impl Fn() + Clone + Send + 'static,
 ) {
-    meet(runtime, (count, hold), work, |visit| runtime.spawn_blocking(visit));
+    meet(runtime, count, hold, work, |visit| runtime.spawn_blocking(visit));
 }
 
 /// Runs `work` in so many tasks, each on another thread as far as they begin within `hold`.
@@ -86,7 +87,8 @@ fn on_spare_threads(
 /// each task keeps its thread until the last one has begun. All tasks share one deadline.
 fn meet(
     runtime: &Handle,
-    (count, hold): (usize, Duration),
+    count: usize,
+    hold: Duration,
     work: impl Fn() + Clone + Send + 'static,
     spawn: impl Fn(Box<dyn FnOnce() + Send>) -> JoinHandle<()>,
 ) {

@@ -117,7 +117,7 @@ fn a_sweep_reaches_workers_that_sleep() {
 #[test]
 fn a_sweep_reaches_spare_threads() {
     let (runtime, (sender, threads)) = (runtime(), mpsc::channel());
-    on_spare_threads(runtime.handle(), (3, Duration::from_secs(10)), move || {
+    on_spare_threads(runtime.handle(), 3, Duration::from_secs(10), move || {
         sender.send(thread::current().id()).expect("it listens");
     });
     assert_eq!(threads.try_iter().collect::<HashSet<_>>().len(), 3);

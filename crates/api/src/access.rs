@@ -20,7 +20,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use holdfast_core::access::{Ask, ROLES, ReadScope, Rights, is_use_news};
+use holdfast_core::access::{Ask, ReadScope, Rights, is_use_news};
+use holdfast_core::logic_version::RBAC;
 use holdfast_core::resource::Verb;
 use holdfast_core::spool::Deed;
 use holdfast_core::{Actor, Command};
@@ -293,8 +294,10 @@ impl Access {
     /// Has the group record a denial. The caller of a denied change waits for it, so records never queue up.
     async fn record_denial(
         self: &Arc<Self>,
-        (actor, ask): (Actor, Ask),
-        (need, request): (Need, Request<Body>),
+        actor: Actor,
+        ask: Ask,
+        need: Need,
+        request: Request<Body>,
     ) {
         match need.change_in(request).await {
             Some(on) => self.record(actor, Ask { on, ..ask }).await,
@@ -336,7 +339,7 @@ impl Access {
     /// Has the group record what it finds when it checks this right.
     async fn record(&self, actor: Actor, ask: Ask) {
         let logic_version = self.agreement.view().borrow().answers.logic_version;
-        if logic_version < ROLES {
+        if logic_version < RBAC {
             return;
         }
         let denial = self.judge().view().borrow().rights.check(&actor, &ask).err();
@@ -426,7 +429,7 @@ where
         let ask = if reads_all { rights.to_read_all(&actor) } else { ask };
         if let Err(refusal) = access.check(&rights, &actor, need, &ask) {
             return Box::pin(async move {
-                access.record_denial((actor, ask), (need, request)).await;
+                access.record_denial(actor, ask, need, request).await;
                 Ok(Status::from(refusal).into_http())
             });
         }

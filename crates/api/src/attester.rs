@@ -11,6 +11,7 @@ use std::time::Duration;
 use holdfast_core::attestation::Attestation;
 use holdfast_core::audit::Record;
 use holdfast_core::event::Event;
+use holdfast_core::logic_version::ATTESTATIONS;
 use holdfast_core::resource::ResourceSpec;
 use holdfast_core::revision::Declaration;
 use holdfast_core::spec::Service;
@@ -136,7 +137,7 @@ impl Attester {
     fn news<'a>(&self, lately: &Mutex<Lately>, actor: &Actor, what: &'a str) -> Option<&'a str> {
         let logic_version = self.0.agreement.view().borrow().answers.logic_version;
         // An agent that has no state yet does not know the version.
-        if logic_version < Attestation::FROM {
+        if logic_version < ATTESTATIONS {
             return None;
         }
         let caller = format!("{:?}/{}", actor.kind, actor.name);

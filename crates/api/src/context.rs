@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use holdfast_audit::AuditLog;
 use holdfast_core::hash::Hash;
+use holdfast_core::logic_version::BOUND_REQUEST_IDS;
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::{Check, Endpoint, SpecError};
 use holdfast_core::spool::Deed;
 use holdfast_core::view::Answers;
-use holdfast_core::{Actor, Command, Entry, Reply, View};
+use holdfast_core::{Actor, Command, Reply, View};
 use holdfast_seal::Sealer;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::convert::request_id;
@@ -164,10 +165,10 @@ impl Context {
         self.await_freezes(&command, call.within).await?;
         let content = || {
             call.intent.unwrap_or_else(|| {
-                holdfast_core::stored::hash(&(message, &call.note), Entry::BINDS_REQUESTS)
+                holdfast_core::stored::hash(&(message, &call.note), BOUND_REQUEST_IDS)
             })
         };
-        let binds = self.latest().answers.logic_version >= Entry::BINDS_REQUESTS;
+        let binds = self.latest().answers.logic_version >= BOUND_REQUEST_IDS;
         let proposal = Proposal {
             digest: binds.then(|| digest(content(), &command, &self.deps.sealer)),
             request_id: Some(request_id(id)?),

@@ -42,7 +42,8 @@ impl GateQuestion {
     /// Decides. Errors: there is no such service, or the pass of a security fix was not recorded.
     pub(crate) async fn answer(
         &self,
-        (view, now): (&View, Timestamp),
+        view: &View,
+        now: Timestamp,
         agreement: &dyn Consensus,
         within: Duration,
     ) -> Result<pb::CheckGateResponse, Refusal> {

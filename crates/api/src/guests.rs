@@ -27,7 +27,8 @@ use crate::feed::Feed;
 use crate::heir::Heir;
 use crate::intake::IntakeLayer;
 use crate::native::ExplainLayer;
-use crate::server::{ApiConfig, routes};
+use crate::server::ApiConfig;
+use crate::services::routes;
 
 /// How long the answers under way may take when a guest leaves.
 const LEAVING: Duration = Duration::from_secs(5);

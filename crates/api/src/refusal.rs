@@ -198,6 +198,9 @@ impl From<Rejection> for Refusal {
             Rejection::InUse { next_step, .. } => (Code::FailedPrecondition, next_step),
             Rejection::Superseded(_) => (Code::Aborted, "read the state again and decide anew"),
             Rejection::LimitReached { what, .. } => (Code::ResourceExhausted, room_for(what)),
+            Rejection::MonitoringStopped(_) => {
+                (Code::FailedPrecondition, "see docs/runbooks/monitoring-stopped.md")
+            }
             Rejection::QuotaExceeded(_) => (Code::ResourceExhausted, OVER_QUOTA),
             Rejection::Update(_) => {
                 (Code::FailedPrecondition, "look at the rules under `updates` of the zone")

@@ -9,35 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_wire::door::{ConnectionLimits, Door, Port};
-use holdfast_wire::pb::v1::access_service_server::AccessServiceServer;
-use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
-use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
-use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
-use holdfast_wire::pb::v1::backup_service_server::BackupServiceServer;
-use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
-use holdfast_wire::pb::v1::credential_service_server::CredentialServiceServer;
-use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
-use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
-use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
-use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
-use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
-use holdfast_wire::pb::v1::offline_service_server::OfflineServiceServer;
-use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
-use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
-use holdfast_wire::pb::v1::region_service_server::RegionServiceServer;
-use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
-use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
-use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
-use holdfast_wire::pb::v1::retention_service_server::RetentionServiceServer;
-use holdfast_wire::pb::v1::secret_service_server::SecretServiceServer;
-use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
-use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
-use tonic::service::{InterceptorLayer, Routes};
+use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
-use tonic_health::pb::health_server::HealthServer;
 
 use crate::access::AccessLayer;
 use crate::caller::Gate;
@@ -48,10 +24,8 @@ use crate::intake::IntakeLayer;
 use crate::joins::Desk;
 use crate::limit::{Limiter, Rate};
 use crate::native::ExplainLayer;
-use crate::reflection::Reflection;
 use crate::routing::RoutingLayer;
-use crate::services;
-use crate::services::restore::LARGEST_PART;
+use crate::services::routes;
 
 /// The largest request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
@@ -183,63 +157,4 @@ pub async fn serve(
         served = serving => served.map_err(|source| ApiServerError::Ended { address, source }),
         () = following => Ok(()),
     }
-}
-
-pub(crate) fn routes(context: &Context) -> Routes {
-    macro_rules! capped {
-        ($server:ident, $service:expr) => {
-            $server::new($service).max_decoding_message_size(MAX_REQUEST_BYTES)
-        };
-    }
-    let services::Services {
-        registry,
-        resources,
-        restore,
-        overrides,
-        offline,
-        runs,
-        explain,
-        status,
-        audit,
-        backup,
-        retention,
-        regions,
-        leases,
-        cluster,
-        dns,
-        credentials,
-        alerts,
-        hooks,
-        grants,
-        rotation,
-        drills,
-        incidents,
-        slos,
-        health,
-    } = services::Services::new(context);
-    Routes::new(capped!(HealthServer, health))
-        .add_service(Reflection)
-        .add_service(capped!(RegistryServiceServer, registry))
-        .add_service(capped!(ResourceServiceServer, resources))
-        .add_service(RestoreServiceServer::new(restore).max_decoding_message_size(LARGEST_PART))
-        .add_service(capped!(OverrideServiceServer, overrides))
-        .add_service(capped!(OfflineServiceServer, offline))
-        .add_service(capped!(PlanServiceServer, runs))
-        .add_service(capped!(ExplainServiceServer, explain))
-        .add_service(capped!(StatusServiceServer, status))
-        .add_service(capped!(AuditServiceServer, audit))
-        .add_service(capped!(BackupServiceServer, backup))
-        .add_service(capped!(RetentionServiceServer, retention))
-        .add_service(capped!(RegionServiceServer, regions))
-        .add_service(capped!(AuthorizationServiceServer, leases))
-        .add_service(capped!(ClusterServiceServer, cluster))
-        .add_service(capped!(CredentialServiceServer, credentials))
-        .add_service(capped!(DnsServiceServer, dns))
-        .add_service(capped!(AlertServiceServer, alerts))
-        .add_service(capped!(HookServiceServer, hooks))
-        .add_service(capped!(AccessServiceServer, grants))
-        .add_service(capped!(SecretServiceServer, rotation))
-        .add_service(capped!(DrillServiceServer, drills))
-        .add_service(capped!(IncidentServiceServer, incidents))
-        .add_service(capped!(SloServiceServer, slos))
 }

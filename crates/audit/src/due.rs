@@ -99,13 +99,14 @@ impl DueSearch {
         retention: &Retention,
         now: Timestamp,
     ) -> Result<bool, StoreError> {
-        self.search(log, (retention, now), retention.sent_by_all())
+        self.search(log, retention, now, retention.sent_by_all())
     }
 
     fn search(
         &mut self,
         log: &AuditLog,
-        (retention, now): (&Retention, Timestamp),
+        retention: &Retention,
+        now: Timestamp,
         last: u64,
     ) -> Result<bool, StoreError> {
         let Some(keep) = retention.keep_of(self.class) else { return Ok(false) };
@@ -204,7 +205,7 @@ impl AuditLog {
         for (count, last) in counts.iter_mut().zip([retention.sent_by_all(), u64::MAX]) {
             let mut has_more = true;
             while has_more {
-                has_more = search.search(self, (retention, now), last)?;
+                has_more = search.search(self, retention, now, last)?;
                 *count += std::mem::take(&mut search.due).len() as u64;
                 search.bytes = 0;
             }

@@ -272,15 +272,7 @@ impl FileCheck {
 
 /// Reads a hash of 64 hexadecimal digits.
 pub fn parse_hash(text: &str) -> Option<Hash> {
-    let digits = text.as_bytes();
-    if digits.len() != 64 {
-        return None;
-    }
-    let mut hash = [0; 32];
-    for (byte, pair) in hash.iter_mut().zip(digits.chunks_exact(2)) {
-        *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-    }
-    Some(Hash(hash))
+    Hash::from_hex(text)
 }
 
 fn parse_request_id(text: &str) -> Option<RequestId> {

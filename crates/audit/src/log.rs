@@ -12,6 +12,7 @@ use std::thread::JoinHandle;
 
 use holdfast_core::GroupId;
 use holdfast_core::audit::{Head, Record};
+use holdfast_core::logic_version::AUDIT_SEGMENTS;
 use holdfast_core::retention::Coverage;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -39,9 +40,6 @@ const CONGESTED_BELOW: usize = QUEUE_WORKS / 4;
 
 /// The number of damaged stores that are kept.
 pub(crate) const KEPT_BROKEN: usize = 3;
-
-/// The logic version from which the store has segments.
-const SEGMENTS_SINCE: u32 = 18;
 
 /// The settings of an audit log.
 #[derive(Debug, Clone)]
@@ -165,7 +163,7 @@ impl AuditLog {
 
     /// Sets the logic version in force. The store keeps a layout that programs of this version read.
     pub fn set_logic_version(&self, version: u32) {
-        if version >= SEGMENTS_SINCE {
+        if version >= AUDIT_SEGMENTS {
             self.store().allow_segments();
         }
     }

@@ -86,7 +86,7 @@ impl Prunings {
         durable: u64,
     ) -> Result<Option<Uncovered>, StoreError> {
         for (number, last) in coverage.awaited() {
-            let Some(told) = self.find(store, (number, last), durable)? else { continue };
+            let Some(told) = self.find(store, number, last, durable)? else { continue };
             let listed = pruning_in(&told).into_iter().flat_map(Pruning::sequences);
             for sequence in listed.filter(|sequence| *sequence > last) {
                 let stub = record_at(store, sequence)?;
@@ -105,7 +105,8 @@ impl Prunings {
     fn find(
         &mut self,
         store: &dyn AuditStore,
-        (number, after): (u64, u64),
+        number: u64,
+        after: u64,
         durable: u64,
     ) -> Result<Option<Record>, StoreError> {
         let wanted = (number, after)..=(number, u64::MAX);

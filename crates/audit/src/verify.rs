@@ -260,20 +260,21 @@ pub(crate) fn verify(
     let Some(hole) = &position.hole else {
         return walk(
             store,
-            (position.base, *range.start()),
+            position.base,
+            *range.start(),
             end,
             replicated.or(Some(&position.head)),
             coverage,
         );
     };
     let lower_end = hole.low.length.min(end);
-    let mut below = walk(store, (position.base, *range.start()), lower_end, Some(&hole.low), None)?;
+    let mut below = walk(store, position.base, *range.start(), lower_end, Some(&hole.low), None)?;
     below.missing = Some(hole.missing());
     if below.finding.is_some() || end <= hole.to.length {
         return Ok(below);
     }
     let start = (*range.start()).max(hole.to.length + 1);
-    let above = walk(store, (hole.to, start), end, replicated.or(Some(&position.head)), None)?;
+    let above = walk(store, hole.to, start, end, replicated.or(Some(&position.head)), None)?;
     Ok(Verification {
         checked: below.checked + above.checked,
         pruned: below.pruned + above.pruned,
@@ -286,7 +287,8 @@ pub(crate) fn verify(
 /// Walks from `start`, or from after the trusted `base` where that is later, to `end`.
 fn walk(
     store: &dyn AuditStore,
-    (base, start): (Head, u64),
+    base: Head,
+    start: u64,
     end: u64,
     trusted: Option<&Head>,
     mut coverage: Option<&mut Coverage>,

@@ -11,6 +11,7 @@ use std::io;
 use holdfast_core::View;
 use holdfast_core::audit::Hash;
 use holdfast_core::backups::BackupEntry;
+use holdfast_core::resource::secret_context::stored_contexts;
 use holdfast_core::revision::Declaration;
 use holdfast_core::sealed_parts::SealedPart;
 use holdfast_core::state::Snapshot;
@@ -108,8 +109,8 @@ fn open(part: &SealedPart, keys: &SealingKeys) -> Vec<Result<Vec<u8>, SealError>
         SealedPart::Declared(Declaration::Resource(resource)) => {
             let (key, mut spec) = (resource.key(), resource.spec.clone());
             let secrets = spec.secrets().into_iter();
-            let stored = (&key, &resource.spec);
-            secrets.filter_map(|(field, text)| keys.open_stored(stored, field, text)).collect()
+            let contexts = |field: &str| stored_contexts(&key, &resource.spec, field);
+            secrets.filter_map(|(field, text)| keys.open_any(text, &contexts(field))).collect()
         }
         SealedPart::Declared(Declaration::Zone(_)) => Vec::new(),
     }

@@ -4,7 +4,7 @@ use crate::*;
 
 const SECOND: Micros = 1_000_000;
 
-fn call(agent: &str, (service, address): (&str, &str), at: u64, index: Option<u64>) -> ApiCall {
+fn call(agent: &str, service: &str, address: &str, at: u64, index: Option<u64>) -> ApiCall {
     ApiCall {
         agent: agent.into(),
         service: service.into(),
@@ -17,8 +17,8 @@ fn call(agent: &str, (service, address): (&str, &str), at: u64, index: Option<u6
 }
 
 /// A write, whose request id is its address.
-fn write(agent: &str, what: (&str, &str), at: u64, index: Option<u64>) -> ApiCall {
-    ApiCall { request_id: Some(what.1.into()), ..call(agent, what, at, index) }
+fn write(agent: &str, service: &str, address: &str, at: u64, index: Option<u64>) -> ApiCall {
+    ApiCall { request_id: Some(address.into()), ..call(agent, service, address, at, index) }
 }
 
 fn lookup(agent: &str, service: &str, at: u64, outcome: DnsOutcome) -> DnsLookup {
@@ -26,7 +26,7 @@ fn lookup(agent: &str, service: &str, at: u64, outcome: DnsOutcome) -> DnsLookup
     DnsLookup { agent: agent.into(), service: service.into(), began, ended, outcome }
 }
 
-fn answer(agent: &str, (service, address): (&str, &str), at: u64) -> DnsLookup {
+fn answer(agent: &str, service: &str, address: &str, at: u64) -> DnsLookup {
     lookup(agent, service, at, DnsOutcome::Address { address: address.into(), ttl: 0 })
 }
 
@@ -69,22 +69,22 @@ fn sound() -> Transcript {
             name("db", GLOBAL, NameKind::Exclusive, "old"),
         ],
         calls: vec![
-            write("eu", ("g", "g1"), 1, Some(2)),
-            call("us", ("g", "g1"), 2, Some(2)),
-            write("eu", ("g", "lost"), 11, None),
-            write("us", ("g", "g2"), 12, Some(3)),
-            write("eu", ("e", "e1"), 13, Some(2)),
-            call("eu", ("e", "e1"), 14, Some(2)),
-            call("us", ("g", "g2"), 20, Some(5)),
+            write("eu", "g", "g1", 1, Some(2)),
+            call("us", "g", "g1", 2, Some(2)),
+            write("eu", "g", "lost", 11, None),
+            write("us", "g", "g2", 12, Some(3)),
+            write("eu", "e", "e1", 13, Some(2)),
+            call("eu", "e", "e1", 14, Some(2)),
+            call("us", "g", "g2", 20, Some(5)),
         ],
         lookups: vec![
-            answer("eu", ("db", "old"), 9),
-            answer("us", ("g", "g2"), 13),
-            answer("us", ("db", "new"), 20),
+            answer("eu", "db", "old", 9),
+            answer("us", "g", "g2", 13),
+            answer("us", "db", "new", 20),
             lookup("eu", "db", 21, DnsOutcome::ServFail),
-            answer("eu", ("g", "g1"), 29),
-            answer("us", ("e", "e0"), 29),
-            answer("eu", ("g", "g2"), 50),
+            answer("eu", "g", "g1", 29),
+            answer("us", "e", "e0", 29),
+            answer("eu", "g", "g2", 50),
         ],
         faults: vec![FaultSpan {
             what: "cut eu".into(),
@@ -142,14 +142,14 @@ fn a_lost_write_fails() {
 fn a_request_that_takes_effect_twice_or_unasked_fails() {
     assert_eq!(broken(|all| append(all, &written(6, "g", "g2"))), ["S10 once"]);
     assert_eq!(broken(|all| append(all, &written(6, "g", "ghost"))), ["S10 once"]);
-    assert_eq!(broken(|all| all.calls.push(write("us", ("g", "g1"), 40, Some(9)))), ["S11"]);
-    assert_eq!(broken(|all| all.calls.push(write("eu", ("g", "g1"), 15, Some(2)))), [""; 0]);
+    assert_eq!(broken(|all| all.calls.push(write("us", "g", "g1", 40, Some(9)))), ["S11"]);
+    assert_eq!(broken(|all| all.calls.push(write("eu", "g", "g1", 15, Some(2)))), [""; 0]);
 }
 
 #[test]
 fn a_stale_read_fails_whichever_index_it_names() {
     for index in [2, 5] {
-        let stale = call("us", ("g", "g1"), 40, Some(index));
+        let stale = call("us", "g", "g1", 40, Some(index));
         assert_eq!(broken(|all| all.calls.push(stale)), ["S10 order", "S10 keys"]);
     }
 }
@@ -158,12 +158,12 @@ fn a_stale_read_fails_whichever_index_it_names() {
 fn a_write_without_a_response_may_take_effect_late_but_not_be_undone() {
     let late = |all: &mut Transcript| {
         append(all, &written(6, "g", "lost"));
-        all.calls.push(call("us", ("g", "lost"), 45, Some(6)));
+        all.calls.push(call("us", "g", "lost", 45, Some(6)));
     };
     assert_eq!(broken(late), [""; 0]);
     let undone = broken(|all| {
         late(all);
-        all.calls.push(call("us", ("g", "g2"), 46, Some(6)));
+        all.calls.push(call("us", "g", "g2", 46, Some(6)));
     });
     assert_eq!(undone, ["S10 order", "S10 keys"]);
 }
@@ -172,8 +172,8 @@ fn a_write_without_a_response_may_take_effect_late_but_not_be_undone() {
 fn the_search_tries_both_orders_of_concurrent_writes() {
     let holds = |reads: &[&str]| {
         let mut all = sound();
-        all.calls.extend(["a", "b"].map(|address| write("us", ("g", address), 40, Some(0))));
-        let read = |(at, address): (u64, &&str)| call("us", ("g", address), at, Some(0));
+        all.calls.extend(["a", "b"].map(|address| write("us", "g", address, 40, Some(0))));
+        let read = |(at, address): (u64, &&str)| call("us", "g", address, at, Some(0));
         all.calls.extend((41..).zip(reads).map(read));
         register::check(&all, &timeline::operations(&all), 100).holds()
     };
@@ -191,7 +191,7 @@ fn a_search_that_gives_up_fails() {
 #[test]
 fn an_answer_that_is_uncommitted_early_or_a_step_back_fails() {
     for (address, at) in [("lost", 40), ("g2", 5), ("g1", 14)] {
-        assert_eq!(broken(|all| all.lookups.push(answer("us", ("g", address), at))), ["S4"]);
+        assert_eq!(broken(|all| all.lookups.push(answer("us", "g", address, at))), ["S4"]);
     }
 }
 
@@ -209,7 +209,7 @@ fn only_a_restart_excuses_a_step_back() {
                 evidence,
                 ..FaultSpan::default()
             });
-            all.lookups.push(answer("us", ("g", "g1"), 37));
+            all.lookups.push(answer("us", "g", "g1", 37));
         });
         assert_eq!(found, expected);
     }
@@ -217,14 +217,14 @@ fn only_a_restart_excuses_a_step_back() {
 
 #[test]
 fn an_agent_that_lags_without_a_fault_between_it_and_the_group_fails() {
-    let behind = |at| broken(|all| all.lookups[6] = answer("eu", ("g", "g1"), at));
+    let behind = |at| broken(|all| all.lookups[6] = answer("eu", "g", "g1", at));
     assert_eq!((behind(59), behind(61)), (vec![], vec!["S5"]));
-    assert_eq!(broken(|all| all.lookups.push(answer("eu", ("e", "e0"), 25))), ["S5"]);
+    assert_eq!(broken(|all| all.lookups.push(answer("eu", "e", "e0", 25))), ["S5"]);
 }
 
 #[test]
 fn two_writers_at_once_fail() {
-    assert_eq!(broken(|all| all.lookups.push(answer("eu", ("db", "old"), 22))), ["S6"]);
+    assert_eq!(broken(|all| all.lookups.push(answer("eu", "db", "old", 22))), ["S6"]);
     let cached = DnsOutcome::Address { address: "old".into(), ttl: 30 };
     assert_eq!(broken(|all| all.lookups[0].outcome = cached), ["S6"]);
     let keep = |log: &mut ReplicaLog| log.records.retain(|one| one.index != 4);
@@ -242,7 +242,7 @@ fn silence_and_empty_answers_fail() {
 #[test]
 fn a_cut_off_region_that_acts_for_others_fails() {
     assert_eq!(broken(|all| all.calls[3].agent = "eu".into()), ["S7"]);
-    assert_eq!(broken(|all| all.lookups[4] = answer("eu", ("g", "g2"), 29)), ["S7"]);
+    assert_eq!(broken(|all| all.lookups[4] = answer("eu", "g", "g2", 29)), ["S7"]);
     let foreign = record(3, "db", LoggedChange::Selected("old".into()));
     assert_eq!(broken(|all| all.logs[2].records.push(foreign)), ["S7"]);
     assert_eq!(broken(|all| all.calls.retain(|call| call.address != "lost")), ["S7"]);

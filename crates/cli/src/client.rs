@@ -76,6 +76,27 @@ const ACTOR_HEADER: &str = "x-holdfast-actor";
 /// The longest name in that header.
 const MAX_ACTOR: usize = 64;
 
+/// Sends one message, and resolves to the value of the response.
+///
+/// In `rpc!(client.call("list zones"), registry.list_zones(message))`, `call` is the method of
+/// [`Client`] that decides about retries, and `registry` is a constructor in `stubs`. Each attempt
+/// sends a clone of the message.
+macro_rules! rpc {
+    ($client:ident.$call:ident($what:expr), $stub:ident.$method:ident($message:expr)) => {
+        $crate::client::value_of($client.$call($what, async |channel| {
+            $crate::client::$stub(channel).$method($client.request($message.clone())).await
+        }))
+    };
+}
+pub(crate) use rpc;
+
+/// Discards the date of a response. An `async fn` would double the size of the future.
+pub(crate) fn value_of<T>(
+    call: impl Future<Output = Result<Answer<T>, Failure>>,
+) -> impl Future<Output = Result<T, Failure>> {
+    call.map(|answer| answer.map(|answer| answer.value))
+}
+
 /// A client of the API.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -409,7 +430,7 @@ impl Client {
                 let failure = self.with_other_groups(failure);
                 return Err(failure.tried(passed.tried));
             }
-            passed.add(&self.members[place].address, status, (limit, speaks_tls));
+            passed.add(&self.members[place].address, status, limit, speaks_tls);
         }
     }
 
@@ -547,7 +568,7 @@ struct Passed {
 
 impl Passed {
     /// `status`: what it said; it was silent where there is none.
-    fn add(&mut self, member: &str, status: Option<Status>, (limit, is_tls): (Duration, bool)) {
+    fn add(&mut self, member: &str, status: Option<Status>, limit: Duration, is_tls: bool) {
         let problem = match &status {
             _ if is_tls => EXPECTS_TLS.to_owned(),
             // The transport keeps the same limit, and says so when it is the first to notice.

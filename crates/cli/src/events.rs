@@ -257,6 +257,9 @@ fn detail(event: &Event) -> String {
         Event::ObserverHeard(e) => format!("agent {}", e.agent),
         Event::ObserverCertified(e) => format!("agent {} signs its votes", e.agent),
         Event::TermBegan(e) => format!("{}: agent {} leads", e.term, e.leader),
+        Event::MonitoringChanged(e) => {
+            with_reason(String::from(if e.running { "resumed" } else { "stopped" }), &e.reason)
+        }
         Event::LogicVersionRaised(e) => format!("to {}", e.version),
         Event::GroupRecovered(e) => recovered(e),
         Event::GroupRestored(e) => restored(e),

@@ -31,7 +31,7 @@ pub(crate) use self::hints::Told;
 use self::reach::{Reach, is_of, reach_of};
 use self::scope::Scope;
 use crate::cli::{Cli, Command};
-use crate::client::{Client, cluster};
+use crate::client::{Client, rpc};
 use crate::command::status::NO_MATCH;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -126,7 +126,7 @@ pub(crate) async fn run(
     });
     let is_strict =
         reach::leaf(line).1.try_get_one::<bool>("exit_code").ok().flatten() == Some(&true);
-    conclude(parts.collect(), &session, (changes, is_strict))
+    conclude(parts.collect(), &session, changes, is_strict)
 }
 
 /// Directs a session to the group that has the object of its command.
@@ -227,9 +227,8 @@ async fn learn_groups(client: &Client) {
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
 pub(crate) async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
     let group = client.in_group(name).with_as_of(AsOf::default());
-    let look = group.call("reach the group", async |channel| {
-        cluster(channel).get_cluster(group.request(pb::GetClusterRequest::default())).await
-    });
+    let what = "reach the group";
+    let look = rpc!(group.call(what), cluster.get_cluster(pb::GetClusterRequest::default()));
     let within = PRESENT_WITHIN + client.leeway();
     let Ok(seen) = tokio::time::timeout(within, look).await else {
         let message = format!("cannot reach the group within {}ms", within.as_millis());
@@ -253,7 +252,8 @@ pub(crate) fn unanswered(name: &str, failure: &Failure) -> String {
 fn conclude(
     came: Vec<(GroupPart, Outcome)>,
     session: &Session,
-    (changes, is_strict): (bool, bool),
+    changes: bool,
+    is_strict: bool,
 ) -> Outcome {
     // What one group lacks, such as a pause to end or a service that matches, another may have.
     let lacks = |failure: &Failure| {

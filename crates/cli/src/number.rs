@@ -2,27 +2,27 @@
 
 /// Reads the number of an incident. Errors: how to find it.
 pub(crate) fn incident(text: &str) -> Result<u64, String> {
-    read(text, ("an incident", "holdfast incident list --all"))
+    read(text, "an incident", "holdfast incident list --all")
 }
 
 /// Reads the number of a note. Errors: how to find it.
 pub(crate) fn note(text: &str) -> Result<u64, String> {
-    read(text, ("a note", "holdfast incident show NUMBER"))
+    read(text, "a note", "holdfast incident show NUMBER")
 }
 
 /// Reads the number of a follow-up. Errors: how to find it.
 pub(crate) fn follow_up(text: &str) -> Result<u64, String> {
-    read(text, ("a follow-up", "holdfast incident followup list"))
+    read(text, "a follow-up", "holdfast incident followup list")
 }
 
 /// Reads the number of a change. Errors: how to find it.
 pub(crate) fn change(text: &str) -> Result<u64, String> {
-    read(text, ("a change", "holdfast change list"))
+    read(text, "a change", "holdfast change list")
 }
 
 /// Reads the number of an override. Errors: how to find it.
 pub(crate) fn order(text: &str) -> Result<u64, String> {
-    read(text, ("an override", "holdfast override list"))
+    read(text, "an override", "holdfast override list")
 }
 
 /// Reads the number of a new member. Errors: how to find those of the present members.
@@ -37,7 +37,7 @@ fn positive(text: &str) -> Option<u64> {
 }
 
 /// Reads the number of a thing, which this command shows.
-fn read(text: &str, (thing, command): (&str, &str)) -> Result<u64, String> {
+fn read(text: &str, thing: &str, command: &str) -> Result<u64, String> {
     positive(text).ok_or_else(|| format!("write the number of {thing}, which `{command}` shows"))
 }
 

@@ -10,6 +10,14 @@ use crate::words::parse_duration;
 
 const HEADING: &str = "Global options";
 
+/// Arguments of a command that takes only `--stale`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct StaleArgs {
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    pub stale: bool,
+}
+
 /// Options of every command.
 #[derive(Debug, Clone, clap::Args)]
 #[command(next_help_heading = HEADING)]

@@ -19,7 +19,7 @@ use serde_json::json;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use crate::client::{Client, cluster};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -325,10 +325,8 @@ async fn look_within(
     limit: Duration,
 ) -> Result<pb::GetClusterResponse, Failure> {
     let member = client.only(member, limit)?;
-    let answer = member.call("look at the cluster", async |channel| {
-        cluster(channel).get_cluster(member.request(pb::GetClusterRequest::default())).await
-    });
-    Ok(answer.await?.value)
+    let message = pb::GetClusterRequest::default();
+    rpc!(member.call("look at the cluster"), cluster.get_cluster(message)).await
 }
 
 #[cfg(test)]
@@ -338,6 +336,7 @@ mod tests {
     use tonic::transport::Server;
 
     use super::*;
+    use crate::client::cluster;
     use crate::testing::{answer_cluster, answer_some, command, nobody, serve};
 
     /// A member that answers after this time.

@@ -11,7 +11,7 @@ use crate::context::Connection;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
-use crate::output::Output;
+use crate::output::{Output, Page};
 
 /// What a command comes to.
 pub type Outcome = Result<Exit, Failure>;
@@ -68,6 +68,12 @@ impl Session {
         let client = if self.options.timeout.is_some() { client.limited() } else { client };
         let client = client.about(self.about.clone()).telling(self.out.told.clone());
         Ok(client.with_intent(self.intent).with_as_of(self.out.as_of.clone()))
+    }
+
+    /// Prints the result of a command that succeeded.
+    pub(crate) fn finish(&self, page: &Page) -> Outcome {
+        self.out.page(page)?;
+        Ok(Exit::Success)
     }
 
     /// Makes sure that somebody wants this: by `--yes`, or by asking on a terminal. `action` is such as

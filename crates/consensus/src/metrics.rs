@@ -65,6 +65,8 @@ pub(crate) const TERM: &str = "holdfast_raft_term";
 pub(crate) const COMMIT_INDEX: &str = "holdfast_raft_commit_index";
 /// Gauge: the last applied log index.
 pub(crate) const APPLIED_INDEX: &str = "holdfast_raft_applied_index";
+/// Gauge: 1 while monitoring is stopped.
+const MONITORING_STOPPED: &str = "holdfast_monitoring_stopped";
 /// Gauge: 1 on the leader.
 pub(crate) const IS_LEADER: &str = "holdfast_raft_is_leader";
 /// Histogram: from proposal at the leader to its outcome.
@@ -73,10 +75,11 @@ pub(crate) const COMMIT_DURATION: &str = "holdfast_raft_commit_duration_seconds"
 pub(crate) const REFUSED: &str = "holdfast_raft_refused_messages_total";
 
 #[allow(clippy::cast_precision_loss, reason = "a gauge is a float; indexes stay far below 2^52")]
-pub(crate) fn status(group: &str, status: &crate::GroupStatus) {
+pub(crate) fn status(group: &str, status: &crate::GroupStatus, monitoring_stopped: bool) {
     let set = |name: &'static str, value: f64| {
         metrics::gauge!(name, "group" => group.to_owned()).set(value);
     };
+    set(MONITORING_STOPPED, f64::from(u8::from(monitoring_stopped)));
     set(TERM, status.term as f64);
     set(COMMIT_INDEX, status.committed as f64);
     set(APPLIED_INDEX, status.applied as f64);
@@ -120,6 +123,7 @@ pub fn describe_metrics() {
     describe_histogram!(LOG_GROUP, Unit::Count, "Writes that share one fsync of the Raft log");
     describe_histogram!(APPLY_DURATION, Unit::Seconds, "Time to decode and apply one log entry");
     describe_counter!(PANICS, "Panics of the state machine, by stage");
+    describe_gauge!(MONITORING_STOPPED, "1 while monitoring is stopped after a panic");
     describe_gauge!(TERM, "The current term");
     describe_gauge!(COMMIT_INDEX, "The last committed log index");
     describe_gauge!(APPLIED_INDEX, "The last applied log index");

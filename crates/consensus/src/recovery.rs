@@ -13,10 +13,10 @@
 //! and none does it twice.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
 use std::io::{Error, ErrorKind, Result};
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER_PERMISSIVE;
 use holdfast_core::{Actor, AgentId, Command, Entry};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
@@ -77,16 +77,11 @@ impl Recovery {
         let node = Some(node_message(self.survivor.0, &self.node));
         let learners = self.learners.iter().map(|(id, node)| node_message(*id, node)).collect();
         let bytes = encode(&RecoveryRecord { node, entry: self.record(), learners });
-        bytes.iter().fold(String::new(), |mut text, byte| {
-            write!(text, "{byte:02x}").expect("a string takes text");
-            text
-        })
+        HEXLOWER_PERMISSIVE.encode(&bytes)
     }
 
     pub(crate) fn from_hex(text: &str) -> Option<Self> {
-        let digits = text.as_bytes().chunks(2);
-        let byte = |pair: &[u8]| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok();
-        let bytes: Vec<u8> = digits.map(byte).collect::<Option<_>>()?;
+        let bytes = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()?;
         let record: RecoveryRecord = decode("recovery", &bytes).ok()?;
         let (survivor, node) = node_of(record.node?).ok()?;
         let entry = holdfast_wire::entry::decode(&record.entry).ok()?;

@@ -21,6 +21,12 @@ type LeaderId = openraft::alias::LeaderIdOf<Types>;
 thread_local! {
     /// Makes a stage panic after its work, from a log index on, for all members of one test.
     pub(crate) static FAILPOINT: Cell<Option<(Stage, u64)>> = const { Cell::new(None) };
+    /// Makes monitoring panic from this log index on, likewise.
+    pub(crate) static MONITORING_FAILS_FROM: Cell<u64> = const { Cell::new(u64::MAX) };
+}
+
+pub(crate) fn is_monitoring_broken(state: &holdfast_core::State) -> bool {
+    state.index() >= MONITORING_FAILS_FROM.get() && state.snapshot().monitoring_stopped.is_none()
 }
 
 pub(crate) fn failpoint(stage: Stage, index: u64) {

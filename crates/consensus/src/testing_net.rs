@@ -137,7 +137,7 @@ impl Net {
         }
         let answer = Answer::decode(&bytes).expect("as it was sent");
         let durable = answer.durable().expect("it says so");
-        Answer::encode(without_hint(&answer.body), answer.clock(), (from, durable))
+        Answer::encode(without_hint(&answer.body), answer.clock(), from, durable)
     }
 
     pub(crate) fn heal(&self) {

@@ -168,7 +168,7 @@ impl Pager {
         let steps = [("First", 1), ("Previous", number - 1), ("Next", number + 1), ("Last", last)];
         let steps = steps.into_iter().filter(|(_, to)| *to != number && (1..=last).contains(to));
         let link = |(label, to): (&str, usize)| {
-            Link::new(label, query.with(page, ("page", &to.to_string())))
+            Link::new(label, query.with(page, "page", &to.to_string()))
         };
         let text = match total {
             0 => "Nothing matches.".to_owned(),

@@ -72,7 +72,8 @@ impl Span {
 
 impl Lane {
     pub(crate) fn new(
-        (title, meaning): (&str, Meaning),
+        title: &str,
+        meaning: Meaning,
         marks: &[StateMark],
         window: &Range<u64>,
     ) -> Self {
@@ -140,7 +141,7 @@ mod tests {
             state,
         };
         let marks: Vec<StateMark> = marks.iter().map(mark).collect();
-        Lane::new(("eu", Meaning::Health), &marks, &(100_000..200_000))
+        Lane::new("eu", Meaning::Health, &marks, &(100_000..200_000))
     }
 
     fn spans(lane: &Lane) -> Vec<(u64, u64, LaneState)> {

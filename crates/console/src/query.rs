@@ -25,7 +25,7 @@ impl Query {
     }
 
     /// Returns a link to `page` with these fields, one of them changed.
-    pub(crate) fn with(&self, page: &str, (name, value): (&str, &str)) -> String {
+    pub(crate) fn with(&self, page: &str, name: &str, value: &str) -> String {
         let kept = self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let fields: Vec<_> = kept.filter(|one| one.0 != name).chain([(name, value)]).collect();
         link(page, &fields)

@@ -19,7 +19,7 @@ fn ms(n: u64) -> Duration {
 fn check(rise: u16, fall: u16) -> Check {
     Check {
         name: CheckName::new("tcp").expect("valid"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: vec![], expect: vec![] }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: ms(5000),
         timeout: ms(2000),
         rise,

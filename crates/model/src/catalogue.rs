@@ -96,13 +96,13 @@ impl Catalogue {
                 Offer::Database { .. } => name == "db",
             };
             if is_offered {
-                catalogue.add(swarm, (name, zone), regions);
+                catalogue.add(swarm, name, zone, regions);
             }
         }
         catalogue
     }
 
-    fn add(&mut self, swarm: &Swarm, (name, zone): (&str, usize), regions: &[usize]) {
+    fn add(&mut self, swarm: &Swarm, name: &str, zone: usize, regions: &[usize]) {
         let (service, first) = (self.services.len(), self.sites.len());
         for (priority, region) in (0..).zip(regions) {
             let host = u8::try_from(self.sites.len() + 1).expect("few sites");
@@ -157,7 +157,7 @@ impl Catalogue {
 fn check(swarm: &Swarm) -> Check {
     Check {
         name: named("tcp"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: Duration::from_millis(swarm.interval_ms),
         timeout: Duration::from_millis(swarm.timeout_ms),
         rise: swarm.rise,

@@ -145,7 +145,7 @@ impl Courier {
         moments: QueryMoments,
         at: Timestamp,
     ) -> Result<QuerySeries, QueryFailure> {
-        server.query(&self.http, (query, moments), at).await
+        server.query(&self.http, query, moments, at).await
     }
 
     /// Sends alerts to every instance of an Alertmanager, and returns what came of it.
@@ -158,7 +158,7 @@ impl Courier {
         if alerts.is_empty() {
             return Delivery::Done(None);
         }
-        let sent = to.urls.iter().map(|url| self.repeat_at(url, alerts, (to, at)));
+        let sent = to.urls.iter().map(|url| self.repeat_at(url, alerts, to, at));
         Delivery::of_all(join_all(sent).await).without(&to.secrets())
     }
 
@@ -169,11 +169,12 @@ impl Courier {
         &self,
         url: &Secret,
         alerts: &[RepeatedAlert],
-        (to, at): (&Alertmanager, Timestamp),
+        to: &Alertmanager,
+        at: Timestamp,
     ) -> Delivery {
         let mut deliveries = Vec::new();
         for part in alerts.chunks(MOST_AT_ONCE) {
-            let sent = self.repeat_part(url, part, (to, at)).await;
+            let sent = self.repeat_part(url, part, to, at).await;
             let delivery = sent.unwrap_or_else(|failed| failed);
             let goes_on = matches!(delivery, Delivery::Done(_) | Delivery::Refused(_));
             deliveries.push(delivery);
@@ -188,7 +189,8 @@ impl Courier {
         &self,
         url: &Secret,
         part: &[RepeatedAlert],
-        (to, at): (&Alertmanager, Timestamp),
+        to: &Alertmanager,
+        at: Timestamp,
     ) -> Result<Delivery, Delivery> {
         let body = alertmanager::body_of(part, at);
         let post = to.request(url, &body, at).map_err(Delivery::Broken)?;

@@ -233,7 +233,7 @@ impl Http {
             Some(proxy) => proxy.tunnel(self.reach(&proxy, post.at).await?, &server).await?,
             None => Box::new(self.dialer.connect(&server.host, server.port).await?),
         };
-        self.tls.secure(stream, (&server, protocol), &post.authorities, post.at).await
+        self.tls.secure(stream, &server, protocol, &post.authorities, post.at).await
     }
 
     /// Connects to a receiver, up to the point at which it takes a request.

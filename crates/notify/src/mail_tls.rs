@@ -38,7 +38,7 @@ impl Smtp {
             start_tls(&mut tcp, hello).await?;
         }
         let peer = tcp.peer_addr().ok();
-        let stream = tls.handshake(tcp, (&self.host, None), &trusted, at).await?;
+        let stream = tls.handshake(tcp, &self.host, None, &trusted, at).await?;
         let stream = LineWise::new(stream, peer);
         // A server does not greet again after STARTTLS.
         Ok(if self.implicit_tls { stream } else { stream.behind(b"220 ready\r\n") })

@@ -95,7 +95,8 @@ impl PrometheusServer {
     pub(crate) async fn query(
         &self,
         http: &Http,
-        (query, moments): (&str, QueryMoments),
+        query: &str,
+        moments: QueryMoments,
         at: Timestamp,
     ) -> Result<QuerySeries, QueryFailure> {
         let is_instant = moments.first == moments.last;

@@ -152,7 +152,7 @@ impl Http {
             let tcp = Box::new(connect_first(&found).await?);
             let mut tls = self.tls.clone();
             tls.files.declaration = None;
-            tls.secure(tcp, (&proxy.origin, None), &None, at).await
+            tls.secure(tcp, &proxy.origin, None, &None, at).await
         };
         reached.await.map_err(|failed| match failed {
             Delivery::Later { reason, .. } => {

@@ -150,7 +150,7 @@ impl Courier {
             return Ok(Box::new(tcp));
         }
         let trusted = authorities_in(to.ca_pem.as_deref()).map_err(Delivery::Broken)?;
-        self.http.tls.handshake(tcp, (&to.host, None), &trusted, at).await
+        self.http.tls.handshake(tcp, &to.host, None, &trusted, at).await
     }
 }
 

@@ -65,19 +65,21 @@ impl Tls {
     pub(crate) async fn handshake(
         &self,
         stream: TcpStream,
-        (host, protocol): (&str, Option<&[u8]>),
+        host: &str,
+        protocol: Option<&[u8]>,
         authorities: &Authorities,
         at: Timestamp,
     ) -> Result<Box<dyn Stream>, Delivery> {
         let server = Origin::tls(host, stream.peer_addr().map_or(0, |peer| peer.port()));
-        self.secure(Box::new(stream), (&server, protocol), authorities, at).await
+        self.secure(Box::new(stream), &server, protocol, authorities, at).await
     }
 
     /// Shakes hands if the server speaks TLS, and asks for `protocol` by ALPN.
     pub(crate) async fn secure(
         &self,
         stream: Box<dyn Stream>,
-        (server, protocol): (&Origin, Option<&[u8]>),
+        server: &Origin,
+        protocol: Option<&[u8]>,
         authorities: &Authorities,
         at: Timestamp,
     ) -> Result<Box<dyn Stream>, Delivery> {

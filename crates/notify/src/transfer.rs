@@ -87,7 +87,7 @@ impl Courier {
         if response.status().as_u16() == 407 {
             return Err(crate::proxy::refusal(407));
         }
-        let mut answer = read(response, (deadline, limit), most).await?;
+        let mut answer = read(response, deadline, limit, most).await?;
         if answer.status >= 300 {
             sender.redact(answer.status, &mut answer.body);
         }
@@ -97,7 +97,8 @@ impl Courier {
 
 async fn read(
     response: Response<Incoming>,
-    (deadline, limit): (Instant, Duration),
+    deadline: Instant,
+    limit: Duration,
     most: usize,
 ) -> Result<FileAnswer, Delivery> {
     let (head, mut incoming) = response.into_parts();

@@ -60,7 +60,7 @@ pub(crate) fn with_news(
         for component in &group.components {
             let members = services.next().unwrap_or_default();
             let id = id_of(name, &group.name, &component.name);
-            components.extend(shown(view, component, (id.as_str(), members.as_slice()), at));
+            components.extend(shown(view, component, id.as_str(), members.as_slice(), at));
             known.push((id, members));
         }
         if !components.is_empty() {
@@ -88,7 +88,7 @@ pub(crate) fn with_news(
     };
     let broken = known.iter().filter(|(_, services)| services.iter().any(is_broken));
     let broken: Vec<&str> = broken.map(|(id, _)| id.as_str()).collect();
-    mark_maintenance(&mut groups, (&maintenance, &broken), at);
+    mark_maintenance(&mut groups, &maintenance, &broken, at);
     PublicPage {
         id: name.to_string(),
         title: declared.title.clone(),
@@ -114,7 +114,8 @@ fn affected(known: &[(String, Vec<ServiceId>)], services: &[ServiceId]) -> Vec<S
 /// So the page never passes an outage off as planned work.
 fn mark_maintenance(
     groups: &mut [PublicGroup],
-    (planned, broken): (&[PageMaintenance], &[&str]),
+    planned: &[PageMaintenance],
+    broken: &[&str],
     at: Timestamp,
 ) {
     let under_way = planned.iter().filter(|one| one.from <= at && at < one.until);
@@ -186,7 +187,8 @@ pub(crate) fn services_of_journey(view: &View, name: ResourceName) -> Vec<Servic
 fn shown(
     view: &View,
     declared: &PageComponent,
-    (id, services): (&str, &[ServiceId]),
+    id: &str,
+    services: &[ServiceId],
     at: Timestamp,
 ) -> Option<PublicComponent> {
     let outages: Vec<&Outages> = match &declared.journey {

@@ -178,8 +178,13 @@ impl Written<'_> {
         };
         let count = incident.updates.len();
         let update = |(place, update): (usize, &PageUpdate)| {
-            let text = (update.stage.label(), update.text.as_str());
-            self.update(&incident.id, count - place, text, update.at)
+            self.update(
+                &incident.id,
+                count - place,
+                update.stage.label(),
+                update.text.as_str(),
+                update.at,
+            )
         };
         let created = incident.updates.last().map_or(incident.began, |first| first.at);
         json!({
@@ -199,7 +204,7 @@ impl Written<'_> {
         })
     }
 
-    fn update(&self, of: &str, number: usize, (stage, text): (&str, &str), at: Timestamp) -> Value {
+    fn update(&self, of: &str, number: usize, stage: &str, text: &str, at: Timestamp) -> Value {
         let at = at.to_string();
         json!({
             "id": format!("{of}-{number}"),
@@ -245,7 +250,7 @@ impl Written<'_> {
             "page_id": self.page.id,
             "scheduled_for": one.from.to_string(),
             "scheduled_until": one.until.to_string(),
-            "incident_updates": [self.update(&one.id, 1, (stage, one.text.as_str()), changed)],
+            "incident_updates": [self.update(&one.id, 1, stage, one.text.as_str(), changed)],
             "components": self.affected(&one.components),
         })
     }

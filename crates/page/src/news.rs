@@ -50,7 +50,7 @@ pub(crate) fn news(view: &View, at: Timestamp) -> News {
         let ResourceSpec::Maintenance(window) = &state.spec else { continue };
         let Some(words) = &window.public else { continue };
         let (services, whole) = covered(view, window);
-        let times = announced(view, (key, words), at);
+        let times = announced(view, key, words, at);
         if times.iter().any(|one| one.from <= at && at < one.until) {
             expected.extend(whole);
         }
@@ -100,7 +100,8 @@ fn stage(status: IncidentStatus) -> PublicStage {
 /// They are those of the last two days, the present one, and the next one.
 fn announced(
     view: &View,
-    (key, words): (&ResourceKey, &Announcement),
+    key: &ResourceKey,
+    words: &Announcement,
     at: Timestamp,
 ) -> Vec<PageMaintenance> {
     let spans = view.plans.get(key).map(|plan| plan.spans.as_slice()).unwrap_or_default();

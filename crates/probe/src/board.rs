@@ -9,10 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::observation::Target;
-use holdfast_core::resource::{ResourceSpec, ResourceState, Resources};
 use holdfast_core::spec::{Check, CheckKind};
 use holdfast_core::stagger::Stagger;
 use holdfast_core::view::ServiceStatus;
+use holdfast_core::view::input::LatencyThresholds;
 use holdfast_core::{AgentName, ServiceId, SharedMap, Timestamp};
 use tokio::time::Instant;
 
@@ -38,12 +38,6 @@ pub(crate) enum Change {
 /// The services of a view, by their ids.
 pub(crate) type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 
-/// Returns the service and the threshold of an objective that is about latency.
-fn timed(resource: &Arc<ResourceState>) -> Option<(&ServiceId, Duration)> {
-    let ResourceSpec::Slo(slo) = &resource.spec else { return None };
-    Some((&slo.service, slo.threshold?.0))
-}
-
 /// The targets of this agent, in the order in which they are due.
 #[derive(Debug)]
 pub(crate) struct Board {
@@ -56,7 +50,7 @@ pub(crate) struct Board {
     ids: BTreeMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
-    resources: Resources,
+    objectives: LatencyThresholds,
     /// The thresholds of the services that have objectives about their latency.
     thresholds: BTreeMap<ServiceId, Vec<Duration>>,
     refused: BTreeMap<ServiceId, usize>,
@@ -76,7 +70,7 @@ impl Board {
             ids: BTreeMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
-            resources: Resources::new(),
+            objectives: LatencyThresholds::new(),
             thresholds: BTreeMap::new(),
             refused: BTreeMap::new(),
             next_id: 0,
@@ -122,15 +116,14 @@ impl Board {
     }
 
     /// Has the latency of those services followed that have an objective about it.
-    pub(crate) fn follow_objectives(&mut self, resources: &Resources) {
-        let known = std::mem::replace(&mut self.resources, resources.clone());
-        let mut differences = known.differences(resources);
-        if differences.all(|(_, old, new)| old.and_then(timed) == new.and_then(timed)) {
+    pub(crate) fn follow_objectives(&mut self, objectives: &LatencyThresholds) {
+        let known = std::mem::replace(&mut self.objectives, objectives.clone());
+        if known.differences(objectives).all(|(_, old, new)| old == new) {
             return;
         }
         self.thresholds.clear();
-        for (service, threshold) in resources.values().filter_map(timed) {
-            self.thresholds.entry(service.clone()).or_default().push(threshold);
+        for (service, threshold) in objectives.values() {
+            self.thresholds.entry(service.clone()).or_default().push(*threshold);
         }
         for slot in self.slots.values_mut() {
             slot.thresholds =

@@ -91,7 +91,8 @@ impl Course<'_> {
     /// With one address, the request carries the last acknowledgement of the handshake. That saves both sides a packet.
     pub(crate) async fn connect_for(
         &mut self,
-        (host, port): (&Address, u16),
+        host: &Address,
+        port: u16,
         request: &[u8],
     ) -> Step<(Plain, usize)> {
         let addresses = self.resolve(host, port).await?;

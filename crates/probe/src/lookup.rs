@@ -250,7 +250,7 @@ async fn ask(
 ) -> Result<Message, LookupError> {
     let bytes = question.to_vec().map_err(|error| LookupError::Broken(error.to_string()))?;
     let asking = async {
-        let answer = over_udp(server, (&question, &bytes), attempts).await?;
+        let answer = over_udp(server, &question, &bytes, attempts).await?;
         if answer.metadata.truncation {
             over_tcp(server, &question, &bytes).await
         } else {
@@ -269,7 +269,8 @@ fn answers(question: &Message, answer: &Message) -> bool {
 
 async fn over_udp(
     server: SocketAddr,
-    (question, bytes): (&Message, &[u8]),
+    question: &Message,
+    bytes: &[u8],
     attempts: &[Duration],
 ) -> Result<Message, LookupError> {
     let any: IpAddr = match server {

@@ -69,43 +69,29 @@ fn by_itself(kind: &CheckKind) -> Judged {
             in_request(check)?;
             request.map_err(|why| problem_of(&why))?;
             expected_of(check)?;
-            check.tls.as_ref().map_or(Ok(()), authorities)
         }
-        CheckKind::Grpc(check) => check.tls.as_ref().map_or(Ok(()), authorities),
-        CheckKind::Database(check) => check.tls.as_ref().map_or(Ok(()), authorities),
-        CheckKind::Tls(check) => authorities(&check.options),
         CheckKind::Dns(check) => {
             dns::possible(check).map_err(|why| problem_of(&why))?;
-            answers_of(check)
+            answers_of(check)?;
         }
-        CheckKind::Tcp(_) | CheckKind::Heartbeat(_) => Ok(()),
+        _ => {}
     }
+    kind.tls().map_or(Ok(()), authorities)
 }
 
 /// Checks whether the name of an endpoint is valid in a request and in a certificate.
 fn with(kind: &CheckKind, endpoint: &Endpoint) -> Judged {
-    let named = |options: Option<&TlsOptions>| match options {
-        Some(options) => {
-            tls::possible_name(&endpoint.address, options).map_err(|why| problem_of(&why))
-        }
-        None => Ok(()),
-    };
     match kind {
         CheckKind::Http(check) => {
             http::possible(endpoint, check).map_err(|why| problem_of(&why))?;
-            named(check.tls.as_ref())
         }
-        CheckKind::Grpc(check) => {
-            if !grpc::is_possible(endpoint, check) {
-                let text = format!("{} cannot stand in a request", endpoint.address);
-                return problem("type", text);
-            }
-            named(check.tls.as_ref())
+        CheckKind::Grpc(check) if !grpc::is_possible(endpoint, check) => {
+            return problem("type", format!("{} cannot stand in a request", endpoint.address));
         }
-        CheckKind::Database(check) => named(check.tls.as_ref()),
-        CheckKind::Tls(check) => named(Some(&check.options)),
-        CheckKind::Tcp(_) | CheckKind::Dns(_) | CheckKind::Heartbeat(_) => Ok(()),
+        _ => {}
     }
+    let Some(options) = kind.tls() else { return Ok(()) };
+    tls::possible_name(&endpoint.address, options).map_err(|why| problem_of(&why))
 }
 
 fn in_request(check: &HttpCheck) -> Judged {
@@ -190,31 +176,11 @@ mod tests {
     };
 
     fn http() -> HttpCheck {
-        HttpCheck {
-            tls: None,
-            version: HttpVersion::Http11,
-            method: "GET".into(),
-            path: "/".into(),
-            host: None,
-            headers: Vec::new(),
-            port: None,
-            expect_status: Vec::new(),
-            expect_body: None,
-            max_latency: None,
-            follow_redirects: 0,
-            reuse_connection: false,
-            standby_status: Vec::new(),
-        }
+        HttpCheck::default()
     }
 
     fn dns() -> DnsCheck {
-        DnsCheck {
-            port: None,
-            name: DnsName::new("example.test").expect("a name"),
-            record_type: "A".into(),
-            expect_rcode: "NOERROR".into(),
-            expect_data: Vec::new(),
-        }
+        DnsCheck { name: DnsName::new("example.test").expect("a name"), ..DnsCheck::default() }
     }
 
     fn tls() -> TlsOptions {
@@ -341,8 +307,7 @@ mod tests {
     fn names_that_no_certificate_can_have_are_refused() {
         for name in ["*.shop.test", "shop test", ""] {
             let options = TlsOptions { server_name: Some(name.into()), ..tls() };
-            let secure =
-                GrpcCheck { port: None, service: String::new(), tls: Some(options.clone()) };
+            let secure = GrpcCheck { tls: Some(options.clone()), ..GrpcCheck::default() };
             check_refused(vec![(secure, "tls.server_name")], CheckKind::Grpc);
             let plain = TlsCheck { port: None, options };
             check_refused(vec![(plain, "tls.server_name")], CheckKind::Tls);
@@ -379,8 +344,8 @@ mod tests {
                 ..http()
             }),
             CheckKind::Tls(TlsCheck { port: None, options: tls() }),
-            CheckKind::Grpc(GrpcCheck { port: None, service: "a.B".into(), tls: None }),
-            CheckKind::Tcp(TcpCheck { port: None, send: vec![0], expect: vec![1] }),
+            CheckKind::Grpc(GrpcCheck { service: "a.B".into(), ..GrpcCheck::default() }),
+            CheckKind::Tcp(TcpCheck { send: vec![0], expect: vec![1], ..TcpCheck::default() }),
             CheckKind::Dns(DnsCheck {
                 record_type: "type65280".into(),
                 expect_rcode: "nxdomain".into(),

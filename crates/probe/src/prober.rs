@@ -16,7 +16,7 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use holdfast_core::observation::Target;
 use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Finding, Sample};
 use holdfast_core::seam::Clock;
-use holdfast_core::spec::{Address, Check, CheckKind, Endpoint};
+use holdfast_core::spec::{Address, Check, Endpoint};
 use holdfast_core::{DnsName, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
@@ -28,7 +28,7 @@ use crate::pace::{Pace, Watch};
 use crate::policy::AddressPolicy;
 use crate::reuse::Spares;
 use crate::tls::TlsClients;
-use crate::trace::{ProbeReport, Step, Stop, Trace, abstained};
+use crate::trace::{ProbeReport, Step, Stop, Trace};
 
 /// The description of one probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,7 +142,7 @@ impl NetProber {
         let watch = self.pace.watch();
         let course = Course { net: self, trace: &mut trace, spec, found };
         let outcome = match answered {
-            Ok(()) => within(spec.timeout, &watch, pin!(ask(course, spec))).await,
+            Ok(()) => within(spec.timeout, &watch, pin!(kind::probe(course, spec))).await,
             missing => Some(missing),
         };
         let outcome = outcome.unwrap_or_else(|| Err(trace.timeout(spec.timeout)));
@@ -194,25 +194,6 @@ impl Prober for NetProber {
 
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         async move { self.run(&spec, false).await.sample }.boxed()
-    }
-}
-
-/// Runs the probe of the check's kind. Rarer kinds are boxed, so that no probe copies the largest future.
-async fn ask(mut course: Course<'_>, spec: &ProbeSpec) -> Step {
-    let endpoint = &spec.endpoint;
-    match &spec.check.kind {
-        CheckKind::Http(check) => kind::http::probe(&mut course, spec, check).await,
-        CheckKind::Tcp(check) => Box::pin(kind::tcp::probe(&mut course, endpoint, check)).await,
-        CheckKind::Grpc(check) => Box::pin(kind::grpc::probe(&mut course, endpoint, check)).await,
-        CheckKind::Dns(check) => Box::pin(kind::dns::probe(&mut course, endpoint, check)).await,
-        CheckKind::Tls(check) => Box::pin(kind::tls::probe(&mut course, endpoint, check)).await,
-        CheckKind::Database(check) => {
-            Box::pin(kind::database::probe(&mut course, endpoint, check)).await
-        }
-        CheckKind::Heartbeat(_) => {
-            let why = "heartbeats are reported by the endpoint, not probed";
-            Err(abstained(AbstentionKind::Invalid, why))
-        }
     }
 }
 

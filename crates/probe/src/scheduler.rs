@@ -19,12 +19,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use holdfast_core::AgentName;
 use holdfast_core::observation::{ObserverState, Target};
 use holdfast_core::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_core::seam::Clock;
 use holdfast_core::spec::Address;
 use holdfast_core::stagger::Stagger;
-use holdfast_core::{AgentName, View};
+use holdfast_core::view::input::FailoverView;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -196,14 +198,28 @@ impl Scheduler {
     }
 
     /// Probes what the view declares until `cancel`. Goes on with the last view when its sender is gone.
+    pub fn run<V: FailoverView>(
+        self,
+        mut views: watch::Receiver<Arc<V>>,
+        cancel: CancellationToken,
+    ) -> BoxFuture<'static, ()> {
+        views.mark_changed();
+        let views = stream::unfold(views, |mut views| async move {
+            views.changed().await.ok()?;
+            let latest: Arc<V> = views.borrow_and_update().clone();
+            Some((latest as Arc<dyn FailoverView>, views))
+        });
+        self.run_loop(views.fuse().boxed(), cancel)
+    }
+
+    /// Not generic, so that the loop is compiled in this crate, at its optimisation level.
     #[inline(never)]
-    pub fn run(
+    fn run_loop(
         mut self,
-        mut view: watch::Receiver<Arc<View>>,
+        mut views: BoxStream<'static, Arc<dyn FailoverView>>,
         cancel: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let mut watched = true;
             let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
             let means = Arc::new(Means {
                 prober: self.prober.clone(),
@@ -213,8 +229,9 @@ impl Scheduler {
                 meters: metrics::Meters::default(),
                 overdue: overdue.clone(),
             });
-            let first = view.borrow_and_update().clone();
-            self.reconcile(&first);
+            if let Some(first) = views.next().await {
+                self.reconcile(&*first);
+            }
             loop {
                 let due = self.board.next_due().map(|due| due.max(self.gathers_until));
                 let look = self.next_look;
@@ -224,11 +241,7 @@ impl Scheduler {
                     // Panics are caught inside; a task is cancelled only when the scheduler ends.
                     Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
                     ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
-                    changed = view.changed(), if watched => {
-                        watched = changed.is_ok();
-                        let latest = view.borrow_and_update().clone();
-                        self.reconcile(&latest);
-                    }
+                    Some(latest) = views.next() => self.reconcile(&*latest),
                     () = confirms.0.news.notified() => self.burst(),
                     () = overdue.0.news.notified() => self.hint_overdue(),
                     () = at(due) => self.start_due(&means),
@@ -240,13 +253,13 @@ impl Scheduler {
         })
     }
 
-    fn reconcile(&mut self, view: &View) {
+    fn reconcile(&mut self, view: &dyn FailoverView) {
         let nothing = Services::new();
-        let me = view.agents.values().find(|agent| agent.name == self.agent);
-        let services = if me.is_some_and(|me| !me.observer) { &nothing } else { &view.services };
-        let stagger = me.and_then(|me| Stagger::of(view.agents.values(), me.id));
+        let me = view.agents().values().find(|agent| agent.name == self.agent);
+        let services = if me.is_some_and(|me| !me.observer) { &nothing } else { view.services() };
+        let stagger = me.and_then(|me| Stagger::of(view.agents().values(), me.id));
         self.board.take_turn(stagger, self.clock.now());
-        self.board.follow_objectives(&view.resources);
+        self.board.follow_objectives(view.latency_thresholds());
         let changes = self.board.reconcile(services);
         if changes.is_empty() {
             return;

@@ -103,7 +103,8 @@ impl TlsClients {
         trace: &mut Trace,
         stream: TcpStream,
         mut names: Vec<ServerName<'static>>,
-        (options, alpn): (&TlsOptions, Alpn),
+        options: &TlsOptions,
+        alpn: Alpn,
     ) -> Result<TlsStream<TcpStream>, Ended> {
         trace.enter(Phase::Tls);
         let name = names.remove(0);
@@ -229,7 +230,7 @@ impl Course<'_> {
         let asked: Vec<_> = usual_names(&spec.endpoint.address, Some(&spec.service)).collect();
         let peer = Peer { host: &spec.endpoint.address, asked: &asked, options };
         let names = peer.names().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
-        let stream = net.tls.handshake(self.trace, tcp, names, (options, Alpn::Nothing)).await;
+        let stream = net.tls.handshake(self.trace, tcp, names, options, Alpn::Nothing).await;
         stream.map_err(|ended| ended.stop)
     }
 
@@ -245,7 +246,7 @@ impl Course<'_> {
         let tcp = self.connect(peer.host, port).await?;
         let mut names = peer.names().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
         let (net, options) = (self.net, peer.options);
-        let first = net.tls.handshake(self.trace, tcp, names.clone(), (options, alpn)).await;
+        let first = net.tls.handshake(self.trace, tcp, names.clone(), options, alpn).await;
         let (refused, address) = match (first, self.trace.address) {
             (Err(ended), Some(address)) if ended.is_of_name && names.first() != names.last() => {
                 (ended.stop, address)
@@ -256,7 +257,7 @@ impl Course<'_> {
         names.reverse();
         self.trace.note(|| format!("{refused}; asking for {} now", names[0].to_str()));
         let (_, tcp) = self.tcp(&[address]).await?;
-        let second = net.tls.handshake(self.trace, tcp, names, (options, alpn)).await;
+        let second = net.tls.handshake(self.trace, tcp, names, options, alpn).await;
         second.map_err(|ended| if ended.is_of_name { refused } else { ended.stop })
     }
 }

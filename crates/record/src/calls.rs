@@ -91,7 +91,7 @@ impl Recorder {
             }
             sleep(self.habits.call_every).await;
             if self.goes_on() {
-                self.record(second.0, key, (None, ""), read(second.1.clone(), key)).await;
+                self.record(second.0, key, None, "", read(second.1.clone(), key)).await;
                 sleep(self.habits.call_every).await;
             }
         }
@@ -116,7 +116,7 @@ impl Recorder {
             let response = registry.register_endpoint(to_group(&key.group, request)?).await?;
             Ok((response.into_inner().index, address.to_owned()))
         };
-        self.record(door.0, key, (Some(id), address), call).await
+        self.record(door.0, key, Some(id), address, call).await
     }
 
     /// Makes a call that gives an index and an address, and notes it. Returns whether it was answered.
@@ -124,7 +124,8 @@ impl Recorder {
         &self,
         agent: &str,
         key: &WatchedName,
-        (request_id, address): (Option<&str>, &str),
+        request_id: Option<&str>,
+        address: &str,
         call: impl Future<Output = Result<(u64, String)>>,
     ) -> bool {
         let began = self.now();

@@ -181,11 +181,11 @@ impl Journey {
             let next = stays.get(place + 1);
             let (end, next_begin) = (stay.end(next), next.map_or(NEVER, |next| next.begin));
             if let Some((since, came)) = absent_since.take().zip(stay.arrived) {
-                journey.list(setting, (came.group.as_str(), false), (since, stay.begin));
+                journey.list(setting, came.group.as_str(), false, (since, stay.begin));
             }
             journey.replay(stay, end, setting);
             if let Some(group) = stay.trail.group {
-                journey.list(setting, (group, true), (stay.begin, end));
+                journey.list(setting, group, true, (stay.begin, end));
             }
             if stay.deleted.is_some_and(|at| at <= end) {
                 journey.history.delete(end, periods);
@@ -194,7 +194,7 @@ impl Journey {
                 journey.history.leave(end, periods);
                 let there = stay.forgotten.map(|(_, news)| news.group.as_str());
                 let group = there.or(stay.trail.group).unwrap_or_default();
-                journey.list(setting, (group, false), (end, next_begin));
+                journey.list(setting, group, false, (end, next_begin));
             }
         }
         journey
@@ -224,7 +224,8 @@ impl Journey {
     fn list(
         &mut self,
         Setting { service, periods, .. }: Setting<'_>,
-        (group, is_known): (&str, bool),
+        group: &str,
+        is_known: bool,
         (from, until): (Timestamp, Timestamp),
     ) {
         let (from, until) = (from.max(periods.previous.from), until.min(periods.present.until));

@@ -122,7 +122,7 @@ impl Objectives {
                 }
             }
             Event::ObjectiveRecorded { slo, entry } => {
-                let is_changed = self.enter(slo, (content.at, entry), periods);
+                let is_changed = self.enter(slo, content.at, entry, periods);
                 if self.marks > MOST_MARKS {
                     return Err(ReportError::TooMany { what: "measured slices", most: MOST_MARKS });
                 }
@@ -174,7 +174,8 @@ impl Objectives {
     fn enter(
         &mut self,
         name: &ResourceName,
-        (at, entry): (Timestamp, &LedgerEntry),
+        at: Timestamp,
+        entry: &LedgerEntry,
         periods: &Periods,
     ) -> bool {
         let last = self.measurements.get_mut(name).and_then(|all| all.last_mut());

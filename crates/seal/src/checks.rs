@@ -193,19 +193,13 @@ pub fn change_texts<E>(
 
 /// Tells whether a field that [`change_texts`] visits is sealed.
 pub fn has_sealed(kind: &CheckKind) -> bool {
-    let (has_own, tls) = match kind {
-        CheckKind::Http(http) => {
-            (http.headers.iter().any(|(_, value)| is_sealed(value)), http.tls.as_ref())
-        }
-        CheckKind::Tcp(tcp) => (std::str::from_utf8(&tcp.send).is_ok_and(is_sealed), None),
-        CheckKind::Database(check) => {
-            (check.password.as_deref().is_some_and(is_sealed), check.tls.as_ref())
-        }
-        CheckKind::Grpc(grpc) => (false, grpc.tls.as_ref()),
-        CheckKind::Tls(tls) => (false, Some(&tls.options)),
-        CheckKind::Dns(_) | CheckKind::Heartbeat(_) => (false, None),
+    let has_own = match kind {
+        CheckKind::Http(http) => http.headers.iter().any(|(_, value)| is_sealed(value)),
+        CheckKind::Tcp(tcp) => std::str::from_utf8(&tcp.send).is_ok_and(is_sealed),
+        CheckKind::Database(check) => check.password.as_deref().is_some_and(is_sealed),
+        _ => false,
     };
-    has_own || tls.and_then(|tls| tls.client_pem.as_deref()).is_some_and(is_sealed)
+    has_own || kind.tls().and_then(|tls| tls.client_pem.as_deref()).is_some_and(is_sealed)
 }
 
 /// What takes the place of a text is a text.

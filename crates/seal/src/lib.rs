@@ -17,10 +17,8 @@
 //! What must never become true: a secret in the log, in an error or in a debug print; a sealed value that opens under
 //! another context. What it deliberately does not decide: who may ask for a secret, and where key files come from.
 
-mod anew;
 mod checks;
 mod file;
-mod places;
 mod text;
 
 use std::fmt;
@@ -33,12 +31,10 @@ use holdfast_core::seam::Entropy;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::{digest, hmac};
 
-pub use anew::SealedAnew;
 pub use checks::{
     change_secrets, change_texts, check_context, has_sealed, hidden_in_path, secrets_of,
 };
 pub use file::{KeyFileError, new_key};
-pub use places::{former_context, resource_context, secret_context};
 pub use text::{is_sealed, longest_secret};
 
 /// The bytes of a sealing key.

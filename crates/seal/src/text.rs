@@ -22,6 +22,12 @@ pub fn longest_secret(text: usize) -> usize {
 }
 
 impl Sealer {
+    /// Whether a text is sealed under another key than the one that the group has chosen.
+    pub fn is_outdated(&self, text: &str) -> bool {
+        let both = self.keys().chosen().zip(Sealed::from_text(text));
+        both.is_some_and(|(chosen, sealed)| sealed.key != chosen)
+    }
+
     /// Seals a value of any length for a context. Errors: there is no key.
     pub fn seal_text(&self, secret: &[u8], context: &str) -> Result<String, SealError> {
         self.keys().encrypt(secret, context, self.entropy()).map(|sealed| sealed.to_text())
@@ -39,6 +45,16 @@ impl SealingKeys {
     pub fn open_text(&self, value: &str, context: &str) -> Option<Result<Vec<u8>, SealError>> {
         Sealed::from_text(value).map(|sealed| self.open(&sealed, context))
     }
+
+    /// Like [`SealingKeys::open_text`], but tries each context in turn. Errors: that of the last context.
+    pub fn open_any(&self, value: &str, contexts: &[String]) -> Option<Result<Vec<u8>, SealError>> {
+        let sealed = Sealed::from_text(value)?;
+        let mut opened = Err(SealError::Damaged(sealed.key));
+        for context in contexts {
+            opened = opened.or_else(|_| self.open(&sealed, context));
+        }
+        Some(opened)
+    }
 }
 
 #[cfg(test)]
@@ -47,8 +63,8 @@ mod tests {
 
     use holdfast_core::seam::Entropy;
     use holdfast_core::spec::{
-        CheckKind, DatabaseCheck, DatabaseEngine, GrpcCheck, HttpCheck, HttpVersion, TcpCheck,
-        TlsCheck, TlsOptions,
+        CheckKind, DatabaseCheck, DatabaseEngine, GrpcCheck, HttpCheck, TcpCheck, TlsCheck,
+        TlsOptions,
     };
 
     use super::*;
@@ -114,21 +130,7 @@ mod tests {
     fn a_sealed_text_is_found_in_each_field_of_a_check() {
         let sealer = Sealer::new(SealingKeys::new([[9; 32]]), Arc::new(Four));
         let sealed = sealer.seal_text(b"secret", "shop").expect("there is a key");
-        let http = HttpCheck {
-            tls: None,
-            version: HttpVersion::Http11,
-            method: String::new(),
-            path: String::new(),
-            host: None,
-            headers: Vec::new(),
-            port: None,
-            expect_status: Vec::new(),
-            expect_body: None,
-            max_latency: None,
-            follow_redirects: 0,
-            reuse_connection: false,
-            standby_status: Vec::new(),
-        };
+        let http = HttpCheck { method: String::new(), path: String::new(), ..HttpCheck::default() };
         for text in [sealed.clone(), "clear".to_owned()] {
             let options = TlsOptions { client_pem: Some(text.clone()), ..TlsOptions::default() };
             let (port, tls) = (None, Some(options.clone()));
@@ -136,8 +138,8 @@ mod tests {
             for kind in [
                 CheckKind::Http(HttpCheck { headers, ..http.clone() }),
                 CheckKind::Http(HttpCheck { tls: tls.clone(), ..http.clone() }),
-                CheckKind::Tcp(TcpCheck { port, send: text.clone().into(), expect: Vec::new() }),
-                CheckKind::Grpc(GrpcCheck { port, service: String::new(), tls }),
+                CheckKind::Tcp(TcpCheck { port, send: text.clone().into(), ..TcpCheck::default() }),
+                CheckKind::Grpc(GrpcCheck { port, tls, ..GrpcCheck::default() }),
                 CheckKind::Tls(TlsCheck { port, options }),
                 CheckKind::Database(DatabaseCheck {
                     engine: DatabaseEngine::Redis,

@@ -169,7 +169,7 @@ fn service(number: u8, label: &str, pools: &[u8], how: (Policy, FailoverRules)) 
     });
     let check = Check {
         name: CheckName::new("tcp").expect("a check's name"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: Duration::from_secs(1),
         timeout: Duration::from_millis(300),
         rise: 2,

@@ -49,7 +49,8 @@ pub(crate) async fn script(
     let groups: Vec<_> = regions::groups(stage).take(2).collect();
     let is_sabotaged = stage.plan.sabotage == Some(Sabotage::ReadOnlyWriter);
     let database = RefCell::new(Database::new(
-        (stage.plan.seed, DECLARING + seconds),
+        stage.plan.seed,
+        DECLARING + seconds,
         &service,
         groups.iter().map(|group| group.group).collect(),
         is_sabotaged.then_some(ModelSabotage::ReadOnlyWriter),
@@ -127,11 +128,14 @@ impl Run<'_> {
             let view = live.view();
             let read = QuorumRead { sent, view: &view, reached: [true; 3], can_judge: true };
             let proposals = self.database.borrow_mut().observe(read)?;
-            join_all(proposals.into_iter().map(|proposal| self.propose(&live, proposal))).await;
+            join_all(
+                proposals.into_iter().map(|(actor, command)| self.propose(&live, actor, command)),
+            )
+            .await;
         }
     }
 
-    async fn propose(&self, live: &Live, (actor, command): (Actor, Command)) {
+    async fn propose(&self, live: &Live, actor: Actor, command: Command) {
         let proposed =
             live.gone.run_until_cancelled(live.group.propose(None, actor.clone(), command));
         if let Ok(Some(Ok(outcome))) = timeout(PATIENCE, proposed).await {

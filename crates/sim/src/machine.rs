@@ -123,7 +123,7 @@ impl Machine {
         let (is_spoilt, purpose) = (self.is_spoilt, format!("resolver {id} {incarnation}"));
         let watchers = match is_spoilt {
             true => JoinSet::new(),
-            false => watch_on(stage, (id, &agent), &self.disk, &purpose),
+            false => watch_on(stage, id, &agent, &self.disk, &purpose),
         };
         let region = stage.region_of(id).cloned().map(|stage| {
             let (disk, stop) = (self.region_disk.clone(), CancellationToken::new());
@@ -241,7 +241,8 @@ impl Machine {
 /// Puts a tier of an agent on the stage of its group, and watches it until the set is dropped.
 pub(crate) fn watch_on(
     stage: &Stage,
-    (id, agent): (AgentId, &RunningAgent),
+    id: AgentId,
+    agent: &RunningAgent,
     disk: &Arc<Disk>,
     purpose: &str,
 ) -> JoinSet<()> {

@@ -56,7 +56,7 @@ impl Slow {
         let framed = [&u16::try_from(query.len())?.to_be_bytes()[..], &query].concat();
         let (host, told, tally) = (from.clone(), Arc::clone(&stop), Arc::clone(&opened));
         let server = SocketAddr::from((server, DNS));
-        let work = move || host.inside(|| keep(server, count, &framed, (&told, &tally)));
+        let work = move || host.inside(|| keep(server, count, &framed, &told, &tally));
         let thread = std::thread::Builder::new().name("slow".into()).spawn(work)?;
         Ok(Self { stop, opened, thread: Some(thread) })
     }
@@ -81,7 +81,8 @@ fn keep(
     server: SocketAddr,
     count: u32,
     framed: &[u8],
-    (stop, opened): (&AtomicBool, &AtomicU64),
+    stop: &AtomicBool,
+    opened: &AtomicU64,
 ) -> Result<()> {
     let mut connections: Vec<Option<Connection>> = (0..count).map(|_| None).collect();
     let began = Instant::now();

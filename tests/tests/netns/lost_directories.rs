@@ -116,7 +116,8 @@ fn is_back(validators: &Validators<'_>, what: &str, since: Instant) -> Result<()
 fn rejoins(
     validators: &Validators<'_>,
     places: &mut [AgentMachine],
-    (numbers, lost): (&[u8], &str),
+    numbers: &[u8],
+    lost: &str,
 ) -> Result<()> {
     let reader = validators.reader;
     let ([look, _, stop], [remove, force]) = (QUORUM.steps(1)?, QUORUM.steps(2)?);
@@ -207,8 +208,8 @@ fn an_operator_comes_back_from_two_one_and_three_lost_directories_by_the_runbook
     let [_, two, _] = QUORUM.steps(1)?;
     let told = std::thread::scope(|scope| {
         let watch = scope.spawn(|| validators.watch());
-        let told = rejoins(&validators, &mut places, (&[2, 3], &two))
-            .and_then(|()| rejoins(&validators, &mut places, (&[1], "LOST=1:eu:6\n")))
+        let told = rejoins(&validators, &mut places, &[2, 3], &two)
+            .and_then(|()| rejoins(&validators, &mut places, &[1], "LOST=1:eu:6\n"))
             .and_then(|()| restores(&validators, &mut places));
         validators.over.store(true, Ordering::SeqCst);
         watch.join().expect("it does not panic").and(told)

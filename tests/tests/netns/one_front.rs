@@ -20,15 +20,15 @@ const OUTSIDE: usize = 1;
 const PIN: &str = "override set cart --pin us --for 5m --reason racks";
 
 /// Runs a command at one agent, with the certificate of a person.
-fn run(scene: &Scene, (person, place): (&str, usize), line: &str) -> Result<Output> {
+fn run(scene: &Scene, person: &str, place: usize, line: &str) -> Result<Output> {
     let file = |kind: &str| format!("{}/{person}.{kind}", scene.cluster.pki.display());
     let (cert, key) = (file("pem"), file("key"));
     let words: Vec<&str> = line.split(' ').chain(["--cert", &cert, "--key", &key]).collect();
     scene.cluster.cli_at(place, &words)
 }
 
-fn says(scene: &Scene, who: (&str, usize), line: &str, words: &[&str]) -> Result<()> {
-    let said = run(scene, who, line)?.ok()?;
+fn says(scene: &Scene, person: &str, place: usize, line: &str, words: &[&str]) -> Result<()> {
+    let said = run(scene, person, place, line)?.ok()?;
     ensure!(words.iter().all(|word| said.contains(word)), "{line} lacks {words:?}: {said}");
     Ok(())
 }
@@ -64,19 +64,19 @@ fn declare(scene: &Scene, ear: &Ear) -> Result<()> {
     ensure!(format!("{twin:#}").contains("service cart is in group eu"), "{twin:#}");
     let pki = scene.cluster.pki.display();
     for person in ["olga", "tim", "vera"] {
-        run(scene, ("op", INSIDE), &format!("ca issue user {person} --dir {pki}"))?.ok()?;
+        run(scene, "op", INSIDE, &format!("ca issue user {person} --dir {pki}"))?.ok()?;
     }
-    run(scene, ("op", INSIDE), "delete binding people --yes")?.ok().map(drop)
+    run(scene, "op", INSIDE, "delete binding people --yes")?.ok().map(drop)
 }
 
 /// A team with limited reads finds its incident in the region, and must name the group of a drill.
 fn look_up_as_a_team(scene: &Scene) -> Result<()> {
-    let tim = ("tim", OUTSIDE);
-    let opened = run(scene, tim, "incident open sluggish --service cart -o json")?.json()?;
-    run(scene, tim, &format!("incident close {} done", opened["id"]))?.ok()?;
-    let refused = run(scene, tim, "drill abort 1")?;
+    let opened =
+        run(scene, "tim", OUTSIDE, "incident open sluggish --service cart -o json")?.json()?;
+    run(scene, "tim", OUTSIDE, &format!("incident close {} done", opened["id"]))?.ok()?;
+    let refused = run(scene, "tim", OUTSIDE, "drill abort 1")?;
     ensure!(refused.code == 5 && refused.stderr.contains("--in GROUP"), "{refused:?}");
-    let sent = run(scene, tim, "drill abort 1 --in eu")?;
+    let sent = run(scene, "tim", OUTSIDE, "drill abort 1 --in eu")?;
     ensure!(sent.stderr.contains("cannot abort the drill"), "it stopped at the read: {sent:?}");
     Ok(())
 }
@@ -87,31 +87,31 @@ fn story(scene: &mut Scene) -> Result<()> {
     scene.give_zone("eu")?;
     declare(scene, &ear)?;
     for place in [INSIDE, OUTSIDE] {
-        let refused = run(scene, ("vera", place), PIN)?;
+        let refused = run(scene, "vera", place, PIN)?;
         ensure!(refused.code == 5 && refused.stderr.contains("user:vera"), "{refused:?}");
-        says(scene, ("vera", place), "status", &["group global", "www", "group eu", "cart"])?;
+        says(scene, "vera", place, "status", &["group global", "www", "group eu", "cart"])?;
     }
     look_up_as_a_team(scene)?;
-    says(scene, ("vera", OUTSIDE), "slo list --in eu", &["carts"])?;
-    let set = run(scene, ("olga", OUTSIDE), &format!("{PIN} -o json"))?.json()?;
+    says(scene, "vera", OUTSIDE, "slo list --in eu", &["carts"])?;
+    let set = run(scene, "olga", OUTSIDE, &format!("{PIN} -o json"))?.json()?;
     ensure!(set["in"] == "eu", "the index names no group: {set}");
     let wait = format!("wait-applied --all {}", set["index"]);
-    let unclear = run(scene, ("op", OUTSIDE), &wait)?;
+    let unclear = run(scene, "op", OUTSIDE, &wait)?;
     ensure!(unclear.code == 64 && unclear.stderr.contains("--in GROUP"), "{unclear:?}");
-    says(scene, ("op", OUTSIDE), &format!("{wait} --in eu"), &["of group eu is served"])?;
-    let partial = run(scene, ("op", OUTSIDE), "dns dump")?;
+    says(scene, "op", OUTSIDE, &format!("{wait} --in eu"), &["of group eu is served"])?;
+    let partial = run(scene, "op", OUTSIDE, "dns dump")?;
     ensure!(partial.stderr.contains("global group alone"), "{partial:?}");
     poll::until("her name in the region's audit log", LIMIT, || {
-        says(scene, ("op", INSIDE), "audit search --kind override.set --in eu", &["olga", "racks"])
+        says(scene, "op", INSIDE, "audit search --kind override.set --in eu", &["olga", "racks"])
     })?;
-    run(scene, ("olga", OUTSIDE), &format!("override clear {}", set["id"]))?.ok()?;
+    run(scene, "olga", OUTSIDE, &format!("override clear {}", set["id"]))?.ok()?;
 
     scene.cut_region("eu")?;
-    let refused = run(scene, ("olga", OUTSIDE), &format!("{PIN} --timeout 3s"))?;
+    let refused = run(scene, "olga", OUTSIDE, &format!("{PIN} --timeout 3s"))?;
     ensure!(refused.code == 4, "{refused:?}");
-    says(scene, ("vera", OUTSIDE), "service list --stale", &["www", "group eu does not answer"])?;
-    ensure!(run(scene, ("vera", INSIDE), PIN)?.code == 5, "a viewer gives orders in a cut region");
-    run(scene, ("olga", INSIDE), PIN)?.ok()?;
+    says(scene, "vera", OUTSIDE, "service list --stale", &["www", "group eu does not answer"])?;
+    ensure!(run(scene, "vera", INSIDE, PIN)?.code == 5, "a viewer gives orders in a cut region");
+    run(scene, "olga", INSIDE, PIN)?.ok()?;
     scene.eu.kill()?;
     scene.us.kill()?;
     poll::until("the region's alert at the global receiver", LIMIT, || {

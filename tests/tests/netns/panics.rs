@@ -1,6 +1,7 @@
-//! A panic in alerting stops the group, but neither DNS nor offline overrides.
+//! A panic in monitoring stops only monitoring. Any other stops the group, but neither DNS nor
+//! offline overrides.
 //!
-//! The test needs a debug build, because a release build has no failpoint.
+//! The tests need a debug build, because a release build has no failpoint.
 
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -14,12 +15,14 @@ use holdfast_tests::{Scene, binary, poll, scenario};
 use crate::offline::{prepare, reader, refused};
 
 const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/group-panicked.md"));
+const MONITORING: Guide = Guide(include_str!("../../../docs/runbooks/monitoring-stopped.md"));
+const OPEN_INCIDENT: &str = "holdfast incident open outage --service shop";
 const CLEAR: &str = "holdfast override clear --service shop --offline-key offline.key";
 
 /// Enables the failpoint from each agent's next start.
-fn break_alerting(scene: &mut Scene) -> Result<()> {
-    let (wrapper, binary) = (scene.dir().join("broken-alerting"), binary::holdfast()?);
-    let command = format!("HOLDFAST_FAILPOINT=alerting exec '{}' \"$@\"", binary.display());
+fn break_stage(scene: &mut Scene, stage: &str) -> Result<()> {
+    let (wrapper, binary) = (scene.dir().join("broken-holdfast"), binary::holdfast()?);
+    let command = format!("HOLDFAST_FAILPOINT={stage} exec '{}' \"$@\"", binary.display());
     std::fs::write(&wrapper, format!("#!/bin/sh\n{command}\n"))?;
     std::fs::set_permissions(&wrapper, std::fs::Permissions::from_mode(0o755))?;
     (0..3).for_each(|place| scene.cluster.set_binary(place, &wrapper));
@@ -41,7 +44,7 @@ fn await_panic(scene: &Scene) -> Result<()> {
         for place in 0..3 {
             let (_, readiness) = scene.cluster.readiness(place)?;
             let panics = scene.cluster.counter(place, "holdfast_raft_panics_total", &["apply"])?;
-            stopped += usize::from(readiness.contains("injected into alerting") && panics > 0.0);
+            stopped += usize::from(readiness.contains("injected into failover") && panics > 0.0);
             ensure!(!scene.cluster.cluster_as_seen_by(place)?.quorum, "{place} has a quorum");
         }
         ensure!(stopped >= 2, "{stopped} agents report it");
@@ -50,22 +53,22 @@ fn await_panic(scene: &Scene) -> Result<()> {
 }
 
 #[test]
-fn dns_and_offline_overrides_survive_a_panic_in_alerting_and_a_restart() -> Result<()> {
+fn dns_and_offline_overrides_survive_a_panic_in_failover_and_a_restart() -> Result<()> {
     scenario(|scene| {
         let (eu, us) = (scene.answer_eu(), scene.answer_us());
-        break_alerting(scene)?;
+        break_stage(scene, "failover")?;
         prepare(scene)?;
         let applied = "holdfast_raft_apply_duration_seconds_count";
         let declarations = scene.cluster.counter(0, applied, &["command=\"apply_service\""])?;
 
-        // The entry selects `us` before alerting panics, so that answer would be half applied.
+        // The entry selects `us` before it panics, so that answer would be half applied.
         scene.eu.kill()?;
         await_panic(scene)?;
         check_answers(scene, &eu)?;
         ensure!(declarations > 0.0, "apply is not timed by command");
         let ([diagnose], [pin]) = (RUNBOOK.steps(1)?, RUNBOOK.steps(2)?);
         let said = reader(scene).does(&format!("set +e\n{diagnose}\ntrue"))?;
-        for words in ["injected into alerting", "record_observations", "group-panicked.md"] {
+        for words in ["injected into failover", "record_observations", "group-panicked.md"] {
             ensure!(said.contains(words), "doctor does not say {words:?}:\n{said}");
         }
         reader(scene).does(&pin)?;
@@ -97,7 +100,7 @@ fn check_replay(scene: &mut Scene, pin: &str) -> Result<()> {
         }
         Ok(())
     })?;
-    break_alerting(scene)?;
+    break_stage(scene, "failover")?;
     (0..3).try_for_each(|place| scene.cluster.kill9(place))?;
     (0..3).try_for_each(|place| scene.cluster.start_node(place))?;
     await_panic(scene)?;
@@ -114,4 +117,66 @@ fn install_fix(scene: &mut Scene) -> Result<()> {
     }
     (0..3).try_for_each(|place| scene.cluster.await_ready_of(place))?;
     scene.await_everywhere(&scene.answer_us())
+}
+
+/// Waits until all agents report this condition of monitoring, and have the same state.
+fn await_monitoring(scene: &Scene, is_stopped: bool) -> Result<()> {
+    poll::until("agents that agree on monitoring", LIMIT, || {
+        let hash = |place| -> Result<_> { Ok(scene.cluster.cluster_as_seen_by(place)?.state_hash) };
+        for place in 0..3 {
+            let gauge = scene.cluster.counter(place, "holdfast_monitoring_stopped", &[])?;
+            ensure!((gauge > 0.0) == is_stopped, "the gauge of agent {place} is {gauge}");
+            ensure!(hash(place)? == hash(0)?, "agent {place} has another state");
+        }
+        Ok(())
+    })
+}
+
+/// Checks that `doctor`, commands and the watchdog all report the stop.
+fn check_reports(scene: &Scene) -> Result<()> {
+    let [diagnose] = MONITORING.steps(1)?;
+    let said = reader(scene).does(&format!("set +e\n{diagnose}\ntrue"))?;
+    ensure!(said.contains("monitoring-stopped.md"), "doctor does not report it:\n{said}");
+    refused(scene, OPEN_INCIDENT, "monitoring stopped")?;
+    scene.cluster.apply(&format!(
+        "apiVersion: holdfast/v1\nkind: Watchdog\nmetadata: {{ name: outside }}\nspec: {{ url: 'https://{US}/' }}\n"
+    ))?;
+    poll::until("a leader that withholds its heartbeats", LIMIT, || {
+        let log = std::fs::read_to_string(scene.cluster.nodes()[scene.cluster.leader()?].log())?;
+        let mut withheld = log.lines().filter(|line| line.contains("no watchdog is called"));
+        ensure!(withheld.any(|line| line.contains("monitoring stopped")), "it is not logged");
+        Ok(())
+    })
+}
+
+#[test]
+fn failover_continues_after_a_panic_in_monitoring_and_a_restart() -> Result<()> {
+    scenario(|scene| {
+        let (eu, us) = (scene.answer_eu(), scene.answer_us());
+        break_stage(scene, "alerting")?;
+        prepare(scene)?;
+        scene.eu.kill()?;
+        scene.await_everywhere(&us)?;
+        await_monitoring(scene, true)?;
+        check_reports(scene)?;
+
+        (0..3).try_for_each(|place| scene.cluster.kill9(place))?;
+        (0..3).try_for_each(|place| scene.cluster.start_node(place))?;
+        scene.cluster.await_ready()?;
+        await_monitoring(scene, true)?;
+        scene.eu.revive()?;
+        scene.us.kill()?;
+        scene.await_everywhere(&eu)?;
+        scene.us.revive()?;
+        reader(scene).does("holdfast override set shop --pin us --for 1h --reason test")?;
+        scene.await_everywhere(&us)?;
+
+        install_fix(scene)?;
+        await_monitoring(scene, true)?;
+        let [resume] = MONITORING.steps(3)?;
+        reader(scene).does(&resume)?;
+        await_monitoring(scene, false)?;
+        reader(scene).does(OPEN_INCIDENT)?;
+        reader(scene).does("holdfast audit verify").map(drop)
+    })
 }

@@ -221,7 +221,7 @@ impl Serials {
     }
 
     /// Looks at an agent until told to stop. Errors: its serial went back.
-    fn watch(&self, client: &Host, (place, server): (usize, Ipv4Addr)) -> Result<()> {
+    fn watch(&self, client: &Host, place: usize, server: Ipv4Addr) -> Result<()> {
         while !self.stop.load(Ordering::Relaxed) {
             let mut seen = self.seen[place].lock().map_err(|_| anyhow!("poisoned"))?;
             // One that does not run does not answer.
@@ -271,7 +271,7 @@ fn serials_never_go_back_while_leaders_die_and_agents_restart() -> Result<()> {
         thread::scope(|scope| {
             let watch = |(place, server): (usize, &Ipv4Addr)| {
                 let (serials, client, server) = (&serials, &client, *server);
-                scope.spawn(move || serials.watch(client, (place, server)))
+                scope.spawn(move || serials.watch(client, place, server))
             };
             let watchers: Vec<_> = agents.iter().enumerate().map(watch).collect();
             let told = (|| {

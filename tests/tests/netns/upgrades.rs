@@ -170,7 +170,8 @@ enum End {
 fn restart(
     scene: &mut Scene,
     clients: &Clients,
-    (place, end): (usize, End),
+    place: usize,
+    end: End,
     binary: &Path,
 ) -> Result<()> {
     let silence = clients.questions.silence(place);
@@ -261,11 +262,11 @@ fn both_releases_and_this_build_fail_over_in_one_cluster_whichever_leads() -> Re
 #[test]
 fn the_latest_release_and_this_build_exchange_snapshots_and_leadership() -> Result<()> {
     under_way(LATEST_RELEASE, |scene, clients, [old, new]| {
-        restart(scene, clients, (2, End::LeftBehind), new)?;
+        restart(scene, clients, 2, End::LeftBehind, new)?;
         decides(scene, clients, 2)?;
         replace(scene, clients, 0, new)?;
-        restart(scene, clients, (1, End::LeftBehind), old)?;
-        restart(scene, clients, (2, End::Killed), old)?;
+        restart(scene, clients, 1, End::LeftBehind, old)?;
+        restart(scene, clients, 2, End::Killed, old)?;
         decides(scene, clients, 1)
     })
 }
@@ -368,23 +369,23 @@ fn an_agent_that_is_older_than_the_groups_rules_says_so_and_answers_dns_on() -> 
 #[test]
 fn agents_that_were_stopped_or_killed_start_as_another_release() -> Result<()> {
     under_way(FIRST_RELEASE, |scene, clients, [old, new]| {
-        restart(scene, clients, (0, End::Asked), new)?;
-        restart(scene, clients, (1, End::Killed), new)?;
-        restart(scene, clients, (2, End::Asked), new)?;
-        restart(scene, clients, (0, End::Asked), old)?;
-        restart(scene, clients, (1, End::Killed), old)?;
-        restart(scene, clients, (0, End::Killed), new)?;
-        restart(scene, clients, (1, End::Asked), new)
+        restart(scene, clients, 0, End::Asked, new)?;
+        restart(scene, clients, 1, End::Killed, new)?;
+        restart(scene, clients, 2, End::Asked, new)?;
+        restart(scene, clients, 0, End::Asked, old)?;
+        restart(scene, clients, 1, End::Killed, old)?;
+        restart(scene, clients, 0, End::Killed, new)?;
+        restart(scene, clients, 1, End::Asked, new)
     })
 }
 
 #[test]
 fn an_agent_that_was_left_behind_gets_the_state_of_the_other_release() -> Result<()> {
     under_way(FIRST_RELEASE, |scene, clients, [old, new]| {
-        restart(scene, clients, (2, End::LeftBehind), new)?;
+        restart(scene, clients, 2, End::LeftBehind, new)?;
         replace(scene, clients, 0, new)?;
         replace(scene, clients, 1, new)?;
-        restart(scene, clients, (2, End::LeftBehind), old)?;
+        restart(scene, clients, 2, End::LeftBehind, old)?;
         replace(scene, clients, 2, new)
     })
 }

@@ -92,7 +92,7 @@ fn ask(client: &Host, name: &str, kind: &str) -> Result<Said> {
     Said::read(&run(&mut command)?.ok()?)
 }
 
-fn awaits(scene: &Scene, (name, kind): (&str, &str), expected: &Said) -> Result<()> {
+fn awaits(scene: &Scene, name: &str, kind: &str, expected: &Said) -> Result<()> {
     let what = format!("{name} {kind} as the resolver has it");
     poll::until_equal(&what, LIMIT, expected, || ask(&scene.cluster.client, name, kind))
 }
@@ -116,7 +116,7 @@ fn all_of(zone: &str, missing: &str) -> Vec<(String, &'static str, Said)> {
 
 fn awaits_all_of(scene: &Scene, zone: &str, missing: &str) -> Result<()> {
     let all = all_of(zone, missing);
-    all.iter().try_for_each(|(name, kind, expected)| awaits(scene, (name, kind), expected))
+    all.iter().try_for_each(|(name, kind, expected)| awaits(scene, name, kind, expected))
 }
 
 /// The scene's zone, and `hg.test` with this declaration, signed below a signed parent, and a resolver that validates.
@@ -149,13 +149,13 @@ fn a_validating_resolver_follows_failovers_and_an_agent_alone() -> Result<()> {
         let _above = sign(scene, HASHED)?;
         awaits_all_of(scene, "hf.test", "NOERROR")?;
         awaits_all_of(scene, "hg.test", "NXDOMAIN")?;
-        awaits(scene, (NAME, "A"), &shop_at(scene.eu.host.address))?;
+        awaits(scene, NAME, "A", &shop_at(scene.eu.host.address))?;
         let beforehand = ["where=\"presigned\""];
         let count = scene.cluster.counter(0, "holdfast_dns_signatures_total", &beforehand)?;
         ensure!(count > 0.0, "nothing was signed beforehand");
 
         scene.eu.kill()?;
-        awaits(scene, (NAME, "A"), &shop_at(scene.us.host.address))?;
+        awaits(scene, NAME, "A", &shop_at(scene.us.host.address))?;
         awaits_all_of(scene, "hg.test", "NXDOMAIN")?;
 
         // The last of three, started anew without a quorum: keys and answers come from its own disk.
@@ -163,7 +163,7 @@ fn a_validating_resolver_follows_failovers_and_an_agent_alone() -> Result<()> {
             scene.cluster.kill9(place)?;
         }
         scene.cluster.start_node(2)?;
-        awaits(scene, (NAME, "A"), &shop_at(scene.us.host.address))?;
+        awaits(scene, NAME, "A", &shop_at(scene.us.host.address))?;
         awaits_all_of(scene, "hf.test", "NOERROR")?;
         awaits_all_of(scene, "hg.test", "NXDOMAIN")
     })
@@ -173,9 +173,9 @@ fn a_validating_resolver_follows_failovers_and_an_agent_alone() -> Result<()> {
 fn a_validating_resolver_refuses_a_zone_under_the_key_of_another() -> Result<()> {
     scenario(|scene| {
         let (mut parent, _resolver, ds) = sign(scene, HASHED)?;
-        awaits(scene, (NAME, "A"), &shop_at(scene.eu.host.address))?;
+        awaits(scene, NAME, "A", &shop_at(scene.eu.host.address))?;
         let other: String = ds.lines().filter(|line| line.contains("hg.test.")).collect();
         parent.serve(&format!("{}\n", other.replace("hg.test.", "hf.test.")))?;
-        awaits(scene, (NAME, "A"), &Said::new("SERVFAIL", false, &[]))
+        awaits(scene, NAME, "A", &Said::new("SERVFAIL", false, &[]))
     })
 }

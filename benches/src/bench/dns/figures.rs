@@ -117,7 +117,7 @@ impl Figures {
             if *kind == MAIN && *names == smallest {
                 report.headline(&format!("ratio_{server}"), rate.median());
                 report.headline(&format!("cpu_ratio_{server}"), cpu.median());
-                goals_beside(report, server, (rate.median(), cpu.median()));
+                goals_beside(report, server, rate.median(), cpu.median());
             }
         }
         for server in [OWN].into_iter().chain(self.peers()) {
@@ -198,7 +198,7 @@ fn ratios(ours: &[Trial], theirs: &[Trial], pick: fn(&Trial) -> f64) -> Series {
     Series::of(pairs.map(|(ours, theirs)| pick(ours) / pick(theirs)).collect())
 }
 
-fn goals_beside(report: &mut Report, server: &str, (rate, cpu): (f64, f64)) {
+fn goals_beside(report: &mut Report, server: &str, rate: f64, cpu: f64) {
     match server {
         "nsd" => {
             report.goal("rate over NSD's", Bound::AtLeast(1.2), rate);

@@ -190,15 +190,15 @@ impl Field {
         let questions = Arc::clone(questions);
         let outcome = match kind {
             Kind::Tcp => {
-                on_cpu(CLIENT_CPU, move || tcp::run((address, None), &questions, span)).await
+                on_cpu(CLIENT_CPU, move || tcp::run(address, None, &questions, span)).await
             }
             Kind::Tls => {
                 let (address, tls) = self.client(server, b"dot")?;
-                on_cpu(CLIENT_CPU, move || tcp::run((address, Some(tls)), &questions, span)).await
+                on_cpu(CLIENT_CPU, move || tcp::run(address, Some(tls), &questions, span)).await
             }
             Kind::Quic => {
-                let client = self.client(server, b"doq")?;
-                on_cpu(CLIENT_CPU, move || quic::run(client, &questions, span)).await
+                let (address, tls) = self.client(server, b"doq")?;
+                on_cpu(CLIENT_CPU, move || quic::run(address, tls, &questions, span)).await
             }
             _ => on_cpu(CLIENT_CPU, move || closed::run(address, &questions, span)).await,
         };

@@ -143,7 +143,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let span = Duration::from_secs(args.flood_seconds);
     for server in servers.iter().filter(|_| !span.is_zero()) {
         let cost = series(&trials.of[server.link.name], |trial| trial.server_us).median();
-        flood::measure(&load, *server, (cost, span), &mut report).await?;
+        flood::measure(&load, *server, cost, span, &mut report).await?;
     }
     for server in &mut servers {
         server.receivers = Some(Receivers::start(server.link, &load.clients)?);

@@ -27,9 +27,9 @@ use holdfast_seal::Sealer;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::RunningAgent;
 use crate::backup_source::Taker;
 use crate::config::{AgentConfig, BackupConfig};
+use crate::context::AgentContext;
 
 /// Pause between two tries to tell the group something, and the longest between two looks.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -85,7 +85,7 @@ pub fn check_backups(config: &AgentConfig) -> Result<(), String> {
 }
 
 /// Begins to take this agent's turns, or to withdraw a schedule that it had before.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig, sealer: &Sealer) {
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig, sealer: &Sealer) {
     let (name, cluster) = (config.node.name.to_string(), config.cluster.id.clone());
     let (group, audit) = (agent.group.clone(), agent.audit.clone());
     let voice = Voice { id: config.node.id, name: name.clone(), group: group.clone() };

@@ -7,9 +7,9 @@ use holdfast_backup::store::StoreConfig;
 use serde::Deserialize;
 
 use super::audit_streams::{self, AuditStreamConfig, RawStream};
-use super::parse_duration;
-use super::raw::{Problem, problem};
+use super::duration::parse_duration;
 use super::store::RawStore;
+use super::validation::{Problem, problem};
 
 /// Shortest time between two checkpoints, unless the configuration has another.
 const CHECKPOINT_EVERY: Duration = Duration::from_secs(600);

@@ -8,7 +8,7 @@ use holdfast_core::retention::Retention;
 use serde::Deserialize;
 
 use super::calls::file;
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// The key of the list.
 const KEY: &str = "audit.streams";

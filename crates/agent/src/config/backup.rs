@@ -8,9 +8,9 @@ use holdfast_backup::{KeepingRules, Locks, MOST_RECIPIENTS, Recipient, WriteErro
 use holdfast_core::backups::BackupLedger;
 use serde::Deserialize;
 
-use super::parse_duration;
-use super::raw::{Problem, problem};
+use super::duration::parse_duration;
 use super::store::RawStore;
+use super::validation::{Problem, problem};
 
 const HOUR: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_api::CallerToken;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 use super::{Listen, Tls};
 
 /// The most tokens.

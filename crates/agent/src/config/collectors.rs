@@ -6,7 +6,7 @@ use holdfast_core::resource::check_url;
 use serde::Deserialize;
 
 use super::calls::file;
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// Where an agent sends traces or metrics.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use holdfast_dns::{CookieSecret, RateLimit};
 
-use super::raw::{Problem, problem};
 use super::saved;
+use super::validation::{Problem, problem};
 
 /// What stands between the open internet and an answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 
 use super::DnsTls;
-use super::raw::{Problem, problem, socket};
+use super::raw::socket;
+use super::validation::{Problem, problem};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_core::ResourceName;
 use serde::Deserialize;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// Beginning of the variables that describe a call.
 const RESERVED: &str = "HOLDFAST_";

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::HookCommand;
-use super::raw::{Problem, problem};
+use super::hooks::HookCommand;
+use super::validation::{Problem, problem};
 
 /// A program that prints sealing keys.
 #[derive(Debug, Clone, PartialEq, Eq)]

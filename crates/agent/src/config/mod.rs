@@ -24,6 +24,7 @@ mod series;
 mod shared;
 mod sockets;
 mod store;
+mod validation;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use holdfast_wire::offline_key::OfflinePublicKey;
 use serde::Deserialize;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// Most keys.
 const MAX_OFFLINE_KEYS: usize = 16;

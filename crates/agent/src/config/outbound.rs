@@ -9,7 +9,7 @@ use holdfast_probe::{AddressPolicy, Cidr};
 use serde::Deserialize;
 
 use super::AgentConfig;
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]

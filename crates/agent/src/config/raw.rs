@@ -19,6 +19,7 @@ use super::encrypted::RawDnsTls;
 use super::hooks::RawHooks;
 use super::propagation::RawPropagation;
 use super::sockets;
+use super::validation::{Problem, problem};
 use super::{
     AgentConfig, Cluster, Dns, InitialMember, Listen, Node, Probe, Raft, Secrets, SeriesLimits,
     Telemetry, Tls, parse_duration,
@@ -28,9 +29,6 @@ use super::{
 const MAX_ANCHORS: usize = 16;
 /// The most files of sealing keys.
 const MAX_SEALING_KEYS: usize = 16;
-
-/// The key and what is wrong with its value.
-pub(super) type Problem = (String, String);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -220,10 +218,6 @@ struct RawSecrets {
 struct RawTelemetry {
     log: Option<String>,
     filter: Option<String>,
-}
-
-pub(super) fn problem(key: &str, problem: impl ToString) -> Problem {
-    (key.to_owned(), problem.to_string())
 }
 
 pub(super) fn socket(key: &str, text: &str) -> Result<SocketAddr, Problem> {

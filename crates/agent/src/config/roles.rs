@@ -2,7 +2,7 @@
 
 use holdfast_core::placement::overweight;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 use super::{AgentConfig, Cluster};
 
 /// Checks that nothing in the file contradicts the roles, and that the first members can form a group.

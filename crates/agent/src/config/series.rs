@@ -3,7 +3,7 @@
 use holdfast_core::ServiceId;
 use serde::Deserialize;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// The highest value of both limits.
 const HIGHEST: usize = 1_000_000;

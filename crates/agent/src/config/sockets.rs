@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 use super::{DnsTls, Listen};
 
 /// An address with its key.

@@ -10,9 +10,9 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
+use super::duration::parse_duration;
 use super::hooks::HookCommand;
-use super::parse_duration;
-use super::raw::{Problem, problem};
+use super::validation::{Problem, problem};
 
 /// Time for one request to a bucket.
 const REQUEST_LIMIT: Duration = Duration::from_secs(30);

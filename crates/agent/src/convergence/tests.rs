@@ -126,7 +126,7 @@ fn id() -> ServiceId {
 }
 
 fn service() -> Service {
-    testing::service(TTL, vec![pool("eu", 1, ("eu-1", EU)), pool("us", 2, ("us-1", US))])
+    testing::service(TTL, vec![pool("eu", 1, "eu-1", EU), pool("us", 2, "us-1", US)])
 }
 
 #[tokio::test(start_paused = true)]

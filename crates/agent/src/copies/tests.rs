@@ -168,7 +168,7 @@ async fn a_serial_that_cannot_be_taken_is_fetched_once_for_a_declaration() {
 async fn a_failure_stays_told_until_a_copy_is_taken() {
     let copies = led_copies().await;
     done(&copies, Command::ApplyZone { zone: zone(), if_revision: None }).await;
-    let service = service(Duration::from_secs(30), vec![pool("eu", 1, ("e1", "192.0.2.80"))]);
+    let service = service(Duration::from_secs(30), vec![pool("eu", 1, "e1", "192.0.2.80")]);
     let id = service.id.clone();
     done(&copies, Command::ApplyService { service, if_revision: None }).await;
     // The DNAME would hide the service.

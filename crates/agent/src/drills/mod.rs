@@ -15,11 +15,10 @@ use std::sync::Arc;
 
 use holdfast_consensus::Group;
 use holdfast_core::AgentName;
-use tokio_util::sync::CancellationToken;
+use holdfast_wire::peer::Wire;
 
 use self::cut::{Cut, CutWire};
 pub(crate) use self::kill::Kill;
-use crate::agent::AgentSeams;
 use crate::config::AgentConfig;
 use crate::convergence::Outside;
 use crate::peers::Peers;
@@ -48,10 +47,10 @@ impl std::fmt::Debug for Drilling {
 }
 
 /// Lets a drill cut the wire of an agent.
-pub(crate) fn cuttable(seams: AgentSeams) -> (AgentSeams, Arc<Cut>) {
+pub(crate) fn cuttable(wire: &mut Arc<dyn Wire>) -> Arc<Cut> {
     let cut = Arc::<Cut>::default();
-    let wire = Arc::new(CutWire { wire: seams.wire.clone(), cut: cut.clone() });
-    (AgentSeams { wire, ..seams }, cut)
+    *wire = Arc::new(CutWire { wire: wire.clone(), cut: cut.clone() });
+    cut
 }
 
 impl Drilling {
@@ -59,24 +58,21 @@ impl Drilling {
     pub(crate) fn begin(
         config: &AgentConfig,
         tasks: &Tasks,
-        (group, peers): (&Group, &Peers),
+        group: &Group,
+        peers: &Peers,
         outside: Arc<dyn Outside>,
         cut: Arc<Cut>,
     ) -> Arc<Self> {
         let (name, listener) = (config.node.name.clone(), config.listen.dns.first().copied());
         let (group, peers) = (group.clone(), peers.clone());
         let drilling = Arc::new(Self { name, listener, group, peers, outside, cut });
-        let (own, token) = (drilling.clone(), tasks.cancel_token());
-        tasks.supervise("drills", move || own.clone().run(token.clone()));
+        tasks.run("drills", drilling.clone(), Self::run);
         drilling
     }
 
-    async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        let both = async {
-            tokio::join!(self.obey_cuts(), self.watch_answers());
-            // The group has ended on this agent, and the task soon ends too.
-            std::future::pending::<()>().await;
-        };
-        cancel.run_until_cancelled(both).await;
+    async fn run(self: Arc<Self>) {
+        tokio::join!(self.obey_cuts(), self.watch_answers());
+        // The group has ended on this agent, and the task soon ends too.
+        std::future::pending::<()>().await;
     }
 }

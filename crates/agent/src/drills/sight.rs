@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_api::node::Looked;
-use holdfast_consensus::RaftRole;
 use holdfast_core::drill::{DrillRun, DrillSight, DrillStage};
 use holdfast_core::propagation::{Expected, Seen, Sighting, Target};
 use holdfast_core::{Actor, Command, ServiceId, View};
@@ -20,6 +19,7 @@ use holdfast_wire::peer::MessageKind;
 use tokio::time::{Instant, sleep};
 
 use super::Drilling;
+use crate::context::is_leader;
 use crate::convergence::question;
 
 /// Shortest and longest pause between two rounds; between them it is a tenth of the time so far.
@@ -67,7 +67,7 @@ impl Drilling {
             let found = views.wait_for(|view| propagating(view).is_some()).await;
             let Ok(view) = found.map(|view| Arc::clone(&view)) else { return };
             let Some(run) = propagating(&view) else { continue };
-            let leads = self.group.status().borrow().role == RaftRole::Leader;
+            let leads = is_leader(&self.group);
             if leads {
                 self.look_for(&view, &run).await;
             }

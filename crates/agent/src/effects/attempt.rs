@@ -71,7 +71,7 @@ impl<A: Agreement> Effects<A> {
             index: latest.index,
             asked,
             at: attempt.begun_at,
-            notification: notice::write(&errand.to, (&place, attempt), &latest.view, origin),
+            notification: notice::write(&errand.to, &place, attempt, &latest.view, origin),
             since: if is_same { letter.since } else { asked },
             place,
         })
@@ -113,7 +113,7 @@ impl<A: Agreement> Effects<A> {
         let is_test = errand.to.is_test() && notification.status != NotificationStatus::Resolved;
         let delivery = if is_test { of_test(delivery) } else { delivery };
         let pause = pause_after(place.failures.saturating_add(1), self.entropy.next_u64());
-        let result = result_of(delivery, (*at + asked.elapsed(), pause));
+        let result = result_of(delivery, *at + asked.elapsed(), pause);
         let index = self.record(errand, result).await;
         let sent = Some(Sent { at: begun, pace, outcome });
         Ended { to: errand.to.clone(), index: index.max(permission.index), sent }
@@ -198,7 +198,7 @@ fn of_test(delivery: Delivery) -> Delivery {
 }
 
 /// Returns what the outbox records, given the group's time and our own pause after a failure.
-fn result_of(delivery: Delivery, (now, own): (Timestamp, Duration)) -> AttemptResult {
+fn result_of(delivery: Delivery, now: Timestamp, own: Duration) -> AttemptResult {
     match delivery {
         Delivery::Done(message) => {
             AttemptResult::Done { message: message.map(|message| message.to_string()) }

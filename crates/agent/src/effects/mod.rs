@@ -51,7 +51,7 @@ use crate::tasks::Tasks;
 use agreement::{Agreement, Carrier, Latest, Unchanged};
 use lanes::{Ended, Lanes};
 use meters::Meters;
-pub(crate) use receivers::{open as open_receiver, unsealed};
+pub(crate) use receivers::open as open_receiver;
 use repeating::Repeating;
 use replicated::Replicated;
 

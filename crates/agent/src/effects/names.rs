@@ -14,10 +14,10 @@ use holdfast_notify::{Courier, Secret};
 use holdfast_seal::SealingKeys;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
-use tokio_util::sync::CancellationToken;
 
-use super::receivers::{receiver, unsealed};
+use super::receivers::receiver;
 use crate::tasks::Tasks;
+use crate::unsealing::unsealed;
 
 /// Name of the file in the data directory.
 const FILE: &str = "receiver-names";
@@ -35,8 +35,9 @@ pub(super) fn begin(
     data_dir: &Path,
 ) {
     let keeper = Keeper { keys: keys.clone(), courier: courier.clone(), file: data_dir.join(FILE) };
-    let (group, token) = (group.clone(), tasks.cancel_token());
-    tasks.supervise("receiver-names", move || keeper.clone().run(group.clone(), token.clone()));
+    tasks.run("receiver-names", (keeper, group.clone()), |(keeper, group)| async move {
+        keeper.follow(&group).await;
+    });
 }
 
 #[derive(Clone)]
@@ -47,10 +48,6 @@ struct Keeper {
 }
 
 impl Keeper {
-    async fn run(self, group: Group, cancel: CancellationToken) {
-        cancel.run_until_cancelled(self.follow(&group)).await;
-    }
-
     async fn follow(&self, group: &Group) {
         let mut saved = self.restore().await;
         let (mut views, mut due) = (group.steady_view(), Instant::now());

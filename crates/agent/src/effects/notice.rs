@@ -43,7 +43,8 @@ struct Mentioned<'a> {
 /// Every attempt to deliver the letter has the same key and the same id.
 pub(super) fn write(
     to: &Destination,
-    (place, attempt): (&OutboxPlace, &Attempt),
+    place: &OutboxPlace,
+    attempt: &Attempt,
     view: &View,
     (cluster, manual): Origin<'_>,
 ) -> Notification {
@@ -57,7 +58,7 @@ pub(super) fn write(
         return about_change(change, attempt.begun_at, cluster);
     }
     let letter = &attempt.letter;
-    let mention = |key| Mentioned::new((to, key), view, letter.firing.contains(key));
+    let mention = |key| Mentioned::new(to, key, view, letter.firing.contains(key));
     let mut mentioned: Vec<_> = letter.firing.union(&place.known).map(mention).collect();
     mentioned.sort_by_cached_key(|one| one.rank(place.known.contains(one.key)));
     let mut mentioned = mentioned.into_iter();
@@ -149,7 +150,7 @@ fn about_follow_up(notice: FollowUpNotice, at: Timestamp, cluster: &str) -> Noti
 }
 
 impl<'a> Mentioned<'a> {
-    fn new((to, key): (&'a Destination, &'a AlertKey), view: &'a View, fires: bool) -> Self {
+    fn new(to: &'a Destination, key: &'a AlertKey, view: &'a View, fires: bool) -> Self {
         let alert = view.alerts.get(key).map(|alert| &**alert);
         let is_acknowledged = alert.is_some_and(|alert| alert.acknowledged.is_some());
         let status = match (fires, is_acknowledged) {
@@ -284,7 +285,7 @@ mod tests {
         let attempt = Attempt { term: 1, begun_at: Timestamp(90_000), letter };
         let place = OutboxPlace { known: keys(known), ..OutboxPlace::default() };
         let view = View { alerts, ..View::default() };
-        write(&destination("chat", "eu"), (&place, &attempt), &view, ("prod", None))
+        write(&destination("chat", "eu"), &place, &attempt, &view, ("prod", None))
     }
 
     #[test]
@@ -318,7 +319,7 @@ mod tests {
         let view = View::default();
         let written = |manual| {
             let to = destination("chat", "eu");
-            Mentioned::new((&to, &key), &view, true).notification(&view, manual)
+            Mentioned::new(&to, &key, &view, true).notification(&view, manual)
         };
         let expected = "https://wiki.example/holdfast/runbooks/service-down.md";
         for url in ["https://wiki.example/holdfast", "https://wiki.example/holdfast/"] {
@@ -392,7 +393,7 @@ mod tests {
             (&present, false, None),
             (&destination("chat", "eu"), true, None),
         ] {
-            let mentioned = Mentioned::new((to, &key), &view, fires);
+            let mentioned = Mentioned::new(to, &key, &view, fires);
             assert_eq!(mentioned.told_instead(&view), expected, "{to:?}");
         }
     }
@@ -446,7 +447,7 @@ mod tests {
         let letter = Letter { number: 812, severity: Severity::Info, firing, acknowledged: false };
         let attempt = Attempt { term: 1, begun_at: Timestamp(90_000), letter };
         let (place, view) = (OutboxPlace::default(), View::default());
-        let written = write(&to, (&place, &attempt), &view, ("prod", None));
+        let written = write(&to, &place, &attempt, &view, ("prod", None));
         assert_eq!((written.summary, written.service), (notice.summary, None));
         assert_eq!((written.began, written.explain), (Some(notice.at), Some(notice.link)));
     }
@@ -470,7 +471,7 @@ mod tests {
             let attempt = Attempt { term: 1, begun_at: Timestamp(90_000), letter };
             let mut view = View::default();
             Arc::make_mut(&mut view.answers).group = holdfast_core::GroupId(2);
-            write(&to, (&OutboxPlace::default(), &attempt), &view, ("prod/eu", None))
+            write(&to, &OutboxPlace::default(), &attempt, &view, ("prod/eu", None))
         };
         let added = written(FollowUpEvent::Added, 830);
         let done = written(FollowUpEvent::Done, 840);

@@ -10,6 +10,8 @@ use holdfast_notify::{
 };
 use holdfast_seal::SealingKeys;
 
+use crate::unsealing::unsealed;
+
 /// Port at which mail servers speak TLS from the start.
 const SUBMISSIONS: u16 = 465;
 
@@ -28,25 +30,6 @@ pub(crate) fn open(
         ResourceSpec::Receiver(declared) => Ok(receiver(declared)),
         _ => Err(missing()),
     }
-}
-
-/// Returns a declaration with its secrets opened.
-///
-/// Errors: the outcome of each request that needs them.
-pub(crate) fn unsealed(
-    key: &ResourceKey,
-    spec: &ResourceSpec,
-    keys: &SealingKeys,
-) -> Result<ResourceSpec, Delivery> {
-    let mut open = spec.clone();
-    for (field, secret) in open.secrets() {
-        let Some(opened) = keys.open_stored((key, spec), field, secret) else { continue };
-        // Another agent may have the key, and may lead soon.
-        let opened = opened.map_err(|error| Delivery::later(format!("{field}: {error}")))?;
-        let opened = String::from_utf8(opened);
-        *secret = opened.map_err(|_| Delivery::Refused(format!("{field}: it is not text")))?;
-    }
-    Ok(open)
 }
 
 /// Converts a declaration whose secrets are open.
@@ -113,6 +96,7 @@ mod tests {
     use std::sync::Arc;
 
     use holdfast_core::resource::ResourceState;
+    use holdfast_core::resource::secret_context::resource_context;
     use holdfast_seal::Sealer;
     use serde_json::json;
 
@@ -126,7 +110,7 @@ mod tests {
         let name = ResourceName::new("chat").expect("valid");
         let key_of = ResourceKey { kind: ResourceKind::Receiver, name };
         let sealer = Sealer::new(SealingKeys::new([key]), Arc::new(SystemEntropy));
-        let url = sealer.seal_text(URL.as_bytes(), &holdfast_seal::resource_context(&key_of));
+        let url = sealer.seal_text(URL.as_bytes(), &resource_context(&key_of));
         let declared = json!({ "type": "slack", "url": url.expect("there is a key") });
         let spec = ResourceSpec::read(ResourceKind::Receiver, declared).expect("valid");
         let mut resources = Resources::default();

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::meters::Meters;
 use super::{Origin, receivers};
-use crate::gate::leads;
+use crate::context::leads;
 
 /// Time between two repetitions of all alerts.
 const EVERY: Duration = Duration::from_secs(60);

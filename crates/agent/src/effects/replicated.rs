@@ -94,7 +94,8 @@ fn led_term(status: &GroupStatus) -> Option<u64> {
 
 fn latest_of(view: &Arc<View>, term: Option<u64>) -> Latest {
     Latest {
-        term,
+        // The outbox refuses every delivery attempt while monitoring is stopped.
+        term: term.filter(|_| view.monitoring_stopped.is_none()),
         index: view.answers.index,
         at: view.answers.at,
         outbox: view.outbox.clone(),

@@ -1,7 +1,7 @@
 //! Watchdogs: outside services that the leader calls as long as Holdfast can notify people.
 //!
 //! ```text
-//! this agent leads, a quorum answers, a route is declared, no receiver is stuck ─▶ GET of each URL
+//! this agent leads, a quorum answers, monitoring runs, a route is declared, no receiver is stuck ─▶ GET of each URL
 //! ```
 //!
 //! If one of these fails, the calls stop. The outside service then tells people itself.
@@ -20,8 +20,8 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::receivers::unsealed;
 use crate::tasks::Tasks;
+use crate::unsealing::unsealed;
 
 /// Pause between two looks, shorter than any interval between calls.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -149,6 +149,9 @@ fn has(view: &View, kind: ResourceKind) -> bool {
 
 /// Returns the reason why people may not hear of an alert, if there is one.
 fn obstacle(view: &View, waiting: &mut Waiting, now: Instant) -> Option<String> {
+    if let Some(index) = view.monitoring_stopped {
+        return Some(format!("monitoring stopped at log index {index}"));
+    }
     let stuck = waiting.stuck(&view.outbox, now);
     let is_declared = |name: &&ResourceName| {
         let key = ResourceKey { kind: ResourceKind::Receiver, name: (*name).clone() };
@@ -268,5 +271,12 @@ mod tests {
         let (view, mut waiting) = (View::default(), Waiting::default());
         let why = obstacle(&view, &mut waiting, Instant::now());
         assert_eq!(why.as_deref(), Some("no AlertRoute is declared"));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn heartbeats_stop_with_monitoring() {
+        let view = View { monitoring_stopped: Some(7), ..View::default() };
+        let why = obstacle(&view, &mut Waiting::default(), Instant::now());
+        assert_eq!(why.as_deref(), Some("monitoring stopped at log index 7"));
     }
 }

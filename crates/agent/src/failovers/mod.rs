@@ -20,7 +20,7 @@ mod tests;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::audit::{Content, Record};
 use holdfast_core::command::ActorKind;
 use holdfast_core::decision::Cause;
@@ -34,9 +34,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::agent::RunningAgent;
 use crate::collector::Collector;
 use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
 use export::{Outlet, count_dropped};
 use spans::Failover;
 
@@ -106,11 +106,11 @@ struct Failovers {
 }
 
 /// Begins to follow failovers.
-pub(crate) fn begin(agent: &RunningAgent, clock: Arc<dyn Clock>, config: &AgentConfig) {
+pub(crate) fn begin(agent: &AgentContext, tap: Tap, clock: Arc<dyn Clock>, config: &AgentConfig) {
     describe();
     let collector = config.traces.clone().map(|to| Collector::new(to, config, clock));
     let failovers = Failovers {
-        tap: agent.bridge.tap().clone(),
+        tap,
         group: agent.group.clone(),
         answers: agent.answers.clone(),
         cluster: config.group_label(),
@@ -155,7 +155,7 @@ impl Failovers {
         while waiting.recv_many(&mut batch, MOST_WAITING).await > 0 {
             let served = self.served(batch.last().map_or(0, |last| last.content.index)).await;
             let view = self.group.view().borrow().clone();
-            let leads = self.group.status().borrow().role == RaftRole::Leader;
+            let leads = is_leader(&self.group);
             let now = (Instant::now(), self.group.time());
             for decided in batch.drain(..) {
                 let Some(failover) = Failover::of(&self.cluster, decided, &view, served, now)

@@ -39,7 +39,7 @@ fn moved(cause: Cause, first_failure: u64) -> Content {
 
 /// A view in which `eu-1` has been down since second 6.
 fn view() -> View {
-    let pools = vec![pool("eu", 1, ("eu-1", "192.0.2.1")), pool("us", 2, ("us-1", "192.0.2.2"))];
+    let pools = vec![pool("eu", 1, "eu-1", "192.0.2.1"), pool("us", 2, "us-1", "192.0.2.2")];
     let mut view = view_of([service(Duration::from_secs(5), pools)]);
     let status = view.services.get_mut(&"shop".parse().expect("valid")).expect("declared");
     let eu = &mut Arc::make_mut(status).endpoints[0];

@@ -44,11 +44,10 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::applied::Waits;
 use self::lane::Lane;
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
 use crate::peers::Peers;
+use crate::region::handle::RegionTier;
 use crate::tasks::Tasks;
-use crate::tiers::RegionTier;
 
 /// The metric of the index that a lane serves.
 pub(crate) const LANE_INDEX: &str = "holdfast_dns_region_view_index";
@@ -84,19 +83,12 @@ pub(crate) struct Feed {
     cancel: CancellationToken,
 }
 
-/// Starts the task `feed`, if this is the global tier.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
-    if agent.global().is_none() {
-        let (group, publisher) = ((&agent.group, agent.peers.clone()), agent.as_global().publisher);
-        agent.connect_feed(start(&agent.tasks, config, group, &publisher, agent.region()));
-    }
-}
-
 /// Starts the task `feed` for the global group, whether that runs here or follows the others.
 pub(crate) fn start(
     tasks: &Tasks,
     config: &AgentConfig,
-    (group, peers): (&Group, Peers),
+    group: &Group,
+    peers: Peers,
     publisher: &Publisher,
     home: watch::Receiver<Option<RegionTier>>,
 ) -> Arc<Feed> {

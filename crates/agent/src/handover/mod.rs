@@ -21,7 +21,7 @@
 mod main_process;
 mod message;
 mod predecessor;
-mod release;
+pub(crate) mod release;
 mod successor;
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::command;
 use crate::config::HookCommands;
-use crate::effects::unsealed;
+use crate::unsealing::unsealed;
 
 pub(super) const HOOK_ATTEMPTS: &str = "holdfast_hook_attempts_total";
 

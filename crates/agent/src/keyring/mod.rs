@@ -14,18 +14,18 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use async_trait::async_trait;
 use holdfast_consensus::Group;
+use holdfast_core::logic_version::SEALING_KEY_ROTATION;
 use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::sealing::{SealingChange, SealingState};
-use holdfast_core::{Actor, ActorKind, Command};
+use holdfast_core::sealing::SealingChange;
+use holdfast_core::{Actor, ActorKind, Command, View};
 use holdfast_seal::SealingKeys;
 use tokio::time::{Instant, sleep, timeout};
-use tokio_util::sync::CancellationToken;
 
 pub(crate) use self::source::first_keys;
 pub use self::source::{KeySourceError, check_keys};
 use crate::config::AgentConfig;
-use crate::region::facts::RegionFacts;
 use crate::tasks::Tasks;
 
 /// Pause between two looks at the files.
@@ -69,6 +69,14 @@ impl KeyTrouble {
     }
 }
 
+/// Reads the state of the region tier.
+#[async_trait]
+pub(crate) trait RegionView: Send + Sync {
+    /// Returns the region group's view after a quorum has confirmed it, or `None` if that fails.
+    /// The view is empty if the region has no group.
+    async fn current_view(&self) -> Option<Arc<View>>;
+}
+
 /// The task that keeps the keys.
 #[derive(Clone)]
 struct Keyring {
@@ -76,14 +84,15 @@ struct Keyring {
     keys: SealingKeys,
     group: Group,
     /// The region tier, whose secrets need keys too.
-    region: RegionFacts,
+    region: Arc<dyn RegionView>,
     trouble: KeyTrouble,
 }
 
 /// Begins to keep the keys of this agent.
 pub(crate) fn begin(
     tasks: &Tasks,
-    (group, region): (&Group, &RegionFacts),
+    group: &Group,
+    region: Arc<dyn RegionView>,
     keys: &SealingKeys,
     config: &AgentConfig,
 ) -> KeyTrouble {
@@ -92,20 +101,16 @@ pub(crate) fn begin(
         config,
         keys: keys.clone(),
         group: group.clone(),
-        region: region.clone(),
+        region,
         trouble: trouble.clone(),
     };
-    let token = tasks.cancel_token();
-    tasks.supervise("keys", move || keyring.clone().run(token.clone()));
+    tasks.run("keys", keyring, Keyring::run);
     trouble
 }
 
 impl Keyring {
-    async fn run(self, cancel: CancellationToken) {
-        let all = async {
-            tokio::join!(self.follow_choice(), self.keep_reading(), self.keep_fetching());
-        };
-        cancel.run_until_cancelled(all).await;
+    async fn run(self) {
+        tokio::join!(self.follow_choice(), self.keep_reading(), self.keep_fetching());
     }
 
     /// Seals with the key that the group has chosen.
@@ -184,7 +189,7 @@ impl Keyring {
     async fn report(&self, keys: Vec<SealingKeyId>) {
         let (agent, view) = (self.config.node.id, self.group.view().borrow().clone());
         let is_heard =
-            view.answers.logic_version >= SealingState::FROM && view.agents.contains_key(&agent);
+            view.answers.logic_version >= SEALING_KEY_ROTATION && view.agents.contains_key(&agent);
         if !is_heard || view.sealing.held_by(agent) == keys {
             return;
         }

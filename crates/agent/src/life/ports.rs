@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 use crate::agent::RunningAgent;
 use crate::backup_source::{ForClients, Taker};
 use crate::config::{AgentConfig, Tls};
+use crate::error::AgentError;
 use crate::facts::AgentFacts;
 use crate::http;
 use crate::observe::heartbeats::Heartbeats;
 use crate::renewal::Renewal;
 use crate::restoring::Restoring;
-use crate::run::AgentError;
 use crate::seams::SystemClock;
 use crate::telemetry::Exposition;
 

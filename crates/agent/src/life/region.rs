@@ -20,6 +20,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{ApiParts, Inside, api_of, is_known, prepare_data_dir, wire};
 use crate::agent::{AgentSeams, RunningAgent};
 use crate::config::AgentConfig;
+use crate::error::AgentError;
 use crate::handover::released;
 use crate::late::{StandIn, Starting};
 use crate::offline::Offline;
@@ -28,7 +29,6 @@ use crate::region::facts::RegionFacts;
 use crate::region::note::{Note, Stage};
 use crate::region::{FOLDER, RegionHost};
 use crate::renewal::Renewal;
-use crate::run::AgentError;
 use crate::seams::SystemClock;
 
 /// What a process keeps of its region tier from one run to the next. Clones share it.
@@ -56,12 +56,13 @@ pub(super) fn remembered(config: &AgentConfig) -> Option<AgentConfig> {
 /// Has the lane of a region tier that does not run follow the other members.
 pub(super) fn look_on(
     config: &AgentConfig,
-    seams: (Arc<dyn Wire>, Arc<dyn Clock>),
+    wire: Arc<dyn Wire>,
+    clock: Arc<dyn Clock>,
     global: &Publisher,
     why: &str,
 ) -> Option<Onlooker> {
     let (lane, _) = global.lane(config.cluster.group);
-    scope_of(config).within(|| Onlooker::begin(config, seams, &lane, why))
+    scope_of(config).within(|| Onlooker::begin(config, wire, clock, &lane, why))
 }
 
 fn scope_of(config: &AgentConfig) -> GroupScope {
@@ -138,7 +139,7 @@ impl<'a> Host<'a> {
     fn follower(&self, config: &AgentConfig) -> impl FnOnce(&str) -> Option<Onlooker> + use<> {
         let (config, publisher) = (config.clone(), self.global.publisher.clone());
         let (tls, clock) = (self.tls.clone(), self.global.clock.clone());
-        move |why| look_on(&config, (wire(tls.as_deref()), clock), &publisher, why)
+        move |why| look_on(&config, wire(tls.as_deref()), clock, &publisher, why)
     }
 }
 

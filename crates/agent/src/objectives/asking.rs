@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::counting::{Counted, count};
 use super::turns::{Indicators, Question, Turns};
-use crate::effects::unsealed;
+use crate::unsealing::unsealed;
 
 const QUERIES: &str = "holdfast_slo_queries_total";
 

@@ -1,9 +1,11 @@
 //! The leader's task that keeps watch: its entries show objectives that verdicts could be recorded.
 
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::{Actor, Command, State};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
+
+use crate::context::is_leader;
 
 /// Keeps watch while this agent leads and verdicts measure an objective, until cancelled.
 pub(super) async fn run(group: Group, cancel: CancellationToken) {
@@ -22,7 +24,7 @@ async fn keep_watch(group: &Group) {
 }
 
 fn is_due(group: &Group) -> bool {
-    let leads = group.status().borrow().role == RaftRole::Leader;
+    let leads = is_leader(group);
     let view = group.view().borrow().clone();
     leads
         && Command::KeepWatch.needed_version() <= view.answers.logic_version
@@ -46,7 +48,7 @@ mod tests {
             let outcome = group.propose(None, Actor::system(), command).await;
             outcome.expect("it leads").result.expect("it is possible");
         };
-        let service = service(Duration::from_secs(5), vec![pool("eu", 0, ("e1", "192.0.2.1"))]);
+        let service = service(Duration::from_secs(5), vec![pool("eu", 0, "e1", "192.0.2.1")]);
         done(Command::RaiseLogicVersion { version: State::LOGIC_VERSION }).await;
         done(Command::ApplyZone { zone: zone(), if_revision: None }).await;
         done(Command::ApplyService { service, if_revision: None }).await;

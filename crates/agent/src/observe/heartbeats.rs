@@ -493,7 +493,7 @@ mod tests {
 
     /// What the beats come to after so many seconds: the last one came at 10 through [`AGENT`], unless `beat` is none;
     /// the contact with the agent is from `since` to `heard`.
-    fn word(beat: Option<u32>, (since, heard): (u32, u32), after: u32) -> (Word, Instant) {
+    fn word(beat: Option<u32>, since: u32, heard: u32, after: u32) -> (Word, Instant) {
         let begun = Instant::now();
         let second = |number: u32| begun + Duration::from_secs(1) * number;
         let last = beat.map(|at| (target(), Beat { at: second(at), through: AGENT }));
@@ -539,7 +539,7 @@ mod tests {
             (watch.follow(&view), watch.services.len(), std::mem::take(&mut watch.differs))
         };
         let declared = |number: u32, address: &str| {
-            let pools = vec![testing::pool("one", 10, ("e1", address))];
+            let pools = vec![testing::pool("one", 10, "e1", address)];
             let mut service = testing::service(TTL, pools);
             service.id = format!("s{number}").parse().expect("valid");
             service.dns.name = format!("s{number}.example.test").parse().expect("valid");
@@ -559,17 +559,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_endpoint_is_silent_only_where_its_agent_is_heard() {
         let until = |begun: Instant, after| begun + Duration::from_secs(after);
-        let (awaited, begun) = word(Some(10), (0, 10), 15);
+        let (awaited, begun) = word(Some(10), 0, 10, 15);
         assert_eq!(awaited, Word::Awaited(until(begun, 16)));
-        assert_eq!(word(Some(10), (0, 16), 16).0, Word::Silent);
-        assert_eq!(word(Some(10), (0, 17), 17).0, Word::Silent);
+        assert_eq!(word(Some(10), 0, 16, 16).0, Word::Silent);
+        assert_eq!(word(Some(10), 0, 17, 17).0, Word::Silent);
 
-        let (held, begun) = word(Some(10), (0, 15), 17);
+        let (held, begun) = word(Some(10), 0, 15, 17);
         assert_eq!(held, Word::Held { until: until(begun, 22), through: Some(AGENT) }, "not heard");
-        let (held, begun) = word(Some(10), (14, 18), 18);
+        let (held, begun) = word(Some(10), 14, 18, 18);
         assert_eq!(held, Word::Held { until: until(begun, 22), through: Some(AGENT) }, "just back");
-        assert_eq!(word(Some(10), (14, 20), 20).0, Word::Silent, "back for a TTL, without a beat");
-        assert_eq!(word(Some(10), (0, 12), 22).0, Word::SilentWith(Some(AGENT)), "bounded");
+        assert_eq!(word(Some(10), 14, 20, 20).0, Word::Silent, "back for a TTL, without a beat");
+        assert_eq!(word(Some(10), 0, 12, 22).0, Word::SilentWith(Some(AGENT)), "bounded");
     }
 
     /// How much younger the last beat is for what this node did while it proposed.
@@ -595,11 +595,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_waits_for_every_agent() {
-        let (awaited, begun) = word(None, (0, 0), 5);
+        let (awaited, begun) = word(None, 0, 0, 5);
         assert_eq!(awaited, Word::Awaited(begun + TTL));
-        assert_eq!(word(None, (0, 6), 6).0, Word::Silent);
-        let (held, begun) = word(None, (0, 5), 6);
+        assert_eq!(word(None, 0, 6, 6).0, Word::Silent);
+        let (held, begun) = word(None, 0, 5, 6);
         assert_eq!(held, Word::Held { until: begun + 2 * TTL, through: None });
-        assert_eq!(word(None, (0, 5), 12).0, Word::SilentWith(None));
+        assert_eq!(word(None, 0, 5, 12).0, Word::SilentWith(None));
     }
 }

@@ -122,7 +122,7 @@ impl Hub {
         let mut recorded = 0;
         if let Some(report) = bulletin.report {
             let sequence = report.sequence;
-            let record = Box::pin(self.record((agent, boot), report));
+            let record = Box::pin(self.record(agent, boot, report));
             self.arrivals.once((agent, boot, sequence), record).await?;
             recorded = sequence;
         }
@@ -151,7 +151,8 @@ impl Hub {
 
     async fn record(
         &self,
-        (agent, boot): (AgentId, BootId),
+        agent: AgentId,
+        boot: BootId,
         report: Report,
     ) -> Result<(), PeerRefusal> {
         let name = self.group.view().borrow().agents.get(&agent).map(|a| a.name.to_string());

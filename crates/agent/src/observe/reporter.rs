@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_consensus::Group;
-use holdfast_core::ballot::{Ballot, SIGNED_VOTES};
+use holdfast_core::ballot::Ballot;
+use holdfast_core::logic_version::{ABSTENTION_REASONS, SIGNED_VOTES};
 use holdfast_core::observation::{Extent, Observation, Report, Target};
 use holdfast_core::view::ServiceStatus;
 use holdfast_core::{AgentId, BootId, ServiceId, SharedMap};
@@ -49,9 +50,6 @@ const LEISURE: Duration = Duration::from_secs(if cfg!(test) { 15 } else { 120 })
 const RESTS: u32 = 4;
 // A digest renews the signatures of lasting opinions, with room for clocks that differ.
 const _: () = assert!(2 * (FULL_EVERY.as_secs() + LEISURE.as_secs()) < Ballot::LASTS.as_secs());
-
-/// The logic version from which on observers say why they abstain; an older member would not understand it.
-const REASONS_SINCE: u32 = 2;
 
 /// Observations in one report. The group decides for all of its services in one step, which must be short beside the time
 /// in which a leader has to be heard.
@@ -166,7 +164,7 @@ impl Reporter {
 
     /// Sends what there is to say; returns how long to wait for something new.
     async fn report(&self, leader: Option<AgentId>, progress: &mut Progress) -> Duration {
-        let reasons = self.group.view().borrow().answers.logic_version >= REASONS_SINCE;
+        let reasons = self.group.view().borrow().answers.logic_version >= ABSTENTION_REASONS;
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
         let signs = self.signer().is_some();
         let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
@@ -325,7 +323,7 @@ impl Reporter {
         mut observations: Vec<Observation>,
         progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
-        if self.group.view().borrow().answers.logic_version < REASONS_SINCE {
+        if self.group.view().borrow().answers.logic_version < ABSTENTION_REASONS {
             observations.iter_mut().for_each(|observation| observation.abstention = None);
         }
         let (agent, boot) = (self.agent, self.boot);

@@ -191,7 +191,8 @@ fn parsed(id: u64, members: &str) -> AgentConfig {
 async fn start(
     config: &AgentConfig,
     net: &Arc<Net>,
-    (clock, sync): (Arc<Wall>, SyncPolicy),
+    clock: Arc<Wall>,
+    sync: SyncPolicy,
 ) -> (RunningAgent, AnswersSource) {
     let (publisher, answers) = holdfast_dns::channel();
     let seams = AgentSeams {
@@ -235,7 +236,7 @@ impl Cluster {
                 config.raft.election_min = Duration::from_secs(2);
                 config.raft.election_max = Duration::from_secs(4);
             }
-            let (agent, _) = start(&config, &net, (clock.clone(), sync)).await;
+            let (agent, _) = start(&config, &net, clock.clone(), sync).await;
             agents.insert(AgentId(id), agent);
         }
         let mut status = agents[&AgentId(1)].group.status();
@@ -311,7 +312,7 @@ fn verdict(view: &View) -> Option<Verdict> {
 }
 
 fn service() -> Service {
-    testing::service(Duration::from_secs(5), vec![pool("eu", 1, ("e1", "192.0.2.10"))])
+    testing::service(Duration::from_secs(5), vec![pool("eu", 1, "e1", "192.0.2.10")])
 }
 
 #[tokio::test(start_paused = true)]
@@ -406,7 +407,7 @@ async fn an_observer_is_heard_through_another_member() {
 async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
     let cluster = Cluster::start().await;
     let mut service = service();
-    let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+    let tcp = TcpCheck::default();
     service.checks[0].kind = CheckKind::Tcp(tcp);
     cluster.change(Command::ApplyService { service, if_revision: None }).await;
     cluster.until(|view| verdict(view) == Some(Verdict::Up)).await;
@@ -425,9 +426,9 @@ async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
 /// `shop`, with so many endpoints that are probed.
 fn probed(endpoints: u8) -> Service {
     let mut service = service();
-    let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+    let tcp = TcpCheck::default();
     service.checks[0].kind = CheckKind::Tcp(tcp);
-    let endpoint = |n| pool("eu", 1, (&format!("e{n}"), &format!("192.0.2.{n}"))).endpoints;
+    let endpoint = |n| pool("eu", 1, &format!("e{n}"), &format!("192.0.2.{n}")).endpoints;
     service.pools[0].endpoints = (1..=endpoints).flat_map(endpoint).collect();
     service
 }
@@ -537,7 +538,7 @@ async fn observers_confirm_a_suspicion_without_a_leader() {
     let (first, second) = cluster.followers();
     let mut service = service();
     let check = &mut service.checks[0];
-    check.kind = CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() });
+    check.kind = CheckKind::Tcp(TcpCheck::default());
     (check.interval, check.timeout) = (Duration::from_secs(5), Duration::from_secs(1));
     (check.confirm, check.rise, check.fall) = (Duration::from_millis(500), 2, 3);
     cluster.change(Command::ApplyService { service, if_revision: None }).await;
@@ -611,7 +612,7 @@ async fn a_slow_disk_gives_no_silent_endpoint_more_time() {
 async fn an_agent_that_joins_answers_nothing_before_it_has_what_was_agreed_on() {
     let cluster = Cluster::start().await;
     let (agent, answers) =
-        start(&parsed(4, ""), &cluster.net, (cluster.clock.clone(), SyncPolicy::Immediate)).await;
+        start(&parsed(4, ""), &cluster.net, cluster.clock.clone(), SyncPolicy::Immediate).await;
     let (mut changes, source) = (answers.changes(), answers.clone());
     let first = tokio::spawn(async move {
         changes.wait_for(Option::is_some).await.expect("it is published");

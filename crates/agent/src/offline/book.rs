@@ -130,14 +130,14 @@ impl OfflineBook {
                 }
                 Err(why) => {
                     let at = bearings.now.min(hold.counted_at + hold.standing.left);
-                    self.end(&id, (at, Actor::system()), why);
+                    self.end(&id, at, Actor::system(), why);
                 }
             }
         }
         self.dropped += dropped;
         if self.dropped > 0 && self.has_room_for_refusals() {
             let count = std::mem::take(&mut self.dropped);
-            self.push((bearings.now, Actor::system()), Deed::Dropped { count });
+            self.push(bearings.now, Actor::system(), Deed::Dropped { count });
         }
     }
 
@@ -197,9 +197,9 @@ impl OfflineBook {
             return Err(OfflineRefusal::Full);
         }
         self.newest.insert(id.clone(), order.signed_at);
-        self.push((taken_at, by.clone()), Deed::OrderTaken { order, key });
+        self.push(taken_at, by.clone(), Deed::OrderTaken { order, key });
         let why = if clears { "cleared" } else { "replaced by a newer offline order" };
-        self.end(&id, (taken_at, by.clone()), why.into());
+        self.end(&id, taken_at, by.clone(), why.into());
         if !clears {
             self.held.insert(id, hold);
         }
@@ -207,16 +207,17 @@ impl OfflineBook {
     }
 
     /// Ends the order on a service, if it has one.
-    pub(super) fn end(&mut self, id: &ServiceId, when_and_who: (Timestamp, Actor), why: String) {
+    pub(super) fn end(&mut self, id: &ServiceId, at: Timestamp, actor: Actor, why: String) {
         if let Some(hold) = self.held.remove(id) {
-            self.push(when_and_who, Deed::OrderEnded { order: hold.standing.order, why });
+            self.push(at, actor, Deed::OrderEnded { order: hold.standing.order, why });
         }
     }
 
     /// Adds an event. Errors: its class has no room.
     pub(super) fn record(
         &mut self,
-        when_and_who: (Timestamp, Actor),
+        at: Timestamp,
+        actor: Actor,
         mut deed: Deed,
     ) -> Result<(), OfflineRefusal> {
         let is_refusal = matches!(deed, Deed::Refused { .. });
@@ -229,7 +230,7 @@ impl OfflineBook {
         {
             text.truncate(text.floor_char_boundary(LONGEST_TEXT));
         }
-        self.push(when_and_who, deed);
+        self.push(at, actor, deed);
         Ok(())
     }
 
@@ -241,7 +242,7 @@ impl OfflineBook {
             && self.events.iter().filter(is_refusal).count() < MOST_REFUSALS
     }
 
-    fn push(&mut self, (at, actor): (Timestamp, Actor), deed: Deed) {
+    fn push(&mut self, at: Timestamp, actor: Actor, deed: Deed) {
         self.sequence += 1;
         self.events.push(SpooledEvent { sequence: self.sequence, at, actor, deed });
     }

@@ -10,7 +10,8 @@ use holdfast_api::offline::{
     OfflineDesk, OfflineHoldings, OfflineRefusal, OrderDelivery, OrderReceipt,
 };
 use holdfast_consensus::Group;
-use holdfast_core::offline::{OFFLINE, OfflineOrder, StandingOrder};
+use holdfast_core::logic_version::OFFLINE_OVERRIDES;
+use holdfast_core::offline::{OfflineOrder, StandingOrder};
 use holdfast_core::seam::Entropy as _;
 use holdfast_core::spec::{RecordData, Transfer};
 use holdfast_core::spool::{Deed, SpoolReplay, SpooledEvent};
@@ -24,8 +25,8 @@ use tokio::time::timeout;
 
 use super::Offline;
 use super::book::{Names, OfflineHold};
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::AgentContext;
 use crate::seams::SystemEntropy;
 
 /// Time within which a quorum has to confirm that it is there.
@@ -46,7 +47,7 @@ pub(crate) struct Desk {
 
 impl Desk {
     /// Lets the file be written until the agent stops, and begins to replay it.
-    pub(crate) fn open(offline: &Arc<Offline>, agent: &RunningAgent, config: &AgentConfig) -> Self {
+    pub(crate) fn open(offline: &Arc<Offline>, agent: &AgentContext, config: &AgentConfig) -> Self {
         let desk = Self {
             offline: offline.clone(),
             group: agent.group.clone(),
@@ -99,9 +100,9 @@ impl Desk {
             "this agent answers no question: it has no view, or the group goes on without it".into()
         } else if view.answers.index == 0 {
             "this agent cannot read its log and hears no other agent, so it knows no service".into()
-        } else if view.answers.logic_version < OFFLINE {
+        } else if view.answers.logic_version < OFFLINE_OVERRIDES {
             format!(
-                "offline orders need logic version {OFFLINE}, and {} is in force",
+                "offline orders need logic version {OFFLINE_OVERRIDES}, and {} is in force",
                 view.answers.logic_version
             )
         } else {
@@ -131,7 +132,8 @@ impl Desk {
         &self,
         view: &View,
         order: &OfflineOrder,
-        (names, left): (&Names, Duration),
+        names: &Names,
+        left: Duration,
     ) -> OrderReceipt {
         let id = &order.service;
         let (Some(status), Some(served)) = (view.services.get(id), self.answers.current()) else {
@@ -219,14 +221,15 @@ impl OfflineDesk for Desk {
                 });
                 left = taking.await?;
             }
-            Ok(self.receipt(&view, &order, (&names, left)))
+            Ok(self.receipt(&view, &order, &names, left))
         })
     }
 
     fn record(&self, actor: Actor, deed: Deed) -> BoxFuture<'_, Result<(), OfflineRefusal>> {
         Box::pin(async move {
             // A book that was written before shows the version to an agent without its log.
-            if self.view().answers.logic_version < OFFLINE && self.offline.kept().book.sequence == 0
+            if self.view().answers.logic_version < OFFLINE_OVERRIDES
+                && self.offline.kept().book.sequence == 0
             {
                 return Ok(());
             }
@@ -235,9 +238,7 @@ impl OfflineDesk for Desk {
             let event =
                 SpooledEvent { sequence: 1, at: now, actor: actor.clone(), deed: deed.clone() };
             let recorded = match is_refusal.then(|| self.waiting.try_acquire()).transpose() {
-                Ok(_place) => {
-                    self.offline.change(move |book| book.record((now, actor), deed)).await
-                }
+                Ok(_place) => self.offline.change(move |book| book.record(now, actor, deed)).await,
                 Err(_) => Err(OfflineRefusal::Full),
             };
             if recorded.is_err() && is_refusal {

@@ -104,7 +104,7 @@ impl Desk {
                 };
                 match names {
                     Ok(names) => (hold.computed_at, hold.names) = (computed_at, names),
-                    Err(why) => book.end(&order.service, (now, Actor::system()), why.to_string()),
+                    Err(why) => book.end(&order.service, now, Actor::system(), why.to_string()),
                 }
             }
             Ok(())

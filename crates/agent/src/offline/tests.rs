@@ -118,7 +118,7 @@ fn an_order_is_void_elsewhere_at_another_time_and_after_a_newer_one() {
 fn a_flood_of_refusals_crowds_nothing_out_and_a_full_spool_still_ends_orders() {
     let mut book = pinned();
     let mut fill = |deed: Deed| {
-        let mut add = || book.record((NOON, Actor::system()), deed.clone());
+        let mut add = || book.record(NOON, Actor::system(), deed.clone());
         (0..=MOST_EVENTS).take_while(|_| add().is_ok()).count()
     };
     let (command, reason, message) = ("pause".into(), "DENIED".into(), "no".into());

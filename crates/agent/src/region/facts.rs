@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use async_trait::async_trait;
 use holdfast_consensus::GroupScope;
 use holdfast_core::{GroupId, RegionName, View};
 
 use crate::config::AgentConfig;
 use crate::facts::AgentFacts;
-use crate::http::{HealthPart, measure_parts};
+use crate::keyring::RegionView;
+use crate::readiness::HealthPart;
 
 /// Gauge that names the region of a group's number.
 pub(crate) const INFO: &str = "holdfast_region_group_info";
@@ -57,7 +59,7 @@ impl Standing {
 }
 
 /// Returns `true` if a part is the region tier's.
-pub(crate) fn is_of_region(part: &HealthPart) -> bool {
+fn is_of_region(part: &HealthPart) -> bool {
     PARTS.iter().any(|(_, name)| *name == part.part)
 }
 
@@ -68,6 +70,23 @@ pub(crate) fn is_of_region(part: &HealthPart) -> bool {
 pub(crate) fn is_ready(parts: &[HealthPart]) -> bool {
     let decides = parts.iter().any(|one| one.part == "region-quorum" && one.ready);
     parts.iter().all(|one| one.ready || decides && one.part == "quorum")
+}
+
+/// Records for the metrics which parts are ready.
+pub(crate) fn measure_parts(parts: &[HealthPart]) {
+    for HealthPart { part, ready, .. } in parts.iter().filter(|part| !is_of_region(part)) {
+        metrics::gauge!("holdfast_ready", "part" => *part).set(f64::from(u8::from(*ready)));
+    }
+}
+
+#[async_trait]
+impl RegionView for RegionFacts {
+    async fn current_view(&self) -> Option<Arc<View>> {
+        let Some(standing) = self.present() else { return Some(Arc::default()) };
+        let group = standing.facts.ok()?.group().clone();
+        group.read_index().await.ok()?;
+        Some(group.view().borrow().clone())
+    }
 }
 
 impl RegionFacts {
@@ -102,15 +121,6 @@ impl RegionFacts {
     /// The facts of the tier, while it runs.
     pub(crate) fn running(&self) -> Option<AgentFacts> {
         self.present()?.facts.ok()
-    }
-
-    /// The view of the region's group, as a quorum has just confirmed it; an empty one if there is no
-    /// such group. `None`: it is not known.
-    pub(crate) async fn current_view(&self) -> Option<Arc<View>> {
-        let Some(standing) = self.present() else { return Some(Arc::default()) };
-        let group = standing.facts.ok()?.group().clone();
-        group.read_index().await.ok()?;
-        Some(group.view().borrow().clone())
     }
 
     /// The parts that a region tier adds. `halted` is why the global group has stopped, if it has.

@@ -19,9 +19,8 @@ use holdfast_core::regions::RegionGroup;
 use holdfast_core::{Actor, AgentId, Command, RegionName, View};
 use tokio::time::{Instant, sleep};
 
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
-use crate::gate::leads;
+use crate::context::{AgentContext, leads};
 
 /// Pause between two looks at the members.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -51,14 +50,14 @@ struct Follower {
 }
 
 /// Begins to found the group and to keep its members, if this is a region tier.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig) {
-    let (Some(global), Some(founding)) = (agent.global(), &config.founding) else { return };
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
+    let (Some(global), Some(founding)) = (&agent.global, &config.founding) else { return };
     let follower = Arc::new(Follower {
         me: config.node.id,
         region: config.node.region.clone(),
         founding: founding.clone(),
         group: agent.group.clone(),
-        global: global.group.clone(),
+        global: global.clone(),
     });
     let token = agent.tasks.cancel_token();
     agent.tasks.supervise("members", move || {

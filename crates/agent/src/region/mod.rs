@@ -15,6 +15,7 @@
 
 mod config;
 pub(crate) mod facts;
+pub(crate) mod handle;
 pub(crate) mod members;
 pub(crate) mod note;
 
@@ -32,8 +33,8 @@ pub(crate) use self::config::FOLDER;
 use self::note::{Note, Stage};
 use crate::agent::{AgentSeams, RunningAgent};
 use crate::config::AgentConfig;
-use crate::life::{CLOSING, FIRST_PAUSE, LONGEST_PAUSE, LONGEST_UNREADABLE, lost};
-use crate::run::AgentError;
+use crate::error::AgentError;
+use crate::restart::{CLOSING, FIRST_PAUSE, LONGEST_PAUSE, LONGEST_UNREADABLE, lost};
 use crate::tiers::GlobalTier;
 
 /// Pause between two questions whether the global view is current.
@@ -225,7 +226,7 @@ impl Keeper<'_> {
                 () = self.outdated(&note) => Ok(()),
                 () = renewal.cancelled() => Err(AgentError::Renewed),
                 ended = &mut served => ended,
-                error = lost(&agent, self.pause) => Err(error),
+                error = lost(&agent.group, self.pause) => Err(error),
                 () = self.removed() => {
                     is_removed = true;
                     Ok(())

@@ -15,15 +15,15 @@ mod streams;
 use std::sync::Arc;
 
 use holdfast_audit::AuditLog;
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_core::retention::{Retention, RetentionReport};
 use holdfast_core::seam::Clock;
 use holdfast_core::{Actor, Command};
 
 use self::pruning::Pruner;
 use self::sender::Sender;
-use crate::agent::RunningAgent;
 use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
 
 /// The group and the audit log of this agent.
 #[derive(Clone)]
@@ -35,7 +35,7 @@ struct Chain {
 impl Chain {
     /// Returns the retention, if this agent leads a group that knows of it.
     fn led(&self) -> Option<Arc<Retention>> {
-        let leads = self.group.status().borrow().role == RaftRole::Leader;
+        let leads = is_leader(&self.group);
         let view = self.group.view().borrow().clone();
         let report = Command::ReportRetention(RetentionReport::Problem(String::new()));
         (leads && report.needed_version() <= view.answers.logic_version)
@@ -63,20 +63,16 @@ impl Chain {
 }
 
 /// Begins the tasks.
-pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig, clock: Arc<dyn Clock>) {
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig, clock: Arc<dyn Clock>) {
     let chain = Chain { group: agent.group.clone(), audit: agent.audit.clone() };
     let pruner = Arc::new(Pruner {
         chain: chain.clone(),
-        global: agent.global().map(|global| global.group.clone()),
+        global: agent.global.clone(),
         archive: config.audit.archive_to.as_ref().map(|to| crate::stores::open(to, config)),
         streams: config.audit.streams.iter().map(|stream| stream.name.clone()).collect(),
         agent: config.node.name.to_string(),
     });
-    let token = agent.tasks.cancel_token();
-    agent.tasks.supervise("prune", move || {
-        let (pruner, token) = (pruner.clone(), token.clone());
-        async move { token.run_until_cancelled(pruner.run()).await.unwrap_or_default() }
-    });
+    agent.tasks.run("prune", pruner, |pruner| async move { pruner.run().await });
     let courier = Arc::new(config.courier());
     let senders = config.audit.streams.iter().map(|stream| Sender {
         stream: stream.clone(),
@@ -84,12 +80,9 @@ pub(crate) fn begin(agent: &RunningAgent, config: &AgentConfig, clock: Arc<dyn C
         courier: courier.clone(),
         clock: clock.clone(),
     });
-    let (senders, token) = (senders.collect::<Arc<[Sender]>>(), agent.tasks.cancel_token());
-    agent.tasks.supervise("audit-streams", move || {
-        let (chain, senders, token) = (chain.clone(), senders.clone(), token.clone());
-        async move {
-            token.run_until_cancelled(streams::run(&chain, &senders)).await.unwrap_or_default()
-        }
+    let senders: Arc<[Sender]> = senders.collect();
+    agent.tasks.run("audit-streams", (chain, senders), |(chain, senders)| async move {
+        streams::run(&chain, &senders).await;
     });
 }
 

@@ -57,7 +57,8 @@ enum Stopped {
 fn next_pruning(
     search: &mut DueSearch,
     audit: &AuditLog,
-    (retention, now): (&Retention, Timestamp),
+    retention: &Retention,
+    now: Timestamp,
     archives: bool,
 ) -> Result<(Option<(Pruning, String)>, bool), StoreError> {
     let has_more = search.advance(audit, retention, now)?;
@@ -167,7 +168,7 @@ impl Pruner {
         loop {
             let kept = retention.clone();
             let read = self.chain.read(move |audit| {
-                next_pruning(&mut search, audit, (&kept, now), archives).map(|next| (search, next))
+                next_pruning(&mut search, audit, &kept, now, archives).map(|next| (search, next))
             });
             let (advanced, (found, has_more)) = read.await.map_err(Stopped::Problem)?;
             search = advanced;

@@ -222,8 +222,8 @@ impl Leader {
 
     /// Declares `shop`, whose endpoint reports by itself, and is probed once a day.
     async fn declare(&self) {
-        let mut service = service(Duration::from_secs(5), vec![pool("eu", 1, ("e1", "192.0.2.1"))]);
-        let kind = CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() });
+        let mut service = service(Duration::from_secs(5), vec![pool("eu", 1, "e1", "192.0.2.1")]);
+        let kind = CheckKind::Tcp(TcpCheck::default());
         let (name, interval) = ("tcp".parse().expect("valid"), Duration::from_secs(86_400));
         let probed = Check { name, kind, interval, ..service.checks[0].clone() };
         service.checks.push(probed);

@@ -63,7 +63,7 @@ pub(super) mod tests {
     use crate::testing::{pool, service, view_after, view_of};
 
     fn shop() -> holdfast_core::spec::Service {
-        let pools = vec![pool("eu", 1, ("e", "192.0.2.1")), pool("us", 2, ("u", "192.0.2.2"))];
+        let pools = vec![pool("eu", 1, "e", "192.0.2.1"), pool("us", 2, "u", "192.0.2.2")];
         service(Duration::from_secs(5), pools)
     }
 

@@ -67,8 +67,8 @@ impl Exposition {
             if let Some(facts) = self.region.running() {
                 let (group, view) = (facts.group(), facts.group().view().borrow().clone());
                 let more = self.pages_of(&view, group.known_until());
-                computed = groups::joined(&computed, (group.id(), &more.0));
-                services = groups::joined(&services, (group.id(), &more.1));
+                computed = groups::joined(&computed, group.id(), &more.0);
+                services = groups::joined(&services, group.id(), &more.1);
             }
             let recorded = groups::without(self.handle.render(), &self.region.ended());
             limited(&(recorded + &computed), &self.limits) + &services
@@ -141,10 +141,10 @@ mod tests {
     fn view(services: usize, endpoints: usize) -> Arc<View> {
         let endpoint = |number: usize| {
             let address = format!("10.0.{}.{}", number / 250, number % 250 + 1);
-            pool("eu", 1, (&format!("e{number}"), &address)).endpoints.remove(0)
+            pool("eu", 1, &format!("e{number}"), &address).endpoints.remove(0)
         };
         let endpoints = (0..endpoints).map(endpoint).collect();
-        let pool = Pool { endpoints, ..pool("eu", 1, ("e", "10.0.0.1")) };
+        let pool = Pool { endpoints, ..pool("eu", 1, "e", "10.0.0.1") };
         let numbered = |number| -> Service {
             let mut service = service(Duration::from_secs(5), vec![pool.clone()]);
             service.id = format!("s{number}").parse().expect("valid");

@@ -9,7 +9,7 @@ use super::samples::comment;
 /// Returns a page with the samples of a group's page, each with the label `group`.
 ///
 /// All samples of a metric have to stand together, under one head.
-pub(super) fn joined(page: &str, (group, more): (GroupId, &str)) -> String {
+pub(super) fn joined(page: &str, group: GroupId, more: &str) -> String {
     let name_of = |metric| comment(metric, "# TYPE ").map(|(name, _)| name);
     let mut metrics: Vec<_> =
         page.split_terminator("\n\n").map(|one| (name_of(one), one.to_owned())).collect();
@@ -55,7 +55,7 @@ mod tests {
         let expected = "# TYPE a gauge\na 1\na{group=\"2\"} 2\n\n\
                         # TYPE b gauge\nb{group=\"2\",x=\"y\"} 3\n\n\
                         # TYPE c gauge\nc{group=\"2\"} 4\n\n";
-        assert_eq!(joined(global, (GroupId(2), region)), expected);
+        assert_eq!(joined(global, GroupId(2), region), expected);
     }
 
     #[test]

@@ -3,7 +3,8 @@
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
 use super::exposition::SERIES_DROPPED;
-use super::{CONVERGED, UNSETTLED};
+use crate::audit_bridge::UNSETTLED;
+use crate::convergence::CONVERGED;
 
 /// Describes metrics to the present recorder.
 pub(super) fn describe() {

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::{Exposition, otlp};
 use crate::collector::Collector;
 use crate::facts::AgentFacts;
-use crate::http::measure_parts;
+use crate::region::facts::measure_parts;
 
 const PUSHES: &str = "holdfast_metric_pushes_total";
 
@@ -37,13 +37,7 @@ pub(crate) fn begin(facts: &AgentFacts, clock: Arc<dyn Clock>) {
     describe_counter!(PUSHES, "Attempts to send all metrics to a collector, by result");
     let collector = Collector::new(to, config, clock.clone());
     let pusher = Arc::new(Pusher { facts: facts.clone(), exposition, collector, clock });
-    let token = facts.tasks().cancel_token();
-    facts.tasks().supervise("otlp-metrics", move || {
-        let (pusher, token) = (pusher.clone(), token.clone());
-        async move {
-            token.run_until_cancelled(pusher.keep_pushing()).await;
-        }
-    });
+    facts.tasks().run("otlp-metrics", pusher, |pusher| async move { pusher.keep_pushing().await });
 }
 
 impl Pusher {

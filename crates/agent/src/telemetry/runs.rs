@@ -86,7 +86,7 @@ pub(super) mod tests {
 
     /// A page with every gauge: a run of `away` has waited 90 s for its approval.
     pub(in crate::telemetry) fn sample() -> String {
-        let pools = vec![pool("eu", 1, ("e", "192.0.2.1")), pool("us", 2, ("u", "192.0.2.2"))];
+        let pools = vec![pool("eu", 1, "e", "192.0.2.1"), pool("us", 2, "u", "192.0.2.2")];
         let steps = json!([{ "type": "approval" }, { "type": "switch" }]);
         let spec =
             json!({ "services": ["shop"], "from": "eu", "to": "us", "rto": "1m", "steps": steps });

@@ -156,7 +156,7 @@ pub(super) mod tests {
 
     /// A page with every gauge: the only served endpoint of `shop` is down.
     pub(in crate::telemetry) fn sample() -> String {
-        let pools = vec![pool("eu", 1, ("e", "192.0.2.1")), pool("us", 2, ("u", "192.0.2.2"))];
+        let pools = vec![pool("eu", 1, "e", "192.0.2.1"), pool("us", 2, "u", "192.0.2.2")];
         let mut shop = service(Duration::from_secs(5), pools);
         shop.context.owner.team = "the \"A\" team".into();
         let (id, mut view) = (shop.id.clone(), view_of([shop]));

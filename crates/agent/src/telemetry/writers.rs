@@ -39,7 +39,7 @@ pub(super) mod tests {
 
     /// The page 3 s after `shop` was declared as exclusive, and perhaps deleted at once.
     fn page(is_deleted: bool) -> String {
-        let mut shop = service(Duration::from_secs(5), vec![pool("eu", 1, ("e", "192.0.2.1"))]);
+        let mut shop = service(Duration::from_secs(5), vec![pool("eu", 1, "e", "192.0.2.1")]);
         shop.failover.failback = Failback::Manual;
         shop.failover.exclusive = Some(Exclusive::default());
         let delete = Command::DeleteService { id: shop.id.clone(), if_revision: None };

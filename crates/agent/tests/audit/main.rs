@@ -80,7 +80,7 @@ fn shop(version: u32) -> Service {
         pools: vec![pool(0), pool(1)],
         checks: vec![Check {
             name: CheckName::new("tcp").expect("a check's name"),
-            kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+            kind: CheckKind::Tcp(TcpCheck::default()),
             interval: Duration::from_secs(1),
             timeout: Duration::from_millis(300),
             rise: 2,

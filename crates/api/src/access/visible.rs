@@ -147,6 +147,7 @@ fn state(view: &View, scope: &ReadScope) -> View {
         term: view.term,
         voters: view.voters.clone(),
         warm_up_until: view.warm_up_until,
+        monitoring_stopped: view.monitoring_stopped,
         ..View::default()
     }
 }

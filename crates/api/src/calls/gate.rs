@@ -35,7 +35,7 @@ pub(super) async fn check(
     let agreement = &*calls.deps.agreement;
     agreement.read_index(AGREED_WITHIN).await.map_err(Refusal::from)?;
     let view = calls.view_of(&caller, Some(&question.service))?;
-    let answer = question.answer((&view, agreement.time()), agreement, AGREED_WITHIN).await?;
+    let answer = question.answer(&view, agreement.time(), agreement, AGREED_WITHIN).await?;
     let is_blocked = answer.decision() == pb::GateAnswer::Block;
     let status = if is_blocked { StatusCode::CONFLICT } else { StatusCode::OK };
     Ok((status, [(CACHE_CONTROL, "no-store")], Json(body(&answer))).into_response())

@@ -74,7 +74,7 @@ pub(super) async fn declare(
     calls.change(&caller, Some(RequestId(id.as_u128())), command).await?;
     if let Some(replaced) = replaced {
         // The old silence ends last, so nobody is told of an alert that both mute.
-        replace(&calls, &caller, (replaced, &name)).await?;
+        replace(&calls, &caller, replaced, &name).await?;
     }
     Ok(Json(json!({ "silenceID": name })))
 }
@@ -107,7 +107,8 @@ fn matchers_of(silence: &Silence) -> BTreeSet<String> {
 async fn replace(
     calls: &Calls,
     caller: &Caller,
-    (old, new): (ResourceName, &ResourceName),
+    old: ResourceName,
+    new: &ResourceName,
 ) -> Result<(), Problem> {
     match expire(calls, caller, old.clone()).await {
         Err(Problem { status, text }) if status != StatusCode::NOT_FOUND => {

@@ -94,7 +94,7 @@ fn acknowledged(
     let mut of_services: BTreeMap<ServiceId, Vec<pb::Alert>> = BTreeMap::new();
     for (key, alert) in taken {
         if let Some(id) = key.service() {
-            of_services.entry(id).or_default().push(shown(view, hearing, (key, alert), manual));
+            of_services.entry(id).or_default().push(shown(view, hearing, key, alert, manual));
         }
     }
     of_services
@@ -107,7 +107,8 @@ fn key_of(text: &str) -> Result<AlertKey, Refusal> {
 fn shown(
     view: &View,
     hearing: Hearing<'_>,
-    (key, alert): (&AlertKey, &Alert),
+    key: &AlertKey,
+    alert: &Alert,
     manual: Option<&str>,
 ) -> pb::Alert {
     let advice = advice(view, key).with_manual_at(manual);
@@ -160,7 +161,7 @@ fn listed(
     };
     let mut wanted: Vec<_> = view.alerts.iter().filter(|(_, alert)| is_wanted(alert)).collect();
     wanted.sort_by_key(|(_, alert)| (Reverse(alert.severity), alert.since));
-    wanted.into_iter().map(|(key, alert)| shown(view, hearing, (key, alert), manual)).collect()
+    wanted.into_iter().map(|(key, alert)| shown(view, hearing, key, alert, manual)).collect()
 }
 
 /// Returns everything about one alert; `None` if there is none with this key.
@@ -171,14 +172,14 @@ fn described(
     manual: Option<&str>,
 ) -> Option<pb::GetAlertResponse> {
     let alert = view.alerts.get(key)?;
-    let (rules, shown) = (hearing.rules, shown(view, hearing, (key, alert), manual));
+    let (rules, shown) = (hearing.rules, shown(view, hearing, key, alert, manual));
     Some(pb::GetAlertResponse {
         alert: Some(shown.clone()),
         told: told(view, key),
         silences: shown.silences,
         index: view.answers.index,
         windows: shown.windows,
-        next_notification_ms: next_notice(view, &rules.route, (key, alert)).map(|at| at.0),
+        next_notification_ms: next_notice(view, &rules.route, key, alert).map(|at| at.0),
         group: view.answers.group.0,
     })
 }
@@ -207,7 +208,8 @@ fn told(view: &View, key: &AlertKey) -> Vec<pb::ToldReceiver> {
 fn next_notice(
     view: &View,
     route: &AlertRoute,
-    (key, alert): (&AlertKey, &Arc<Alert>),
+    key: &AlertKey,
+    alert: &Arc<Alert>,
 ) -> Option<Timestamp> {
     let alone: AllAlerts = [(key.clone(), alert.clone())].into();
     groups(&alone, route).keys().filter_map(|group| view.groups.get(group)?.next).min()
@@ -407,7 +409,7 @@ mod tests {
         for (subject, expected) in [("shop", &["ServiceDown/db"][..]), ("web", &[][..])] {
             let key = key(subject);
             let alert = view.alerts.get(&key).expect("it is there");
-            let causes = shown(&view, hearing, (&key, alert), None).causes;
+            let causes = shown(&view, hearing, &key, alert, None).causes;
             assert_eq!(causes, expected, "{subject}");
         }
     }

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::convert::Infallible;
 
+use holdfast_core::logic_version::SEALED_CHECKS;
 use holdfast_core::spec::{Check, Service, SpecError, TlsOptions};
 use holdfast_core::{CheckName, Rejection, ServiceId};
 use holdfast_seal::{Sealer, change_secrets, check_context, is_sealed, longest_secret, secrets_of};
@@ -13,14 +14,12 @@ use tonic::Code;
 use super::sealing::Sealing;
 use crate::refusal::Refusal;
 
-/// The rules under which every agent opens the secrets of checks.
-const SEALED_CHECKS: u32 = 3;
-
 /// Seals a text for the checks of a service. Errors: there is no key, or not every agent would open it.
 pub(super) fn seal_for(
     service: &ServiceId,
     secret: &[u8],
-    (sealer, logic_version): (&Sealer, u32),
+    sealer: &Sealer,
+    logic_version: u32,
 ) -> Result<String, Refusal> {
     let unable = |why, next| Refusal::new(Code::FailedPrecondition, "NO_SEALING_KEY", why, next);
     if logic_version < SEALED_CHECKS {
@@ -35,11 +34,12 @@ pub(super) fn seal_for(
 pub(super) fn seal(
     mut service: Service,
     stored: Option<&Service>,
-    (sealer, logic_version): (&Sealer, u32),
+    sealer: &Sealer,
+    logic_version: u32,
 ) -> Result<Service, Refusal> {
     let known = stored.map(sealed_in).unwrap_or_default();
     let mut sealing = Sealing { sealer, context: check_context(&service.id), known };
-    let is_possible = seals((sealer, logic_version));
+    let is_possible = seals(sealer, logic_version);
     for check in &mut service.checks {
         let name = check.name.clone();
         drop_stray_keys(check);
@@ -47,7 +47,7 @@ pub(super) fn seal(
             let place = format!("service.checks[{name}].{field}");
             let needed = is_possible || field == "tls.client_pem";
             let sealed = sealing.seal(&place, value, needed)?;
-            sealed.iter().try_for_each(|sealed| check_length((&name, field), sealed))?;
+            sealed.iter().try_for_each(|sealed| check_length(&name, field, sealed))?;
             Ok::<_, Refusal>(sealed.map(String::into_bytes))
         })?;
     }
@@ -55,16 +55,20 @@ pub(super) fn seal(
 }
 
 /// Whether this agent seals secrets of checks.
-fn seals((sealer, logic_version): (&Sealer, u32)) -> bool {
+fn seals(sealer: &Sealer, logic_version: u32) -> bool {
     !sealer.keys().is_empty() && logic_version >= SEALED_CHECKS
 }
 
 /// A service as readers get it: where this agent seals secrets, none is in plain text.
-pub(super) fn shown<'a>(service: &'a Service, sealer: (&Sealer, u32)) -> Cow<'a, Service> {
-    if !seals(sealer) {
+pub(super) fn shown<'a>(
+    service: &'a Service,
+    sealer: &Sealer,
+    logic_version: u32,
+) -> Cow<'a, Service> {
+    if !seals(sealer, logic_version) {
         return Cow::Borrowed(service);
     }
-    let (keys, context) = (sealer.0.keys(), check_context(&service.id));
+    let (keys, context) = (sealer.keys(), check_context(&service.id));
     let mut checks = service.checks.clone();
     for check in &mut checks {
         drop_stray_keys(check);
@@ -100,7 +104,7 @@ fn drop_stray_keys(check: &mut Check) {
 }
 
 /// Errors: a sealed text is longer than this field of a check may be.
-fn check_length((check, field): (&CheckName, &str), sealed: &str) -> Result<(), Refusal> {
+fn check_length(check: &CheckName, field: &str, sealed: &str) -> Result<(), Refusal> {
     let most = if field.starts_with("headers[") { Check::MAX_LINE } else { Check::MAX_BLOB };
     if sealed.len() <= most {
         return Ok(());

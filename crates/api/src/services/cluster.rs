@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_audit::Health;
+use holdfast_core::logic_version::SILENT_MEMBER_REMOVAL;
 use holdfast_core::membership::{self as joining, MembershipChange};
 use holdfast_core::spec::SettingsChange;
 use holdfast_core::time::{millis, spelled};
@@ -20,9 +21,6 @@ use crate::caller::Call;
 use crate::context::{Changed, Context, at};
 use crate::node::{ReadinessPart, Task, Upgrade};
 use crate::refusal::Refusal;
-
-/// From these rules on, an agent that no other hears can be removed wherever its vote is.
-const SILENT_MAY_GO: u32 = 6;
 
 /// ClusterService.
 #[derive(Debug)]
@@ -56,7 +54,7 @@ impl Cluster {
         let is_heard = view.agents.get(&agent).is_some_and(|known| known.heard.is_some());
         // Else another rule stands against it.
         let is_about_votes = view.voters.len() > 1 && !self.0.deps.agreement.overview().joint;
-        if !is_heard || !is_about_votes || view.answers.logic_version < SILENT_MAY_GO {
+        if !is_heard || !is_about_votes || view.answers.logic_version < SILENT_MEMBER_REMOVAL {
             return refusal;
         }
         let time = spelled(self.0.deps.facts.silent_after());

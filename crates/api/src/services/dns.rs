@@ -58,7 +58,7 @@ impl DnsService for Dns {
         let zone = answer::zone_of(answers, &name).filter(|zone| !zone.signing.keys.is_empty());
         if let Some(zone) = zone {
             check_shown(&name, kind)?;
-            add_key_records(zone, (&name, kind), &mut answer);
+            add_key_records(zone, &name, kind, &mut answer);
         }
         let decided = answers.names.get(&name);
         let mut steps = decided.map(|here| steps(&view, here, kind, &client)).unwrap_or_default();
@@ -162,7 +162,7 @@ fn check_shown(name: &DnsName, kind: Kind) -> Result<(), Refusal> {
 }
 
 /// Adds the records of an apex that its keys make, which stand in no declaration (RFC 4034, 7344).
-fn add_key_records(zone: &ZoneAnswers, (name, kind): (&DnsName, Kind), answer: &mut Answer) {
+fn add_key_records(zone: &ZoneAnswers, name: &DnsName, kind: Kind, answer: &mut Answer) {
     let signing = &zone.signing;
     let other = |data: Vec<u8>| RecordData::Other { kind, data: data.into() };
     let data: Vec<RecordData> = match kind {

@@ -8,13 +8,13 @@ use holdfast_audit::{AuditLog, Filter, Query, StoreError};
 use holdfast_core::alert::Severity;
 use holdfast_core::audit::{Content, Record};
 use holdfast_core::id::{ChangeId, IncidentId};
-use holdfast_core::impact::{IncidentDelays, ServiceImpact};
+use holdfast_core::impact::{self, IncidentDelays, ServiceImpact};
 use holdfast_core::incident::{
     ChangeReport, Incident, IncidentChange, NewIncident, OutsideChange, likely_changes,
 };
 use holdfast_core::retention::PrunedClass;
 use holdfast_core::time::millis;
-use holdfast_core::timeline::IncidentTimes;
+use holdfast_core::timeline::{self, IncidentTimes};
 use holdfast_core::{Command, Timestamp, View};
 use holdfast_page::public_names;
 use holdfast_wire::Convert as _;
@@ -46,10 +46,11 @@ impl Incidents {
     async fn records(
         &self,
         caller: &Caller,
-        (id, incident): (IncidentId, &Arc<Incident>),
+        id: IncidentId,
+        incident: &Arc<Incident>,
         pruned: &mut Vec<PrunedClass>,
     ) -> Result<(Vec<Record>, bool), Refusal> {
-        let (from, until) = incident.period();
+        let (from, until) = timeline::period(incident);
         let filter = Filter {
             from: Some(from),
             until,
@@ -63,7 +64,7 @@ impl Incidents {
             let (asked, incident) = (query.clone(), Arc::clone(incident));
             let read = move |audit: &AuditLog| -> Result<_, StoreError> {
                 let mut page = audit.query(&asked)?;
-                page.records.retain(|record| incident.concerns(id, &record.content));
+                page.records.retain(|record| timeline::concerns(&incident, id, &record.content));
                 Ok(page)
             };
             let page = self.0.readers.read(&caller.client, read).await?;
@@ -106,7 +107,7 @@ fn timeline(
         let (receiver, at_ms) = (receiver.to_string(), at.0);
         (*at, u64::MAX, Entry::Told(pb::ToldOfIncident { receiver, at_ms }))
     });
-    let (first, _) = incident.period();
+    let (first, _) = timeline::period(incident);
     let earlier = likely.iter().filter(|(_, change)| change.began_at < first);
     let earlier = earlier.map(|one| (one.1.began_at, one.0.0, Entry::Change(outside_change(*one))));
     let mut all: Vec<(Timestamp, u64, Entry)> =
@@ -211,17 +212,18 @@ impl IncidentService for Incidents {
         let stored = view.incidents.get(&id);
         let stored = stored.ok_or_else(|| Refusal::not_found("incident", &id.to_string()))?;
         let mut pruned = Vec::new();
-        let (records, shortened) = self.records(&call.caller, (id, stored), &mut pruned).await?;
+        let (records, shortened) = self.records(&call.caller, id, stored, &mut pruned).await?;
         let likely = likely_changes(&view.changes, &stored.services, stored.began_at);
         let index = view.answers.index;
-        let times = stored.measured(&records);
+        let times = timeline::measured(stored, &records);
         let now = self.0.deps.agreement.time();
-        let outages = if pruned.is_empty() { stored.impact(&records, now) } else { Vec::new() };
+        let outages =
+            if pruned.is_empty() { impact::impact(stored, &records, now) } else { Vec::new() };
         let response = pb::GetIncidentResponse {
             incident: Some(incident((&id, stored))),
             timeline: timeline(stored, &records, &likely),
             shortened,
-            times: pruned.is_empty().then(|| measured(times, stored.delays(&times))),
+            times: pruned.is_empty().then(|| measured(times, impact::delays(stored, &times))),
             pruned: pruned.iter().map(holdfast_wire::Convert::to_proto).collect(),
             likely_changes: likely.into_iter().map(outside_change).collect(),
             index,

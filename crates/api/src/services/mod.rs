@@ -55,10 +55,37 @@ use holdfast_core::view::ServiceStatus;
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::service_status;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::access_service_server::AccessServiceServer;
+use holdfast_wire::pb::v1::alert_service_server::AlertServiceServer;
+use holdfast_wire::pb::v1::audit_service_server::AuditServiceServer;
+use holdfast_wire::pb::v1::authorization_service_server::AuthorizationServiceServer;
+use holdfast_wire::pb::v1::backup_service_server::BackupServiceServer;
+use holdfast_wire::pb::v1::cluster_service_server::ClusterServiceServer;
+use holdfast_wire::pb::v1::credential_service_server::CredentialServiceServer;
+use holdfast_wire::pb::v1::dns_service_server::DnsServiceServer;
+use holdfast_wire::pb::v1::drill_service_server::DrillServiceServer;
+use holdfast_wire::pb::v1::explain_service_server::ExplainServiceServer;
+use holdfast_wire::pb::v1::hook_service_server::HookServiceServer;
+use holdfast_wire::pb::v1::incident_service_server::IncidentServiceServer;
+use holdfast_wire::pb::v1::offline_service_server::OfflineServiceServer;
+use holdfast_wire::pb::v1::override_service_server::OverrideServiceServer;
+use holdfast_wire::pb::v1::plan_service_server::PlanServiceServer;
+use holdfast_wire::pb::v1::region_service_server::RegionServiceServer;
+use holdfast_wire::pb::v1::registry_service_server::RegistryServiceServer;
+use holdfast_wire::pb::v1::resource_service_server::ResourceServiceServer;
+use holdfast_wire::pb::v1::restore_service_server::RestoreServiceServer;
+use holdfast_wire::pb::v1::retention_service_server::RetentionServiceServer;
+use holdfast_wire::pb::v1::secret_service_server::SecretServiceServer;
+use holdfast_wire::pb::v1::slo_service_server::SloServiceServer;
+use holdfast_wire::pb::v1::status_service_server::StatusServiceServer;
 use tonic::Code;
+use tonic::service::Routes;
+use tonic_health::pb::health_server::HealthServer;
 
 use crate::context::Context;
+use crate::reflection::Reflection;
 use crate::refusal::Refusal;
+use crate::server::MAX_REQUEST_BYTES;
 
 /// What gRPC health answers for.
 pub(crate) const NAMES: [&str; 23] = [
@@ -92,69 +119,47 @@ const PAGE: usize = 100;
 const MAX_PAGE: usize = 1000;
 
 /// All services over one context.
-pub(crate) struct Services {
-    pub(crate) registry: registry::Registry,
-    pub(crate) resources: resources::Declarations,
-    pub(crate) restore: restore::Restores,
-    pub(crate) overrides: overrides::Overrides,
-    pub(crate) offline: offline::Offline,
-    pub(crate) runs: runs::Runs,
-    pub(crate) explain: explain::Explain,
-    pub(crate) status: status::Overview,
-    pub(crate) audit: audit::Audit,
-    pub(crate) backup: backup::Backups,
-    pub(crate) retention: retention::Keeper,
-    pub(crate) regions: regions::Regions,
-    pub(crate) leases: authorization::Leases,
-    pub(crate) cluster: cluster::Cluster,
-    pub(crate) credentials: credentials::Keeper,
-    pub(crate) dns: dns::Dns,
-    pub(crate) alerts: alerts::Alerts,
-    pub(crate) hooks: hooks::Hooks,
-    pub(crate) grants: elevations::Grants,
-    pub(crate) rotation: secrets::Rotation,
-    pub(crate) drills: drills::Rehearsals,
-    pub(crate) incidents: incidents::Incidents,
-    pub(crate) slos: slos::Slos,
-    pub(crate) health: health::Health,
-}
-
-impl Services {
-    pub(crate) fn new(context: &Context) -> Self {
-        Self {
-            registry: registry::Registry(context.clone()),
-            resources: resources::Declarations(context.clone()),
-            restore: restore::Restores(context.clone()),
-            overrides: overrides::Overrides(context.clone()),
-            offline: offline::Offline(context.clone()),
-            runs: runs::Runs(context.clone()),
-            explain: explain::Explain(context.clone()),
-            status: status::Overview(context.clone()),
-            audit: audit::Audit(context.clone()),
-            backup: backup::Backups(context.clone()),
-            retention: retention::Keeper(context.clone()),
-            regions: regions::Regions(context.clone()),
-            leases: authorization::Leases(context.clone()),
-            cluster: cluster::Cluster(context.clone()),
-            credentials: credentials::Keeper(context.clone()),
-            dns: dns::Dns(context.clone()),
-            alerts: alerts::Alerts(context.clone()),
-            hooks: hooks::Hooks(context.clone()),
-            grants: elevations::Grants(context.clone()),
-            rotation: secrets::Rotation(context.clone()),
-            drills: drills::Rehearsals(context.clone()),
-            incidents: incidents::Incidents(context.clone()),
-            slos: slos::Slos(context.clone()),
-            health: health::Health(context.clone()),
-        }
+pub(crate) fn routes(context: &Context) -> Routes {
+    macro_rules! capped {
+        ($server:ident, $service:expr) => {
+            $server::new($service(context.clone())).max_decoding_message_size(MAX_REQUEST_BYTES)
+        };
     }
+    let restores = RestoreServiceServer::new(restore::Restores(context.clone()));
+    Routes::new(capped!(HealthServer, health::Health))
+        .add_service(Reflection)
+        .add_service(capped!(RegistryServiceServer, registry::Registry))
+        .add_service(capped!(ResourceServiceServer, resources::Declarations))
+        .add_service(restores.max_decoding_message_size(restore::LARGEST_PART))
+        .add_service(capped!(OverrideServiceServer, overrides::Overrides))
+        .add_service(capped!(OfflineServiceServer, offline::Offline))
+        .add_service(capped!(PlanServiceServer, runs::Runs))
+        .add_service(capped!(ExplainServiceServer, explain::Explain))
+        .add_service(capped!(StatusServiceServer, status::Overview))
+        .add_service(capped!(AuditServiceServer, audit::Audit))
+        .add_service(capped!(BackupServiceServer, backup::Backups))
+        .add_service(capped!(RetentionServiceServer, retention::Keeper))
+        .add_service(capped!(RegionServiceServer, regions::Regions))
+        .add_service(capped!(AuthorizationServiceServer, authorization::Leases))
+        .add_service(capped!(ClusterServiceServer, cluster::Cluster))
+        .add_service(capped!(CredentialServiceServer, credentials::Keeper))
+        .add_service(capped!(DnsServiceServer, dns::Dns))
+        .add_service(capped!(AlertServiceServer, alerts::Alerts))
+        .add_service(capped!(HookServiceServer, hooks::Hooks))
+        .add_service(capped!(AccessServiceServer, elevations::Grants))
+        .add_service(capped!(SecretServiceServer, secrets::Rotation))
+        .add_service(capped!(DrillServiceServer, drills::Rehearsals))
+        .add_service(capped!(IncidentServiceServer, incidents::Incidents))
+        .add_service(capped!(SloServiceServer, slos::Slos))
 }
 
 /// A service as readers get it, and how it stands.
 fn entry(context: &Context, status: &ServiceStatus) -> pb::ServiceEntry {
-    let sealer = (&context.deps.sealer, context.latest().answers.logic_version);
+    let logic_version = context.latest().answers.logic_version;
     pb::ServiceEntry {
-        spec: Some(check_secrets::shown(&status.spec, sealer).to_proto()),
+        spec: Some(
+            check_secrets::shown(&status.spec, &context.deps.sealer, logic_version).to_proto(),
+        ),
         revision: status.revision,
         status: Some(service_status(status)),
         recovery_shortfall: recovery_time::arithmetic(context, &status.spec),

@@ -221,7 +221,10 @@ impl OverrideService for Overrides {
         request: Request<pb::ResumeAutomationRequest>,
     ) -> Result<Response<pb::ResumeAutomationResponse>, Status> {
         let call = Call::of(request)?;
-        let command = optional(&call.body.reason).map(|reason| Command::Resume { reason });
+        let command = optional(&call.body.reason).map(|reason| match call.body.monitoring {
+            true => Command::ResumeMonitoring { reason },
+            false => Command::Resume { reason },
+        });
         let id = &call.body.request_id;
         let changed = self.0.try_change(&call, id, command).await;
         let changed =

@@ -109,8 +109,7 @@ impl Registry {
     fn with_sealed_secrets(&self, service: Service) -> Result<Service, Refusal> {
         let view = self.0.latest();
         let stored = view.services.get(&service.id).map(|status| &*status.spec);
-        let sealer = (&self.0.deps.sealer, view.answers.logic_version);
-        check_secrets::seal(service, stored, sealer)
+        check_secrets::seal(service, stored, &self.0.deps.sealer, view.answers.logic_version)
     }
 
     /// Says whether the endpoints of a service could pass its checks, as far as one of both is new or changed. What is stored
@@ -329,8 +328,12 @@ impl RegistryService for Registry {
         let call = Call::of(request)?;
         let service = service_id(&call.body.service)?;
         let answers = &self.0.latest().answers;
-        let sealer = (&self.0.deps.sealer, answers.logic_version);
-        let sealed = check_secrets::seal_for(&service, &call.body.secret, sealer)?;
+        let sealed = check_secrets::seal_for(
+            &service,
+            &call.body.secret,
+            &self.0.deps.sealer,
+            answers.logic_version,
+        )?;
         Ok(at(answers.index, pb::SealSecretResponse { sealed }))
     }
 

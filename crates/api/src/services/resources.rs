@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_core::access::{Ask, TEAMS, shown_step};
+use holdfast_core::access::{Ask, shown_step};
+use holdfast_core::logic_version::TEAM_OWNERSHIP;
 use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceState, Resources};
 use holdfast_core::revision::DeclarationKey;
 use holdfast_core::{Actor, ActorKind, Command, Rejection, Timestamp, View};
@@ -180,9 +181,9 @@ impl Declarations {
         let ask = ask.map_err(|problem| Refusal::field("on", problem))?;
         let name = actor.name.clone();
         let answer = pb::CheckAccessResponse { index, name, ..Default::default() };
-        let check = |ask: &Ask| match view.answers.logic_version < TEAMS {
+        let check = |ask: &Ask| match view.answers.logic_version < TEAM_OWNERSHIP {
             true => view.rights.check(&actor, ask),
-            false => view.rights.require_declared(&actor, ask, (&view.resources, None)),
+            false => view.rights.require_declared(&actor, ask, &view.resources, None),
         };
         let second = ask.also().map_or(Ok(None), |also| check(&also));
         let first = check(&ask);

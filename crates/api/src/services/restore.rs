@@ -9,6 +9,7 @@ use futures_util::StreamExt as _;
 use holdfast_consensus::{RestoreError, RestorePlace, at_length};
 use holdfast_core::access::Ask;
 use holdfast_core::audit::{Head, Link, Record};
+use holdfast_core::logic_version::BACKUP_RESTORE;
 use holdfast_core::resource::Verb;
 use holdfast_core::state::Snapshot;
 use holdfast_core::{Actor, State, Timestamp};
@@ -27,8 +28,6 @@ use crate::restore::{BackupRecords, NoRestore, OfferedBackup, Staged};
 pub(crate) const LARGEST_PART: usize = 16 << 20;
 /// The largest state, as of a snapshot that members send each other.
 const LARGEST_STATE: u64 = 1 << 30;
-/// First logic version in which a group can be restored.
-const RESTORES: u32 = 14;
 /// Shortest and longest pause, as of any order.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_hours(30 * 24));
 /// Longest name of an agent.
@@ -82,7 +81,7 @@ impl Restores {
         let newer = |problem| unfit("NEWER_BACKUP", problem, "upgrade the agents, and repeat it");
         let state = at_length(|| holdfast_wire::snapshot::decode(&bytes));
         let state = state.map_err(|error| newer(format!("the state cannot be read: {error}")))?;
-        let (view, needed) = (self.0.latest(), state.logic_version.max(RESTORES));
+        let (view, needed) = (self.0.latest(), state.logic_version.max(BACKUP_RESTORE));
         let in_force = view.answers.logic_version;
         if needed > in_force {
             let problem = format!("it needs logic version {needed}, and {in_force} is in force");

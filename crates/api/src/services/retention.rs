@@ -23,7 +23,8 @@ impl Keeper {
     async fn change<T: holdfast_wire::pb::Payload>(
         &self,
         call: &Call<T>,
-        (id, reason): (&str, &str),
+        id: &str,
+        reason: &str,
         change: Option<Change>,
     ) -> Result<Changed, Status> {
         let command = retention_command(pb::RetentionChange { change, reason: reason.into() });
@@ -34,7 +35,8 @@ impl Keeper {
 fn lags(
     audit: &AuditLog,
     retention: &Retention,
-    (length, now): (u64, Timestamp),
+    length: u64,
+    now: Timestamp,
 ) -> Result<Vec<pb::StreamLag>, StoreError> {
     let mut lags = Vec::new();
     for cursor in &retention.streams {
@@ -74,9 +76,10 @@ impl RetentionService for Keeper {
     ) -> Result<Response<pb::GetRetentionResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.view(call.body.consistency, call.within).await?;
-        let end = (view.audit.map_or(0, |head| head.length), self.0.deps.agreement.time());
+        let length = view.audit.map_or(0, |head| head.length);
+        let now = self.0.deps.agreement.time();
         let (retention, index) = (view.retention.clone(), view.answers.index);
-        let read = move |audit: &AuditLog| lags(audit, &retention, end);
+        let read = move |audit: &AuditLog| lags(audit, &retention, length, now);
         let lags = self.0.readers.read(&call.caller.client, read).await?;
         let retention = Some(view.retention.to_proto());
         Ok(at(index, pb::GetRetentionResponse { retention, lags, index }))
@@ -109,7 +112,7 @@ impl RetentionService for Keeper {
     ) -> Result<Response<pb::SetRetentionResponse>, Status> {
         let call = self.0.call(request)?;
         let pb::SetRetentionRequest { request_id, keep, reason, .. } = &call.body;
-        let done = self.change(&call, (request_id, reason), keep.clone().map(Change::Keep)).await?;
+        let done = self.change(&call, request_id, reason, keep.clone().map(Change::Keep)).await?;
         Ok(at(done.index, pb::SetRetentionResponse { index: done.index, changed: done.stored().1 }))
     }
 
@@ -120,7 +123,7 @@ impl RetentionService for Keeper {
         let call = self.0.call(request)?;
         let pb::PlaceHoldRequest { request_id, scope, reason, .. } = &call.body;
         let change = Change::PlaceHold(scope.clone().unwrap_or_default());
-        let done = self.change(&call, (request_id, reason), Some(change)).await?;
+        let done = self.change(&call, request_id, reason, Some(change)).await?;
         Ok(at(done.index, pb::PlaceHoldResponse { index: done.index, id: done.stored().0 }))
     }
 
@@ -131,7 +134,7 @@ impl RetentionService for Keeper {
         let call = self.0.call(request)?;
         let pb::ReleaseHoldRequest { request_id, id, reason, .. } = &call.body;
         let change = Change::ReleaseHold(*id);
-        let index = self.change(&call, (request_id, reason), Some(change)).await?.index;
+        let index = self.change(&call, request_id, reason, Some(change)).await?.index;
         Ok(at(index, pb::ReleaseHoldResponse { index }))
     }
 
@@ -142,7 +145,7 @@ impl RetentionService for Keeper {
         let call = self.0.call(request)?;
         let pb::ForgetStreamRequest { request_id, name, reason, .. } = &call.body;
         let change = Change::ForgetStream(name.clone());
-        let index = self.change(&call, (request_id, reason), Some(change)).await?.index;
+        let index = self.change(&call, request_id, reason, Some(change)).await?.index;
         Ok(at(index, pb::ForgetStreamResponse { index }))
     }
 
@@ -161,7 +164,7 @@ impl RetentionService for Keeper {
         }
         let rewind = pb::StreamRewind { name: name.clone(), from_sequence: *from_sequence };
         let change = Change::RewindStream(rewind);
-        let index = self.change(&call, (request_id, reason), Some(change)).await?.index;
+        let index = self.change(&call, request_id, reason, Some(change)).await?.index;
         Ok(at(index, pb::RewindStreamResponse { index }))
     }
 }

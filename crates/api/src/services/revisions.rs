@@ -188,7 +188,7 @@ impl Declarations {
                 attester.secret_read(&actor, if is_one { &name } else { "revisions" });
             }
             let told = told.into_iter().map(|(answer, revision)| match revision {
-                Some(one) => with_revision(answer, one, (&sealer, version)),
+                Some(one) => with_revision(answer, one, &sealer, version),
                 None => answer,
             });
             told.collect::<Vec<_>>()
@@ -300,13 +300,15 @@ fn answers(
 fn with_revision(
     mut answer: pb::ListRevisionsResponse,
     mut revision: Revision,
-    sealer: (&Sealer, u32),
+    sealer: &Sealer,
+    logic_version: u32,
 ) -> pb::ListRevisionsResponse {
     if let Some(Declaration::Service(service)) = &mut revision.declared {
-        *service = Arc::new(check_secrets::shown(service, sealer).into_owned());
+        *service = Arc::new(check_secrets::shown(service, sealer, logic_version).into_owned());
     }
     // The digest of a secret in plain text would let readers test guesses of it.
-    answer.digest = revision.declared.as_ref().map_or(String::new(), |it| digest(it, sealer.1));
+    answer.digest =
+        revision.declared.as_ref().map_or(String::new(), |it| digest(it, logic_version));
     answer.revision = Some(revision.to_proto());
     answer
 }

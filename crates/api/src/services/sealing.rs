@@ -4,10 +4,11 @@
 //! sealed as it was, so that nothing changes.
 
 use holdfast_core::View;
+use holdfast_core::logic_version::SEALING_KEY_ROTATION;
+use holdfast_core::resource::secret_context::{former_context, secret_context, stored_contexts};
 use holdfast_core::resource::{Resource, ResourceKey, ResourceSpec};
 use holdfast_core::revision::{Declaration, DeclarationKey};
-use holdfast_core::sealing::SealingState;
-use holdfast_seal::{Sealer, former_context, is_sealed, secret_context};
+use holdfast_seal::{Sealer, is_sealed};
 use tonic::Code;
 
 use crate::refusal::Refusal;
@@ -90,7 +91,7 @@ impl<'a> Kept<'a> {
             specs.collect()
         });
         let stored = view.resources.get(key).map(|state| &state.spec);
-        Self { stored, past, binds: view.answers.logic_version >= SealingState::FROM }
+        Self { stored, past, binds: view.answers.logic_version >= SEALING_KEY_ROTATION }
     }
 }
 
@@ -119,7 +120,7 @@ impl Field<'_> {
             is_sealed(text) && secret_context(self.key, spec, field) == self.context
         });
         let opened = alike.map(|(field, text)| {
-            let secret = self.sealer.keys().open_stored((self.key, spec), field, text);
+            let secret = self.sealer.keys().open_any(text, &stored_contexts(self.key, spec, field));
             (text.clone(), secret.and_then(Result::ok))
         });
         opened.collect()
@@ -192,7 +193,7 @@ pub(super) fn seal_resource(
         let alike = earlier.iter().filter(|(context, _)| *context == field.context);
         known.extend(alike.map(|(_, opened)| opened.clone()));
         let sealed = field.seal(text, &known, kept)?;
-        let secret = sealer.keys().open_stored((&key, &resource.spec), name, &sealed);
+        let secret = sealer.keys().open_any(&sealed, &stored_contexts(&key, &resource.spec, name));
         earlier.push((field.context, (sealed.clone(), secret.and_then(Result::ok))));
         if let Some((_, text)) = resource.spec.secrets().into_iter().nth(place) {
             *text = sealed;
@@ -252,7 +253,8 @@ mod tests {
     /// What is proposed of a receiver of this name.
     fn sealed(
         mut declared: Receiver,
-        (name, known): (&str, &[&str]),
+        name: &str,
+        known: &[&str],
         sealer: &Sealer,
     ) -> Result<Receiver, String> {
         let known = known.iter().map(|text| (*text).to_owned()).collect();
@@ -271,19 +273,19 @@ mod tests {
     fn the_secrets_that_a_kind_names_are_sealed_and_taken_again() {
         let keys = SealingKeys::new([[7; 32]]);
         let sealer = &sealer(&keys);
-        let stored = sealed(receiver("hunter2"), ("pager", &[]), sealer).expect("it has a key");
+        let stored = sealed(receiver("hunter2"), "pager", &[], sealer).expect("it has a key");
         assert_eq!(keys.open_text(&stored.token, "pager"), Some(Ok(b"hunter2".to_vec())));
         assert_eq!(stored, receiver(&stored.token), "nothing else changes");
 
         let known = [&*stored.token];
         for declared in [receiver("hunter2"), stored.clone()] {
-            assert_eq!(sealed(declared, ("pager", &known), sealer), Ok(stored.clone()));
+            assert_eq!(sealed(declared, "pager", &known, sealer), Ok(stored.clone()));
         }
-        let restored = sealed(stored.clone(), ("pager", &[]), sealer);
+        let restored = sealed(stored.clone(), "pager", &[], sealer);
         assert_eq!(restored, Ok(stored.clone()), "an export is taken after a deletion, too");
-        let other = sealed(receiver("hunter3"), ("pager", &known), sealer).expect("it has a key");
+        let other = sealed(receiver("hunter3"), "pager", &known, sealer).expect("it has a key");
         assert_eq!(keys.open_text(&other.token, "pager"), Some(Ok(b"hunter3".to_vec())));
-        let moved = sealed(stored.clone(), ("chat", &[]), sealer).expect_err("it is the pager's");
+        let moved = sealed(stored.clone(), "chat", &[], sealer).expect_err("it is the pager's");
         assert!(moved.starts_with("resource.spec.token: "), "{moved}");
     }
 
@@ -357,7 +359,8 @@ mod tests {
     }
 
     fn proposed(
-        (kind, written): (ResourceKind, &Value),
+        kind: ResourceKind,
+        written: &Value,
         kept: &Kept<'_>,
         sealer: &Sealer,
     ) -> Result<(ResourceSpec, Value), String> {
@@ -381,8 +384,7 @@ mod tests {
         for ((kind, written, [server, secret]), was_bound) in
             senders().into_iter().flat_map(|one| [(one.clone(), false), (one, true)])
         {
-            let propose =
-                |written: &Value, kept: &Kept<'_>| proposed((kind, written), kept, &sealer);
+            let propose = |written: &Value, kept: &Kept<'_>| proposed(kind, written, kept, &sealer);
             let (stored, exported) = propose(&written, &empty(was_bound)).expect("it has a key");
             let in_force = Kept { stored: Some(&stored), past: Some(Vec::new()), binds: true };
             let deleted = Kept { stored: None, past: Some(vec![&stored]), binds: true };
@@ -413,28 +415,28 @@ mod tests {
         let all = senders().map(|(kind, written, _)| (kind, written));
         for (kind, written) in all.into_iter().chain([(ResourceKind::Hook, hook)]) {
             keys.choose(None);
-            let (_, before) = proposed((kind, &written), &empty, &sealer).expect("it has a key");
+            let (_, before) = proposed(kind, &written, &empty, &sealer).expect("it has a key");
             let old = keys.ids().next().expect("two keys").to_string();
             keys.choose(keys.ids().last());
-            let (stored, after) = proposed((kind, &before), &empty, &sealer).expect("it opens");
+            let (stored, after) = proposed(kind, &before, &empty, &sealer).expect("it opens");
             assert!(before.to_string().contains(&old) && !after.to_string().contains(&old));
             let kept = Kept { stored: Some(&stored), past: None, binds: true };
-            assert_eq!(proposed((kind, &before), &kept, &sealer).expect("it opens").0, stored);
+            assert_eq!(proposed(kind, &before, &kept, &sealer).expect("it opens").0, stored);
         }
     }
 
     #[test]
     fn without_a_key_no_secret_is_taken_but_the_stored_one() {
         let keys = SealingKeys::new([[7; 32]]);
-        let stored = sealed(receiver("hunter2"), ("pager", &[]), &sealer(&keys));
+        let stored = sealed(receiver("hunter2"), "pager", &[], &sealer(&keys));
         let stored = stored.expect("it has a key");
         let without = sealer(&SealingKeys::new([]));
         let known = [&*stored.token];
-        assert_eq!(sealed(stored.clone(), ("pager", &known), &without), Ok(stored.clone()));
-        let refused = sealed(receiver("hunter2"), ("pager", &known), &without);
+        assert_eq!(sealed(stored.clone(), "pager", &known, &without), Ok(stored.clone()));
+        let refused = sealed(receiver("hunter2"), "pager", &known, &without);
         let refused = refused.expect_err("it has no key");
         assert!(refused.contains("resource.spec.token: it is only stored sealed"), "{refused}");
         assert!(refused.contains("new-key") && !refused.contains("hunter2"), "{refused}");
-        assert_eq!(sealed(receiver(""), ("pager", &[]), &without), Ok(receiver("")), "it has none");
+        assert_eq!(sealed(receiver(""), "pager", &[], &without), Ok(receiver("")), "it has none");
     }
 }

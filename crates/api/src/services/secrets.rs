@@ -1,9 +1,12 @@
 //! `SecretService`: who has which sealing key, and the steps of a rotation.
 
+mod rekey;
+
 use std::collections::BTreeSet;
 
+use holdfast_core::logic_version::SEALING_KEY_ROTATION;
 use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::sealing::{Resealed, SealingChange, SealingState};
+use holdfast_core::sealing::{Resealed, SealingChange};
 use holdfast_core::{Command, View};
 use holdfast_seal::{SealError, Sealer};
 use holdfast_wire::pb::v1 as pb;
@@ -30,7 +33,7 @@ impl SecretService for Rotation {
     ) -> Result<Response<pb::GetSealingResponse>, Status> {
         let call = self.0.call(request)?;
         let view = self.0.agreed(call.within).await?;
-        if view.answers.logic_version < SealingState::FROM {
+        if view.answers.logic_version < SEALING_KEY_ROTATION {
             let why = "agents report their keys once all run a program that rotates them";
             return Err(unable(why, "holdfast cluster finalize-upgrade").into());
         }
@@ -124,7 +127,7 @@ impl Batch {
                 batch.left += 1;
                 continue;
             }
-            let anew = sealer.seal_anew(&parts);
+            let anew = rekey::seal_anew(sealer, &parts);
             if let Some(error) = anew.errors.first().filter(|_| batch.problems.len() < MOST_NAMED) {
                 batch.problems.push(format!("{name}: {error}"));
             }

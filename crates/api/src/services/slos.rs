@@ -222,7 +222,7 @@ impl SloService for Slos {
         let (view, now) = self.present(call.body.consistency, call.within).await?;
         let view = call.caller.state_in(view).await;
         let agreement = &*self.0.deps.agreement;
-        let response = question.answer((&view, now), agreement, call.within).await?;
+        let response = question.answer(&view, now, agreement, call.within).await?;
         Ok(at(response.index, response))
     }
 }

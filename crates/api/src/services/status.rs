@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_core::alert::owner_of;
 use holdfast_core::explain::{Troubled, Unjudged, forced_by, troubled, unjudged};
+use holdfast_core::logic_version::CNAME_FLATTENING;
 use holdfast_core::overrides::Override;
 use holdfast_core::quorum::Verdict;
 use holdfast_core::run::PlanRun;
@@ -78,6 +79,7 @@ impl StatusService for Overview {
                 in_namespace(id, &call.body.namespace) && call.caller.reads(id)
             }),
             unheard_alerts: unheard,
+            monitoring_stopped: view.monitoring_stopped,
             runs: runs::list(&view, self.0.deps.agreement.time(), PlanRun::is_open),
         };
         Ok(at(index, response))
@@ -118,7 +120,7 @@ fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::Servic
     let primaries = status.endpoints.iter().filter(|one| one.role == Some(EndpointRole::Primary));
     let lagging = standbys().filter(|one| one.role == Some(EndpointRole::Lagging));
     let unresolved = spec.host_names().filter(|name| {
-        view.answers.logic_version >= holdfast_core::hosts::FLATTENS
+        view.answers.logic_version >= CNAME_FLATTENING
             && status.hosts.0.get(name).is_none_or(|host| host.agent.is_none())
     });
     pb::ServiceLine {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast_consensus::at_length;
 use holdfast_core::access::Ask;
+use holdfast_core::logic_version::ZONE_PATCHES;
 use holdfast_core::patch::ZonePatch;
 use holdfast_core::resource::Verb;
 use holdfast_core::spec::Zone;
@@ -196,7 +197,7 @@ impl Registry {
 /// What a declaration changes of the stored zone; `None` where none is stored, or the group takes whole zones alone.
 fn patch(view: &View, zone: &Zone) -> Option<ZonePatch> {
     let (stored, revision) = view.zones.get(&zone.name)?;
-    let taken = view.answers.logic_version >= ZonePatch::LOGIC_VERSION;
+    let taken = view.answers.logic_version >= ZONE_PATCHES;
     taken.then(|| ZonePatch::between((stored, *revision), zone))
 }
 

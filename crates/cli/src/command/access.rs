@@ -10,12 +10,13 @@ use holdfast_core::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use crate::client::{Client, resources};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::command::resources as declared;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -28,7 +29,7 @@ pub(crate) enum Args {
     /// Check whether a person or program has a right; the exit code is 5 if not.
     CanI(CanIArgs),
     /// Show the role of each person, program and group, and where it applies.
-    List(ListArgs),
+    List(StaleArgs),
     /// Show the bindings that nobody has used for a given time.
     Unused(UnusedArgs),
     /// Ask for a role for a limited time; somebody else approves that.
@@ -76,14 +77,6 @@ impl CanIArgs {
             }
         }
     }
-}
-
-/// Arguments of `access list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
 }
 
 /// Arguments of `access unused`.
@@ -158,23 +151,18 @@ async fn check(
     client: &Client,
     message: pb::CheckAccessRequest,
 ) -> Result<pb::CheckAccessResponse, Failure> {
-    let answer = client.call("check what is allowed", async |channel| {
-        resources(channel).check_access(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.call("check what is allowed"), resources.check_access(message)).await
 }
 
 /// Shows the bindings that were not used for so long.
 async fn list(stale: bool, unused_for: Duration, session: &Session) -> Outcome {
     let mut client = session.client()?;
     let entries = declared::all(&mut client, Some(ResourceKind::Binding), stale).await?;
-    session.out.page(&page(&entries, unused_for, clock::now().0)?)?;
-    Ok(Exit::Success)
+    session.finish(&page(&entries, unused_for, clock::now().0)?)
 }
 
 fn page(entries: &[pb::ResourceEntry], unused_for: Duration, now: u64) -> Result<Page, Failure> {
-    let mut table =
-        Table::new(["BINDING", "ROLE", "SUBJECTS", "ON", "UNTIL", "LAST USED"].map(Column::new));
+    let mut table = Table::new(["BINDING", "ROLE", "SUBJECTS", "ON", "UNTIL", "LAST USED"]);
     let mut data: Vec<Value> = Vec::new();
     let idle =
         |entry: &&pb::ResourceEntry| now.saturating_sub(entry.used_at_ms) >= millis(unused_for);

@@ -11,8 +11,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::alerts;
 use crate::clock;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, fact, json, shown};
+use crate::output::{Cell, Page, Table, fact, json, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -93,20 +92,12 @@ async fn list(args: ListArgs, session: &Session) -> Outcome {
         alerts(channel).list_alerts(client.request(message)).await
     });
     let answer = answer.await?;
-    session.out.page(&list_page(&answer, clock::now().0))?;
-    Ok(Exit::Success)
+    session.finish(&list_page(&answer, clock::now().0))
 }
 
 fn list_page(answer: &pb::ListAlertsResponse, now: u64) -> Page {
-    let mut table = Table::new([
-        Column::new("SEVERITY"),
-        Column::new("ALERT"),
-        Column::new("FOR"),
-        Column::new("STATE"),
-        Column::new("MEANING"),
-        Column::wide("SINCE"),
-        Column::wide("DECISION"),
-    ]);
+    let mut table =
+        Table::new(["SEVERITY", "ALERT", "FOR", "STATE", "MEANING"]).wide(["SINCE", "DECISION"]);
     for alert in &answer.alerts {
         let until = alert.ended_at_ms.unwrap_or(now);
         table.row([
@@ -151,8 +142,7 @@ async fn show(args: ShowArgs, session: &Session) -> Outcome {
     });
     let answer = answer.await?;
     let text = described(&answer, clock::now().0);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 /// Everything about one alert, a line for each fact.

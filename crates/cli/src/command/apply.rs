@@ -21,7 +21,8 @@ mod send;
 
 use std::path::PathBuf;
 
-use holdfast_core::spec::{Check, CheckKind, HttpCheck, RecoveryObjectives, Redundancy, Zone};
+use holdfast_core::logic_version::RESILIENCE_TARGETS;
+use holdfast_core::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
@@ -40,13 +41,6 @@ pub(crate) use aim::{client_for, region_with};
 pub(crate) use bindings::{Outdone, outdone};
 pub(crate) use doubts::{MAX_ASKED, missing_key, too_slow, without_target};
 pub(crate) use files::{Values, documents, name_of, sorted};
-
-/// Logic version from which a service has `objectives` and `redundancy`.
-const RESILIENCE: u32 = 11;
-/// Logic version that brought exclusive services.
-const EXCLUSIVE: u32 = 13;
-/// Logic version that has `failover.reroute` and `failover.prevent_cross_region`.
-const REGIONAL: u32 = 15;
 
 /// Arguments of `apply`.
 #[derive(Debug, clap::Args)]
@@ -173,7 +167,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let (mut printed, mut warned) = (Ok(()), 0);
     if stopped.is_none() || !applied.is_empty() {
         let trial = trial.as_ref().filter(|_| changed);
-        let page = report::page(&applied, &deleted, (validate_only, trial));
+        let page = report::page(&applied, &deleted, validate_only, trial);
         (printed, warned) = (session.out.page(&page), page.warned());
     }
     // The refusal is told, whatever became of the page.
@@ -191,40 +185,12 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
 
 /// A client of the members that know every key of these documents; an older one would drop it.
 async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure> {
-    let is_new = |document: &Manifest| {
-        matches!(document, Manifest::Service(service)
-            if service.context.objectives != RecoveryObjectives::default()
-                || service.context.redundancy != Redundancy::default())
-    };
-    let is_exclusive = |document: &Manifest| matches!(document, Manifest::Service(service) if service.is_exclusive());
-    let is_regional = |document: &Manifest| {
-        matches!(document, Manifest::Service(service)
-            if service.failover.prevent_cross_region || service.failover.reroute.is_some())
-    };
-    let reuses =
-        |check: &Check| matches!(&check.kind, CheckKind::Http(http) if http.reuse_connection);
-    let is_reusing = |document: &Manifest| matches!(document, Manifest::Service(service) if service.checks.iter().any(reuses));
-    let has_hosts = |document: &Manifest| {
-        matches!(document, Manifest::Service(service)
-            if service.switchover().is_some() || service.dns.flatten || service.endpoints().any(|(_, one)| one.probe.is_some()))
-    };
-    // A read name is valid only beside a check with roles.
-    if documents.iter().any(|one| matches!(one, Manifest::Service(it) if it.has_roles())) {
-        return knowing(&client, holdfast_core::spec::CHECK_ROLES).await;
-    }
-    if documents.iter().any(has_hosts) {
-        return knowing(&client, holdfast_core::hosts::FLATTENS).await;
-    }
-    if documents.iter().any(is_reusing) {
-        return knowing(&client, HttpCheck::REUSE_FROM).await;
-    }
-    if documents.iter().any(is_regional) {
-        return knowing(&client, REGIONAL).await;
-    }
-    if documents.iter().any(is_exclusive) {
-        return knowing(&client, EXCLUSIVE).await;
-    }
-    if documents.iter().any(is_new) { knowing(&client, RESILIENCE).await } else { Ok(client) }
+    let versions = documents.iter().filter_map(|document| match document {
+        Manifest::Service(service) => Some(holdfast_core::stored::needed_for(service)),
+        _ => None,
+    });
+    let needed = versions.max().unwrap_or(1);
+    if needed >= RESILIENCE_TARGETS { knowing(&client, needed).await } else { Ok(client) }
 }
 
 /// Counts warnings as errors where `--strict` says so.
@@ -256,7 +222,7 @@ async fn carry_out(
         true => surplus.keys.iter().map(|_| None).collect(),
         false => prune::delete(client, surplus).await,
     };
-    let ends = account::of((documents, &sent), (&surplus.keys, &deletions));
+    let ends = account::of(documents, &sent, &surplus.keys, &deletions);
     let mut came = Came::default();
     for outcome in sent.into_iter().flatten() {
         match outcome {
@@ -288,8 +254,7 @@ pub(crate) async fn declare(
     bindings::judge(client, documents, &mut applied).await;
     doubts::judge_matchers(client, documents, &mut applied).await;
     let trial = if applied[0].changed { Trial::of(client, note).await } else { None };
-    session.out.page(&report::page(&applied, &[], (false, trial.as_ref())))?;
-    Ok(Exit::Success)
+    session.finish(&report::page(&applied, &[], false, trial.as_ref()))
 }
 
 /// Whether the cluster would change anything if this were declared. Errors: it would refuse it, or no member answers.
@@ -301,7 +266,8 @@ pub(crate) async fn would_change(client: &Client, document: &Manifest) -> Result
 pub(crate) async fn declare_zone(
     client: &Client,
     zone: &Zone,
-    (condition, note): (Condition, &history::Note),
+    condition: Condition,
+    note: &history::Note,
     session: &Session,
 ) -> Outcome {
     let (_, validate_only) = condition;
@@ -309,6 +275,5 @@ pub(crate) async fn declare_zone(
     let applied = send::zone(client, zone, 0, condition).await?;
     let waits = applied.changed && !validate_only;
     let trial = if waits { Trial::of(client, note).await } else { None };
-    session.out.page(&report::page(&[applied], &[], (validate_only, trial.as_ref())))?;
-    Ok(Exit::Success)
+    session.finish(&report::page(&[applied], &[], validate_only, trial.as_ref()))
 }

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::command::events::{self, FilterArgs};
 use crate::durable::{self, Draft};
 use crate::exit::Exit;
@@ -159,8 +159,7 @@ async fn search(args: &SearchArgs, session: &Session) -> Outcome {
         true => events::in_sentences(&answer),
         false => events::page(&answer, session.out.format),
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// Up to `limit` records that fit. The console repeats its searches, and then reads only what is new.
@@ -198,10 +197,7 @@ async fn scan(
             page_token: all.next_page_token.clone(),
         };
         let asking = &*client;
-        let page = asking.call("search the audit chain", async |channel| {
-            audit(channel).list_records(asking.request(message.clone())).await
-        });
-        let page = page.await?.value;
+        let page = rpc!(asking.call("search the audit chain"), audit.list_records(message)).await?;
         let stuck = page.next_page_token == all.next_page_token;
         all.records.extend(page.records);
         all.pruned.extend(page.pruned);
@@ -220,10 +216,7 @@ pub(crate) async fn verify_of(
     last: Option<u64>,
 ) -> Result<pb::VerifyLogResponse, Failure> {
     let message = pb::VerifyLogRequest { first_sequence: first, last_sequence: last };
-    let answer = client.call("verify the audit chain", async |channel| {
-        audit(channel).verify_log(client.request(message)).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call("verify the audit chain"), audit.verify_log(message)).await?;
     // An agent of an earlier release compares with nothing where it has nothing of the group's state.
     if answer.replicated_head.as_ref().is_some_and(|head| head.length == 0) {
         let message = format!("{} knows no replicated head to compare with", client.last_asked());
@@ -297,10 +290,7 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
 async fn export(args: ExportArgs, session: &Session) -> Outcome {
     let client = session.client()?;
     let message = pb::ExportLogRequest { filter: Some(args.filter.filter()) };
-    let stream = client.call("export the audit chain", async |channel| {
-        audit(channel).export_log(client.request(message.clone())).await
-    });
-    let mut stream = stream.await?.value;
+    let mut stream = rpc!(client.call("export the audit chain"), audit.export_log(message)).await?;
     report_audit_problem(&client).await;
     let mut file = args.out.as_deref().map(create).transpose()?;
     let mut lines = 0;

@@ -23,7 +23,6 @@ use serde_json::json;
 
 use crate::clock;
 use crate::durable;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::saved;
@@ -126,8 +125,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Revoke(args) => revoke::run(&args, session).boxed_local().await?,
         Args::List(args) => list::run(&args, session).boxed_local().await?,
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 fn init(args: &InitArgs) -> Result<Page, Failure> {
@@ -250,6 +248,7 @@ fn write((path, text): (&Path, &str), mode: u32) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::exit::Exit;
     use holdfast_wire::tls::{TlsFiles, TlsMaterial};
     use std::os::unix::fs::PermissionsExt as _;
 

@@ -3,11 +3,11 @@
 use holdfast_core::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::incidents;
+use crate::client::{incidents, rpc};
 use crate::clock;
-use crate::exit::Exit;
 use crate::number;
-use crate::output::{Cell, Column, Page, Table, json, shown};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, json, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -20,7 +20,7 @@ pub(crate) enum Args {
     /// Report that a change ended.
     End(EndArgs),
     /// Show the last 500 changes, the latest first.
-    List(ListArgs),
+    List(StaleArgs),
 }
 
 /// Arguments of `change begin`.
@@ -59,14 +59,6 @@ pub(crate) struct EndArgs {
     id: u64,
 }
 
-/// Arguments of `change list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
 /// Runs a command about changes.
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     match args {
@@ -93,14 +85,11 @@ async fn begin(args: BeginArgs, session: &Session) -> Outcome {
         details: Some(details),
         ..Default::default()
     };
-    let answer = client.settle("report a change", async |channel| {
-        incidents(channel).begin_outside_change(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = "report a change";
+    let answer = rpc!(client.settle(what), incidents.begin_outside_change(message)).await?;
     let id = answer.id;
     let text = format!("change {id} began\nits end: holdfast change end {id}");
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 async fn end(args: &EndArgs, session: &Session) -> Outcome {
@@ -110,39 +99,24 @@ async fn end(args: &EndArgs, session: &Session) -> Outcome {
         id: args.id,
         ..Default::default()
     };
-    let answer = client.settle(format!("end change {}", args.id), async |channel| {
-        incidents(channel).end_outside_change(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
-    session.out.page(&Page::line(json::of(&answer), format!("change {} ended", args.id)))?;
-    Ok(Exit::Success)
+    let what = format!("end change {}", args.id);
+    let answer = rpc!(client.settle(what), incidents.end_outside_change(message)).await?;
+    session.finish(&Page::line(json::of(&answer), format!("change {} ended", args.id)))
 }
 
-async fn list(args: &ListArgs, session: &Session) -> Outcome {
+async fn list(args: &StaleArgs, session: &Session) -> Outcome {
     let client = session.client()?;
     let answer = read(&client, "list changes", args.stale, async |channel, consistency| {
         let message = pb::ListOutsideChangesRequest { consistency, ..Default::default() };
         incidents(channel).list_outside_changes(client.request(message)).await
     });
     let answer = answer.await?;
-    session.out.page(&page(&answer, clock::now().0))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer, clock::now().0))
 }
 
 fn page(answer: &pb::ListOutsideChangesResponse, now: u64) -> Page {
-    let mut table = Table::new([
-        Column::new("CHANGE"),
-        Column::new("SERVICE"),
-        Column::new("AGO"),
-        Column::new("LASTED"),
-        Column::new("AUTHOR"),
-        Column::new("DESCRIPTION"),
-        Column::wide("LINK"),
-        Column::wide("REGION"),
-        Column::wide("TICKET"),
-        Column::wide("REASON"),
-        Column::wide("ROLLBACK"),
-    ]);
+    let mut table = Table::new(["CHANGE", "SERVICE", "AGO", "LASTED", "AUTHOR", "DESCRIPTION"])
+        .wide(["LINK", "REGION", "TICKET", "REASON", "ROLLBACK"]);
     for change in &answer.changes {
         let lasted = change.ended_at_ms.map(|end| words::since(end, change.began_at_ms));
         let pb::ChangeDetails { region, ticket, reason, rollback } =

@@ -6,16 +6,15 @@
 use std::time::Duration;
 
 use holdfast_core::Generation;
-use holdfast_core::membership::KEEPS_MEMBERS;
+use holdfast_core::logic_version::RECOVERY_KEEPS_MEMBERS;
 use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::client::{Answer, Client, cluster};
+use crate::client::{Answer, Client, rpc};
 use crate::command::cluster_upgrade::left_behind;
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json as told};
+use crate::output::{Cell, Page, Table, json as told};
 use crate::polling::Polling;
 use crate::reading::is_cut_off;
 use crate::session::{Outcome, Session};
@@ -60,8 +59,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let region = client.group().filter(|group| *group != GLOBAL_NAME);
     let page = page(&survey, chosen, region).warnings(at_stake(&survey, chosen, region));
     if !args.force_new_cluster {
-        session.out.page(&page)?;
-        return Ok(Exit::Success);
+        return session.finish(&page);
     }
     let cluster_name = &survey.cluster.cluster;
     let whole = match region {
@@ -84,8 +82,14 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         "let {name} go on as the only voter of {whole}, and shut lost members out for good"
     );
     session.confirm_in_full(&action, cluster_name, args.confirm.as_deref())?;
-    let terms = (args.reason.as_str(), args.although_another_has_more);
-    let answer = order(&client, (&chosen.listed, cluster_name), terms).await?;
+    let answer = order(
+        &client,
+        &chosen.listed,
+        cluster_name,
+        args.reason.as_str(),
+        args.although_another_has_more,
+    )
+    .await?;
     let learners = answer.members.iter().filter(|member| !member.voter);
     let learners: Vec<&str> = learners.map(|member| member.name.as_str()).collect();
     let next = match region {
@@ -103,8 +107,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     let generation = Generation(answer.generation);
     let text = format!("{name} goes on alone as {whole}, generation {generation}\n{next}");
-    session.out.page(&Page::line(told::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(told::of(&answer), text))
 }
 
 /// A command that reaches the group of this region, or else the global one.
@@ -119,15 +122,17 @@ pub(crate) async fn by_force(client: &Client, reason: &str) -> Result<String, Fa
         return Err(Failure::error(MOST_RUN).next(STOP_OTHERS));
     }
     let chosen = &chosen(&survey, None)?.listed;
-    order(client, (chosen, &survey.cluster.cluster), (reason, false)).await?;
+    order(client, chosen, &survey.cluster.cluster, reason, false).await?;
     Ok(chosen.name.clone())
 }
 
 /// Orders the recovery, and waits until the survivor leads in its new generation.
 async fn order(
     client: &Client,
-    (survivor, cluster_name): (&pb::Member, &str),
-    (reason, lose_more): (&str, bool),
+    survivor: &pb::Member,
+    cluster_name: &str,
+    reason: &str,
+    lose_more: bool,
 ) -> Result<pb::GetClusterResponse, Failure> {
     let (name, ask) = (&survivor.name, || client.only(&survivor.api_address, client.timeout()));
     let asked = ask()?;
@@ -137,10 +142,8 @@ async fn order(
         reason: reason.to_owned(),
         lose_more,
     };
-    let answer = asked.call(format!("let {name} go on alone"), async |channel| {
-        cluster(channel).recover_cluster(asked.request(message.clone())).await
-    });
-    let generation = answer.await?.value.generation;
+    let what = format!("let {name} go on alone");
+    let generation = rpc!(asked.call(what), cluster.recover_cluster(message)).await?.generation;
     let mut polling = Polling::within(PATIENCE);
     while !polling.is_over() {
         if let Ok(Answer { value: seen, .. }) = cluster_of(&ask()?, false).await
@@ -191,12 +194,12 @@ fn chosen<'a>(survey: &'a Survey, wanted: Option<&str>) -> Result<&'a Member, Fa
 
 fn page(survey: &Survey, chosen: &Member, region: Option<&str>) -> Page {
     let mut table = Table::new([
-        Column::new("MEMBER"),
-        Column::new("VOTES"),
-        Column::new("STATE"),
-        Column::new("LOG ENDS AT(TERM/INDEX)"),
-        Column::new("APPLIED"),
-        Column::new("QUORUM LAST SEEN"),
+        "MEMBER",
+        "VOTES",
+        "STATE",
+        "LOG ENDS AT(TERM/INDEX)",
+        "APPLIED",
+        "QUORUM LAST SEEN",
     ]);
     let survivors = survey.members.iter().filter(|member| member.answer.is_ok());
     let most = survivors.map(prospects).max();
@@ -246,9 +249,9 @@ fn at_stake(survey: &Survey, chosen: &Member, region: Option<&str>) -> Vec<Strin
     };
     let warning = |member: &Member| {
         let pb::Member { name, voter, .. } = &member.listed;
-        if survey.cluster.logic_version < KEEPS_MEMBERS {
+        if survey.cluster.logic_version < RECOVERY_KEEPS_MEMBERS {
             Some(format!(
-                "{name} would be shut out for good: logic version {KEEPS_MEMBERS} is not in force"
+                "{name} would be shut out for good: logic version {RECOVERY_KEEPS_MEMBERS} is not in force"
             ))
         } else if member.answer.is_err() && *voter {
             Some(format!("{name} would be {out}; start it if it lives"))
@@ -456,7 +459,7 @@ mod tests {
         let mut survey = survey(&[Some((5, 80)), None, None, Some((5, 81)), Some((5, 80))]);
         survey.members[2..].iter_mut().for_each(|member| member.listed.voter = false);
         assert_eq!(at_stake(&survey, &survey.members[0], None).len(), 4, "under older rules");
-        survey.cluster.logic_version = KEEPS_MEMBERS;
+        survey.cluster.logic_version = RECOVERY_KEEPS_MEMBERS;
         let warnings = at_stake(&survey, &survey.members[0], None);
         let [silent, ahead] = &warnings[..] else { panic!("{warnings:?}") };
         assert!(silent.starts_with("a2 would be shut out"), "{silent}");
@@ -466,9 +469,9 @@ mod tests {
     #[test]
     fn advice_for_a_region_does_not_recover_the_global_group() {
         let mut survey = survey(&[Some((5, 80)), None, None]);
-        survey.cluster.logic_version = KEEPS_MEMBERS;
+        survey.cluster.logic_version = RECOVERY_KEEPS_MEMBERS;
         let answer = survey.members[0].answer.as_mut().expect("it answers");
-        answer.node.as_mut().expect("it has one").logic_version = KEEPS_MEMBERS;
+        answer.node.as_mut().expect("it has one").logic_version = RECOVERY_KEEPS_MEMBERS;
         let (survivor, region) = (&survey.members[0], Some("eu"));
         let text = page(&survey, survivor, region).render(Format::Table, false).expect("printable");
         assert!(text.ends_with("recover a1 --force-new-cluster --in eu\n"), "{text}");

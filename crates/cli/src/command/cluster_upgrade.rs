@@ -1,9 +1,9 @@
 //! `holdfast cluster finalize-upgrade`: the group decides by the newest rules that all its members know.
 
+use holdfast_core::logic_version::UPGRADE_CONTROL;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::cluster;
-use crate::exit::Exit;
+use crate::client::rpc;
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
 use crate::survey::{Survey, knowing};
@@ -73,15 +73,12 @@ pub(crate) fn pending(survey: &Survey) -> Option<(String, String)> {
 pub(crate) async fn finalize(session: &Session) -> Outcome {
     session
         .confirm("finalize the upgrade, after which no agent can go back to the older program")?;
-    let client = knowing(&session.client()?, 2).await?;
+    let client = knowing(&session.client()?, UPGRADE_CONTROL).await?;
     let message = pb::FinalizeUpgradeRequest { request_id: client.request_id() };
-    let answer = client.call("finalize the upgrade", async |channel| {
-        cluster(channel).finalize_upgrade(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = "finalize the upgrade";
+    let answer = rpc!(client.call(what), cluster.finalize_upgrade(message)).await?;
     let text = format!("the group decides by logic version {}", answer.logic_version);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::words;
 use gaps::{Assessed, Gap};
@@ -120,7 +120,7 @@ fn check(all: &[Assessed<'_>], unchecked: &[String], least: u8) -> Result<(), Fa
 }
 
 fn page(all: &[Assessed<'_>], unchecked: &[String], limit: usize) -> Page {
-    let mut tiers = Table::new(["TIER", "SERVICES", "GAPS", "SCORE"].map(Column::new));
+    let mut tiers = Table::new(["TIER", "SERVICES", "GAPS", "SCORE"]);
     let mut tier_data = Vec::new();
     for (tier, score) in scores(all) {
         let (Score { services, criteria, gaps }, percent) = (score, score.percent());
@@ -166,7 +166,7 @@ fn tier_cell(tier: Option<u8>) -> Cell {
 }
 
 fn gap_table<'a, 'b: 'a>(gaps: impl Iterator<Item = (&'a Assessed<'b>, &'a Gap)>) -> Table {
-    let mut table = Table::new(["SERVICE", "TIER", "GAP", "FINDING"].map(Column::new));
+    let mut table = Table::new(["SERVICE", "TIER", "GAP", "FINDING"]);
     for (one, gap) in gaps {
         table.row([
             Cell::new(&one.service.id),

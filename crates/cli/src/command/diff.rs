@@ -62,7 +62,7 @@ struct Change {
 /// Shows what would change.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     if let (Some(kind), Some(name), Some(revision)) = (args.kind, &args.name, args.revision) {
-        return since((kind, name), revision, args.exit_code, session).await;
+        return since(kind, name, revision, args.exit_code, session).await;
     }
     let documents = apply::documents(&args.file, &args.values)?;
     let (page, differs) = compared(&mut session.client()?, &documents).await?;
@@ -104,18 +104,19 @@ pub(crate) async fn compared(
 
 /// Shows what has changed since a revision.
 async fn since(
-    (kind, name): (Kind, &str),
+    kind: Kind,
+    name: &str,
     revision: u64,
     exit_code: bool,
     session: &Session,
 ) -> Outcome {
     let client = session.client()?;
-    let (_, then) = history::manifest_at(&client, (kind, name), Some(revision)).await?;
+    let (_, then) = history::manifest_at(&client, kind, name, Some(revision)).await?;
     let now = stored(&client, &then).await?;
     // A dry run compares with what is stored now alone.
     let nobody = async |_: Service| Ok(None);
     let changes = match &now {
-        Some(now) => between((&then, now), nobody).await?,
+        Some(now) => between(&then, now, nobody).await?,
         None => Vec::new(),
     };
     let what = match now {
@@ -162,37 +163,39 @@ async fn against_stored(
         let on = format!("{}/{}", after.spec.kind().noun(), after.name);
         let ask = async |resource: Resource| {
             let declared = Manifest::Resource(resource);
-            secrets::would_be_changed(client, &declared, (on.clone(), &may_declare)).await
+            secrets::would_be_changed(client, &declared, on.clone(), &may_declare).await
         };
-        return of_resources((before, after), ask).await.map(Some);
+        return of_resources(before, after, ask).await.map(Some);
     }
     let ask = async |service: Service| secrets::would_change(client, service, &may_declare).await;
-    between((&stored, document), ask).await.map(Some)
+    between(&stored, document, ask).await.map(Some)
 }
 
 /// The fields that differ between two manifests, without their secrets. `ask` is [`secrets::would_change`].
 async fn between(
-    (before, after): (&Manifest, &Manifest),
+    before: &Manifest,
+    after: &Manifest,
     ask: impl AsyncFn(Service) -> Result<Option<bool>, Failure>,
 ) -> Result<Vec<Change>, Failure> {
     let spec_of = |one: &Manifest| spec_of(one).map_err(|error| Failure::error(error.to_string()));
     if let (Manifest::Service(before), Manifest::Service(after)) = (before, after) {
-        let (before, after) = secrets::hidden((before, after), ask).await?;
+        let (before, after) = secrets::hidden(before, after, ask).await?;
         let (before, after) = (Manifest::Service(before), Manifest::Service(after));
         return Ok(changes(&spec_of(&before)?, &spec_of(&after)?));
     }
     if let (Manifest::Resource(before), Manifest::Resource(after)) = (before, after) {
-        return of_resources((before, after), async |_: Resource| Ok(None)).await;
+        return of_resources(before, after, async |_: Resource| Ok(None)).await;
     }
     Ok(changes(&spec_of(before)?, &spec_of(after)?))
 }
 
 /// As [`between`], of a plain kind. `ask` is [`secrets::would_be_changed`].
 async fn of_resources(
-    (before, after): (&Resource, &Resource),
+    before: &Resource,
+    after: &Resource,
     ask: impl AsyncFn(Resource) -> Result<Option<bool>, Failure>,
 ) -> Result<Vec<Change>, Failure> {
-    let (before, after) = resource_secrets::hidden((before, after), ask).await?;
+    let (before, after) = resource_secrets::hidden(before, after, ask).await?;
     let spec =
         |one| spec_of(&Manifest::Resource(one)).map_err(|error| Failure::error(error.to_string()));
     Ok(changes(&spec(before)?, &spec(after)?))
@@ -243,15 +246,11 @@ fn line(change: &Change) -> String {
 /// The fields that differ, in the order of their names.
 fn changes(before: &Value, after: &Value) -> Vec<Change> {
     let mut found = Vec::new();
-    compare(String::new(), (Some(before), Some(after)), &mut found);
+    compare(String::new(), Some(before), Some(after), &mut found);
     found
 }
 
-fn compare(
-    field: String,
-    (before, after): (Option<&Value>, Option<&Value>),
-    found: &mut Vec<Change>,
-) {
+fn compare(field: String, before: Option<&Value>, after: Option<&Value>, found: &mut Vec<Change>) {
     if before == after {
         return;
     }
@@ -263,12 +262,12 @@ fn compare(
         (Some(Value::Object(old)), Some(Value::Object(new))) => {
             let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
             for name in names {
-                compare(below(name), (old.get(name), new.get(name)), found);
+                compare(below(name), old.get(name), new.get(name), found);
             }
         }
         (Some(Value::Array(old)), Some(Value::Array(new))) if are_named(old) && are_named(new) => {
             for (name, alike) in grouped((old.iter().collect(), new.iter().collect()), "name") {
-                compare_alike((&field, &name), alike, &["type", "data"], found);
+                compare_alike(&field, &name, alike, &["type", "data"], found);
             }
         }
         _ => found.push(Change { field, before: before.cloned(), after: after.cloned() }),
@@ -296,7 +295,8 @@ fn grouped<'a>((old, new): Alike<'a>, key: &str) -> BTreeMap<String, Alike<'a>> 
 
 /// Compares elements that share a name, as records do; the first of `keys` that differs tells them apart.
 fn compare_alike(
-    (field, name): (&str, &str),
+    field: &str,
+    name: &str,
     (old, new): Alike<'_>,
     keys: &[&str],
     found: &mut Vec<Change>,
@@ -304,8 +304,9 @@ fn compare_alike(
     let are_shared = old.len() > 1 || new.len() > 1;
     let Some((key, rest)) = keys.split_first().filter(|_| are_shared) else {
         for place in 0..old.len().max(new.len()) {
-            let pair = (old.get(place).copied(), new.get(place).copied());
-            compare(format!("{field}[{name}]"), pair, found);
+            let before = old.get(place).copied();
+            let after = new.get(place).copied();
+            compare(format!("{field}[{name}]"), before, after, found);
         }
         return;
     };
@@ -313,7 +314,7 @@ fn compare_alike(
         // Data of a record that comes or goes are told in any case.
         let is_told = *key == "data" && (alike.0.is_empty() || alike.1.is_empty());
         let name = if is_told { name.to_owned() } else { format!("{name} {value}") };
-        compare_alike((field, &name), alike, rest, found);
+        compare_alike(field, &name, alike, rest, found);
     }
 }
 

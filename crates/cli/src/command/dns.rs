@@ -6,11 +6,10 @@ use holdfast_core::spec::Prefix;
 use holdfast_core::{DnsName, Generation};
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, dns};
+use crate::client::{Client, rpc};
 use crate::command::{dns_propagation, dns_ttl};
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::output::{Cell, Page, Table, json};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -82,8 +81,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             dump_page(&dump(&mut session.client()?, &zone).await?)
         }
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// The answer that a member would give.
@@ -103,10 +101,7 @@ async fn previewed(
     message: pb::PreviewAnswerRequest,
 ) -> Result<pb::PreviewAnswerResponse, Failure> {
     let what = format!("answer {} {}", message.name, message.r#type);
-    let answer = client.call(what, async |channel| {
-        dns(channel).preview_answer(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.call(what), dns.preview_answer(message)).await
 }
 
 /// Every name with data, page by page.
@@ -123,10 +118,7 @@ pub(crate) async fn dump(
             page_token: all.next_page_token.clone(),
         };
         let asking = &*client;
-        let page = asking.call("dump the answers", async |channel| {
-            dns(channel).dump_answers(asking.request(message.clone())).await
-        });
-        let page = page.await?.value;
+        let page = rpc!(asking.call("dump the answers"), dns.dump_answers(message)).await?;
         let stuck = page.next_page_token == all.next_page_token;
         all.names.extend(page.names);
         (all.index, all.at_ms) = (page.index, page.at_ms);
@@ -188,16 +180,9 @@ fn zone_line(record: &pb::AnswerRecord) -> String {
 }
 
 fn dump_page(answer: &pb::DumpAnswersResponse) -> Page {
-    let mut table = Table::new([
-        Column::new("NAME"),
-        Column::new("TTL"),
-        Column::new("TYPE"),
-        Column::new("DATA"),
-        Column::new("SERVICE"),
-        Column::wide("EPOCH"),
-    ]);
+    let mut table = Table::new(["NAME", "TTL", "TYPE", "DATA", "SERVICE"]).wide(["EPOCH"]);
     for name in &answer.names {
-        let service = if name.service.is_empty() { "-" } else { name.service.as_str() };
+        let service = words::dash(&name.service);
         if name.refused {
             table.row([
                 name.name.as_str().into(),

@@ -7,10 +7,10 @@ use holdfast_core::DnsName;
 use holdfast_core::propagation::name_agents;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, dns};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::output::{Cell, Page, Table, Tone, json};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -66,10 +66,8 @@ async fn look(client: &Client, args: &Args) -> Result<pb::CheckPropagationRespon
         r#type: args.kind.to_ascii_uppercase(),
         resolvers: args.resolvers.clone(),
     };
-    let answer = client.call(format!("look at {} from outside", args.name), async |channel| {
-        dns(channel).check_propagation(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    let what = format!("look at {} from outside", args.name);
+    rpc!(client.call(what), dns.check_propagation(message)).await
 }
 
 fn is_well(answer: &pb::CheckPropagationResponse) -> bool {
@@ -78,7 +76,7 @@ fn is_well(answer: &pb::CheckPropagationResponse) -> bool {
 
 fn page(answer: &pb::CheckPropagationResponse) -> Page {
     let columns = ["AGENT", "TARGET", "SERVER", "TOLD", "TTL", "SERIAL", "RTT", "AGREES"];
-    let mut table = Table::new(columns.map(Column::new));
+    let mut table = Table::new(columns);
     for sighting in &answer.sightings {
         table.row(row(sighting));
     }

@@ -11,13 +11,13 @@ use holdfast_core::{DnsName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::client::{Client, overrides};
+use crate::client::{Client, overrides, rpc};
 use crate::clock;
 use crate::command::dns::preview;
 use crate::command::service::get;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, note};
+use crate::output::{Cell, Page, Table, note};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
@@ -160,10 +160,8 @@ async fn set(
         ticket: String::new(),
         override_rules: Vec::new(),
     };
-    let answer = client.call(format!("lower the TTL of service {service}"), async |channel| {
-        overrides(channel).set_override(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    let what = format!("lower the TTL of service {service}");
+    rpc!(client.call(what), overrides.set_override(message)).await
 }
 
 /// When the last agent was seen to answer from `index` or later. An agent that cannot be asked is named.
@@ -207,13 +205,11 @@ async fn wait_until(moment: Timestamp) {
 
 async fn list(session: &Session) -> Outcome {
     let orders = orders(&session.client()?, "").await?;
-    session.out.page(&list_page(&orders, clock::now()))?;
-    Ok(Exit::Success)
+    session.finish(&list_page(&orders, clock::now()))
 }
 
 fn list_page(orders: &[pb::Override], now: Timestamp) -> Page {
-    let columns = ["ID", "SERVICE", "TTL", "BY", "LEFT", "REASON"].map(Column::new);
-    let mut table = Table::new(columns);
+    let mut table = Table::new(["ID", "SERVICE", "TTL", "BY", "LEFT", "REASON"]);
     let mut data = Vec::new();
     for order in orders {
         let to = lowered_to(order).unwrap_or_default();
@@ -251,15 +247,12 @@ async fn restore(args: RestoreArgs, session: &Session) -> Outcome {
             reason: args.reason.clone(),
         };
         let clearing = &client;
-        let cleared = clearing.call(format!("clear override {}", order.id), async |channel| {
-            overrides(channel).clear_override(clearing.request(message.clone())).await
-        });
-        cleared.await?;
+        let what = format!("clear override {}", order.id);
+        rpc!(clearing.call(what), overrides.clear_override(message)).await?;
     }
     let ids: Vec<u64> = orders.iter().map(|order| order.id).collect();
     let text = format!("the TTL of service {service} is as declared again, unless it is doubted");
-    session.out.page(&Page::line(json!({ "service": service.to_string(), "ended": ids }), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json!({ "service": service.to_string(), "ended": ids }), text))
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use holdfast_core::drill::{DrillOutcome, DrillRun, DrillStage};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, drills};
+use crate::client::{Client, drills, rpc};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -142,8 +142,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::List(args) => {
             let answer = list(&session.client()?, args.stale).await?;
             let page = if args.runs { lists::runs } else { lists::drills };
-            session.out.page(&page(&answer, clock::now().0))?;
-            Ok(Exit::Success)
+            session.finish(&page(&answer, clock::now().0))
         }
         Args::Run(args) => start(args, session).await,
         Args::Abort(args) => abort(args, session).await,
@@ -199,10 +198,8 @@ async fn start(args: RunArgs, session: &Session) -> Outcome {
         reason: args.reason.unwrap_or_default(),
         ..Default::default()
     };
-    let answer = client.settle(format!("start drill {}", args.name), async |channel| {
-        drills(channel).start_drill(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("start drill {}", args.name);
+    let answer = rpc!(client.settle(what), drills.start_drill(message)).await?;
     let (name, run) = (&args.name, answer.run);
     let text =
         format!("run {run} of drill {name} has started; to revert it: holdfast drill abort {run}");
@@ -211,8 +208,7 @@ async fn start(args: RunArgs, session: &Session) -> Outcome {
         return wait(&client, run, session).await;
     }
     let text = format!("{text}\nits outcome: holdfast drill report {run} --wait");
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 /// Shows the report of a run once it has ended.
@@ -223,14 +219,12 @@ async fn wait(client: &Client, id: u64, session: &Session) -> Outcome {
         (request_for(&id.to_string(), pb::Consistency::Stale.into()), Polling::within(SILENCE));
     let (answer, run) = loop {
         client.begin_again();
-        let looked = client.call("follow the drill", async |channel| {
-            drills(channel).get_drill_run(client.request(message.clone())).await
-        });
+        let looked = rpc!(client.call("follow the drill"), drills.get_drill_run(message));
         match looked.await {
             Ok(answer) => {
-                let run = run_in(&answer.value)?;
+                let run = run_in(&answer)?;
                 if run.stage == DrillStage::Ended {
-                    break (answer.value, run);
+                    break (answer, run);
                 }
                 polling.renew();
             }
@@ -254,8 +248,7 @@ async fn show(args: &ReportArgs, session: &Session) -> Outcome {
     if args.wait {
         return wait(&client, run.id, session).await;
     }
-    session.out.page(&report::page(json::of(&answer), &run, &answer.earlier_recoveries_ms))?;
-    Ok(Exit::Success)
+    session.finish(&report::page(json::of(&answer), &run, &answer.earlier_recoveries_ms))
 }
 
 async fn abort(args: AbortArgs, session: &Session) -> Outcome {
@@ -273,13 +266,9 @@ async fn abort(args: AbortArgs, session: &Session) -> Outcome {
         ..Default::default()
     };
     client.begin_again();
-    let answer = client.settle(format!("abort {drill}"), async |channel| {
-        drills(channel).abort_drill(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle(format!("abort {drill}")), drills.abort_drill(message)).await?;
     let text = format!("run {id} of {drill} reverts\nits end: holdfast drill report {id} --wait");
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 async fn sign(args: SignArgs, session: &Session) -> Outcome {
@@ -291,12 +280,9 @@ async fn sign(args: SignArgs, session: &Session) -> Outcome {
         comment: args.comment.unwrap_or_default(),
         ..Default::default()
     };
-    let answer = client.settle(format!("sign off drill {}", run.drill), async |channel| {
-        drills(channel).sign_drill(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("sign off drill {}", run.drill);
+    let answer = rpc!(client.settle(what), drills.sign_drill(message)).await?;
     let text =
         format!("run {} of drill {} is signed off: {}", run.id, run.drill, run.outcome.label());
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }

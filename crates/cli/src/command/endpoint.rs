@@ -6,14 +6,14 @@ pub(crate) mod release;
 use std::net::IpAddr;
 use std::str::FromStr;
 
+use holdfast_core::logic_version::CNAME_FLATTENING;
 use holdfast_core::spec::{Address, Endpoint, ProbeAddress};
 use holdfast_core::{DnsName, EndpointName, PoolName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::registry;
+use crate::client::rpc;
 use crate::context::split_address;
-use crate::exit::Exit;
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
 
@@ -96,7 +96,7 @@ async fn register(args: RegisterArgs, session: &Session) -> Outcome {
     let probe =
         args.probe_address.map(|it| Box::new(ProbeAddress { address: it.address, port: it.port }));
     if probe.is_some() {
-        client = crate::survey::knowing(&client, holdfast_core::hosts::FLATTENS).await?;
+        client = crate::survey::knowing(&client, CNAME_FLATTENING).await?;
     }
     let AddressArg { address, port } = args.address;
     let endpoint = Endpoint { name: args.name, address, port, weight: args.weight, probe };
@@ -106,18 +106,14 @@ async fn register(args: RegisterArgs, session: &Session) -> Outcome {
         pool: args.pool.to_string(),
         endpoint: Some(endpoint.to_proto()),
     };
-    let answer = client.call(
-        format!("register endpoint {} of {}", endpoint.name, args.service),
-        async |channel| registry(channel).register_endpoint(client.request(message.clone())).await,
-    );
-    let answer = answer.await?.value;
+    let what = format!("register endpoint {} of {}", endpoint.name, args.service);
+    let answer = rpc!(client.call(what), registry.register_endpoint(message)).await?;
     let verb = if answer.changed { "registered" } else { "unchanged" };
     let text = format!(
         "endpoint {} of {} {verb} (revision {})",
         endpoint.name, args.service, answer.revision
     );
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 async fn deregister(args: &DeregisterArgs, session: &Session) -> Outcome {
@@ -129,16 +125,12 @@ async fn deregister(args: &DeregisterArgs, session: &Session) -> Outcome {
         service: args.service.to_string(),
         endpoint: args.name.to_string(),
     };
-    let answer = client.call(&what, async |channel| {
-        registry(channel).deregister_endpoint(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call(&what), registry.deregister_endpoint(message)).await?;
     let text = format!(
         "endpoint {} of {} deregistered (revision {})",
         args.name, args.service, answer.revision
     );
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

@@ -8,8 +8,7 @@ use holdfast_wire::pb::v1 as pb;
 use crate::clock;
 use crate::command::audit::list;
 use crate::events::{detail_of, line, sentence};
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Format, Page, Table, json};
+use crate::output::{Cell, Format, Page, Table, json};
 use crate::reading::{report_age, seek_quorum};
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -89,8 +88,7 @@ pub(crate) async fn show_last(session: &Session, filter: pb::AuditFilter, last: 
     let mut answer = list(&mut client, filter, true, last).await?;
     report_age(&client).await;
     answer.records.reverse();
-    session.out.page(&page(&answer, session.out.format))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer, session.out.format))
 }
 
 /// The records as a page.
@@ -112,10 +110,9 @@ fn written(answer: &pb::ListRecordsResponse, write: impl Fn(&pb::AuditRecord) ->
 }
 
 fn rows(answer: &pb::ListRecordsResponse) -> Table {
-    let mut table = Table::new(
-        ["SEQUENCE", "AT", "SERVICE", "KIND", "DETAIL", "ACTOR", "REQUEST", "INDEX", "HASH"]
-            .map(Column::new),
-    );
+    let mut table = Table::new([
+        "SEQUENCE", "AT", "SERVICE", "KIND", "DETAIL", "ACTOR", "REQUEST", "INDEX", "HASH",
+    ]);
     for record in &answer.records {
         table.row([
             Cell::new(record.sequence),

@@ -18,7 +18,8 @@ use super::{access, planned, resources};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, shown};
+use crate::options::StaleArgs;
+use crate::output::{Page, Table, shown};
 use crate::session::{Outcome, Session};
 use crate::words::{self, parse_duration, parse_moment};
 
@@ -32,7 +33,7 @@ pub(crate) enum Args {
     /// Approve the exclusion of another person.
     Approve(NameArgs),
     /// Show all exclusions, and who approved them.
-    List(ListArgs),
+    List(StaleArgs),
     /// Delete an exclusion, so that its time counts again.
     Remove(NameArgs),
 }
@@ -71,14 +72,6 @@ pub(crate) struct NameArgs {
     name: ResourceName,
 }
 
-/// Arguments of `exclusion list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
 fn moment(text: &str) -> Result<Timestamp, String> {
     parse_moment(text, clock::now())
 }
@@ -92,8 +85,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Remove(args) => remove(&key(args), session).await,
         Args::List(args) => {
             let exclusions = planned::all(&mut session.client()?, KIND, args.stale).await?;
-            session.out.page(&page(&exclusions))?;
-            Ok(Exit::Success)
+            session.finish(&page(&exclusions))
         }
     }
 }
@@ -121,8 +113,7 @@ async fn add(args: AddArgs, session: &Session) -> Outcome {
          it counts once another person runs: holdfast exclusion approve {name}"
     );
     let data = json!({ "name": name.as_str(), "index": index });
-    session.out.page(&Page::line(data, text).warnings(doubts))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text).warnings(doubts))
 }
 
 /// Approves the revision that it has read, and prints what that excludes.
@@ -143,8 +134,7 @@ async fn approve(key: &ResourceKey, session: &Session) -> Outcome {
     let index =
         planned::declare(&client, &resource, entry.revision, client.request_id()).await?.index;
     let data = json!({ "name": key.name.as_str(), "index": index });
-    session.out.page(&Page::line(data, format!("{key} is approved by {by}: {what}")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, format!("{key} is approved by {by}: {what}")))
 }
 
 async fn remove(key: &ResourceKey, session: &Session) -> Outcome {
@@ -152,8 +142,7 @@ async fn remove(key: &ResourceKey, session: &Session) -> Outcome {
     let client = session.client()?;
     let index = resources::delete(&client, key, None, client.request_id()).await?.index;
     let data = json!({ "name": key.name.as_str(), "index": index });
-    session.out.page(&Page::line(data, format!("{key} is deleted, and its time counts again")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, format!("{key} is deleted, and its time counts again")))
 }
 
 fn lasts(exclusion: &Exclusion) -> String {
@@ -169,7 +158,7 @@ fn described(exclusion: &Exclusion) -> String {
 
 fn page(exclusions: &[(Resource, u64)]) -> Page {
     let titles = ["NAME", "TYPE", "COVERS", "FROM", "LASTS", "AUTHOR", "APPROVED BY", "REASON"];
-    let (mut table, mut entries) = (Table::new(titles.map(Column::new)), Vec::new());
+    let (mut table, mut entries) = (Table::new(titles), Vec::new());
     for (resource, revision) in exclusions {
         let ResourceSpec::Exclusion(one) = &resource.spec else { continue };
         table.row([
@@ -186,5 +175,5 @@ fn page(exclusions: &[(Resource, u64)]) -> Page {
         entries.push(planned::data(resource, *revision, standing));
     }
     let nothing = "no time is excluded; `holdfast exclusion add` writes an exclusion";
-    planned::page(KIND, (table, entries), nothing)
+    planned::page(KIND, table, entries, nothing)
 }

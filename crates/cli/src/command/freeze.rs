@@ -14,9 +14,9 @@ use super::access;
 use super::label_values::{doubts, read};
 use super::planned::{self, Times};
 use crate::clock;
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, shown};
+use crate::options::StaleArgs;
+use crate::output::{Page, Table, shown};
 use crate::session::{Outcome, Session};
 use crate::words::parse_duration;
 
@@ -26,7 +26,7 @@ pub(crate) enum Args {
     /// Plan a freeze, and show what it covers.
     Add(AddArgs),
     /// Show all freezes, and when each comes next.
-    List(ListArgs),
+    List(StaleArgs),
     /// End the freeze that is under way; one that does not repeat is deleted.
     End(NameArgs),
     /// Approve changes of others during a freeze.
@@ -81,14 +81,6 @@ impl From<LeastRisk> for Risk {
             LeastRisk::High => Self::High,
         }
     }
-}
-
-/// Arguments of `freeze list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
 }
 
 /// Arguments of `freeze end`.
@@ -147,16 +139,8 @@ fn declared(args: AddArgs, now: Timestamp) -> Resource {
 }
 
 fn page(freezes: &[(Resource, u64)], now: Timestamp) -> Page {
-    let mut table = Table::new([
-        Column::new("NAME"),
-        Column::new("STATE"),
-        Column::new("RISK"),
-        Column::new("COVERS"),
-        Column::new("REASON"),
-        Column::new("ASK"),
-        Column::new("WAIVERS"),
-        Column::wide("WHEN"),
-    ]);
+    let mut table =
+        Table::new(["NAME", "STATE", "RISK", "COVERS", "REASON", "ASK", "WAIVERS"]).wide(["WHEN"]);
     let mut entries = Vec::new();
     for (resource, revision) in freezes {
         let ResourceSpec::Freeze(freeze) = &resource.spec else { continue };
@@ -178,7 +162,7 @@ fn page(freezes: &[(Resource, u64)], now: Timestamp) -> Page {
         entries.push(planned::data(resource, *revision, &standing));
     }
     let nothing = "no freeze is planned; `holdfast freeze add` plans one";
-    planned::page(ResourceKind::Freeze, (table, entries), nothing)
+    planned::page(ResourceKind::Freeze, table, entries, nothing)
 }
 
 /// What a waiver covers, in a few words.
@@ -216,8 +200,7 @@ async fn waive(args: WaiveArgs, session: &Session) -> Outcome {
     freeze.waivers.push(waiver);
     let declared = planned::declare(&client, &resource, entry.revision, client.request_id());
     data["index"] = declared.await?.index.into();
-    session.out.page(&Page::line(data, shown(&text)).warnings(doubts))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, shown(&text)).warnings(doubts))
 }
 
 #[cfg(test)]

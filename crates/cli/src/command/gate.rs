@@ -13,11 +13,11 @@ use serde_json::json;
 
 use super::slo::figures::share;
 use super::{access, planned, resources};
-use crate::client::slos;
+use crate::client::rpc;
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{self, Column, Page, Table, json, shown};
+use crate::output::{self, Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::words::{self, parse_duration};
 
@@ -76,10 +76,8 @@ async fn check(args: CheckArgs, session: &Session) -> Outcome {
         require_healthy: args.require_healthy,
         ..Default::default()
     };
-    let answer = client.call(format!("check the gate of {}", args.service), async |channel| {
-        slos(channel).check_gate(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("check the gate of {}", args.service);
+    let answer = rpc!(client.call(what), slos.check_gate(message)).await?;
     session.out.page(&page(&answer))?;
     match answer.decision() {
         pb::GateAnswer::Allow => Ok(Exit::Success),
@@ -93,7 +91,7 @@ async fn check(args: CheckArgs, session: &Session) -> Outcome {
 }
 
 fn page(answer: &pb::CheckGateResponse) -> Page {
-    let mut table = Table::new(["OBJECTIVE", "DECISION", "BUDGET LEFT"].map(Column::new));
+    let mut table = Table::new(["OBJECTIVE", "DECISION", "BUDGET LEFT"]);
     for one in &answer.objectives {
         let decision = words::gate_answer(one.decision);
         table.row([one.name.as_str().into(), decision.into(), share(one.remaining).into()]);
@@ -127,6 +125,5 @@ async fn waive(args: WaiveArgs, session: &Session) -> Outcome {
     let declared =
         planned::declare(&client, &resource, entry.revision, client.request_id()).await?;
     let data = json!({ "name": key.name.as_str(), "until_ms": until.0, "index": declared.index });
-    session.out.page(&Page::line(data, shown(&text)))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, shown(&text)))
 }

@@ -5,19 +5,19 @@ pub(crate) mod trial;
 
 use std::time::Duration;
 
-use holdfast_core::revision::{Declaration, KEEPS_REVISIONS};
+use holdfast_core::logic_version::REVISION_HISTORY;
+use holdfast_core::revision::Declaration;
 use holdfast_core::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use crate::client::{Answer, Client, resources};
+use crate::client::{Answer, Client, resources, rpc};
 use crate::command::resources::Kind;
 use crate::command::safety::Overriding;
 use crate::command::{apply, export};
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
-use crate::output::{Cell, Column, Page, Table, json as told, note};
+use crate::output::{Cell, Page, Table, json as told, note};
 use crate::session::{Outcome, Session};
 use crate::survey::knowing;
 use crate::{clock, words};
@@ -99,7 +99,7 @@ pub(crate) async fn noting(client: Client, note: pb::ChangeNote) -> Result<Clien
     if note == pb::ChangeNote::default() {
         return Ok(client);
     }
-    Ok(knowing(&client, KEEPS_REVISIONS).await?.noting(note))
+    Ok(knowing(&client, REVISION_HISTORY).await?.noting(note))
 }
 
 /// The revisions of one declaration, the oldest first; of all where no kind is named, those that were in force at `at_ms`.
@@ -140,16 +140,8 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let mut client = session.client()?;
     let all = revisions(&client, Some((args.kind, &args.name)), 0).await?;
     let moves = moves::among(&mut client, &all).await;
-    let mut table = Table::new([
-        Column::new("REVISION"),
-        Column::new("AT"),
-        Column::new("BY"),
-        Column::new("CHANGE"),
-        Column::new("REASON"),
-        Column::new("TICKET"),
-        Column::new("KEPT"),
-        Column::wide("DIGEST"),
-    ]);
+    let mut table =
+        Table::new(["REVISION", "AT", "BY", "CHANGE", "REASON", "TICKET", "KEPT"]).wide(["DIGEST"]);
     let mut data = Vec::new();
     let parts = |answer: pb::ListRevisionsResponse| Some((answer.revision?, answer.digest));
     for (one, digest) in all.into_iter().rev().filter_map(parts) {
@@ -189,14 +181,14 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         args.kind.noun(),
         args.name
     );
-    session.out.page(&Page::new(json!({ "revisions": data })).table(table).text(next))?;
-    Ok(Exit::Success)
+    session.finish(&Page::new(json!({ "revisions": data })).table(table).text(next))
 }
 
 /// What a revision declared, as a manifest. Errors: it deleted the declaration, or that is not kept any more.
 pub(crate) async fn manifest_at(
     client: &Client,
-    (kind, name): (Kind, &str),
+    kind: Kind,
+    name: &str,
     wanted: Option<u64>,
 ) -> Result<(u64, Manifest), Failure> {
     let all = revisions(client, Some((kind, name)), 0).await?;
@@ -232,7 +224,7 @@ pub(crate) fn manifest_of(declared: pb::Declaration) -> Result<Manifest, Failure
 /// Declares again what an earlier revision did.
 pub(crate) async fn rollback(args: &RollbackArgs, session: &Session) -> Outcome {
     let client = session.client()?;
-    let (revision, manifest) = manifest_at(&client, (args.kind, &args.name), args.to).await?;
+    let (revision, manifest) = manifest_at(&client, args.kind, &args.name, args.to).await?;
     session.confirm(&format!(
         "declare {} {} as in revision {revision}",
         args.kind.noun(),
@@ -256,13 +248,10 @@ pub(crate) async fn confirm(args: &ConfirmArgs, session: &Session) -> Outcome {
         take_back: args.undo,
         ..Default::default()
     };
-    let answer = client.settle("settle the changes", async |channel| {
-        resources(channel).settle_change(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer =
+        rpc!(client.settle("settle the changes"), resources.settle_change(message)).await?;
     let text = if args.undo { "the changes are taken back" } else { "the changes stay" };
-    session.out.page(&Page::line(told::of(&answer), text.to_owned()))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(told::of(&answer), text.to_owned()))
 }
 
 /// Changes that are taken back unless somebody confirms them.
@@ -280,12 +269,7 @@ pub(crate) async fn pending(
 }
 
 async fn list_pending(client: &Client, session: &Session) -> Outcome {
-    let mut table = Table::new([
-        Column::new("ID"),
-        Column::new("BY"),
-        Column::new("TAKEN BACK IN"),
-        Column::new("CHANGES"),
-    ]);
+    let mut table = Table::new(["ID", "BY", "TAKEN BACK IN", "CHANGES"]);
     let Answer { value: changes, date } = pending(client, pb::Consistency::Linearizable).await?;
     let now = date.unwrap_or_else(clock::now).0;
     for one in &changes {
@@ -299,8 +283,7 @@ async fn list_pending(client: &Client, session: &Session) -> Outcome {
     let data: Vec<Value> = changes.iter().map(told::of).collect();
     let page = Page::new(json!({ "changes": data }));
     let page = if table.is_empty() { page.text("no change waits") } else { page.table(table) };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// Everything that was declared at a time, as manifests; and what is not kept any more.

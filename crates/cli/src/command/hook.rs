@@ -9,7 +9,7 @@ use holdfast_core::{PoolName, ResourceName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::hooks;
+use crate::client::rpc;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json as data};
@@ -65,10 +65,7 @@ pub(crate) async fn run(Args::Test(args): Args, session: &Session) -> Outcome {
     let mut polling = Polling::within(client.remaining().saturating_sub(LAST_REQUEST));
     // A member answers before its share of the time is over; the same request goes on waiting.
     let (answer, result) = loop {
-        let answer = client.settle_in_silence(&what, async |channel| {
-            hooks(channel).test_hook(client.request(message.clone())).await
-        });
-        let answer = answer.await?.value;
+        let answer = rpc!(client.settle_in_silence(&what), hooks.test_hook(message)).await?;
         if let Some(result) = answer.result.clone() {
             break (
                 answer,

@@ -18,13 +18,12 @@ use pb::timeline_entry::Entry;
 use self::template::Template;
 use super::change;
 use super::events::moment;
-use crate::client::{Client, incidents};
+use crate::client::{Client, incidents, rpc};
 use crate::clock;
 use crate::events;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::number;
-use crate::output::{Cell, Column, Page, Table, fact, json, shown};
+use crate::output::{Cell, Page, Table, fact, json, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -108,8 +107,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Show(args) => {
             let answer = one(&args, session).await?;
             let text = described(&answer, clock::now());
-            session.out.page(&Page::line(json::of(&answer), text))?;
-            Ok(Exit::Success)
+            session.finish(&Page::line(json::of(&answer), text))
         }
         Args::Note(args) => edit::note(args, session).await,
         Args::Approve(args) => edit::approve(&args, session).await,
@@ -121,8 +119,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Export(args) => {
             let answer = one(&args, session).await?;
             let text = Template::read(EXPORT)?.fill(&answer);
-            session.out.page(&Page::line(json::of(&answer), text))?;
-            Ok(Exit::Success)
+            session.finish(&Page::line(json::of(&answer), text))
         }
     }
 }
@@ -137,10 +134,7 @@ async fn open(args: OpenArgs, session: &Session) -> Outcome {
         began_at_ms: args.since.map(|at| at.0),
         ..Default::default()
     };
-    let answer = client.settle("open an incident", async |channel| {
-        incidents(channel).open_incident(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle("open an incident"), incidents.open_incident(message)).await?;
     let id = answer.id;
     let text = format!(
         "incident {id} is open\nwho leads: holdfast incident role {id} commander NAME\n\
@@ -149,13 +143,12 @@ async fn open(args: OpenArgs, session: &Session) -> Outcome {
     client.renew();
     // The incident is open, whether the others can be read or not.
     let others = all(&client, false, false).await.unwrap_or_default().incidents;
-    let same = about_the_same(&others, (id, &message.services));
-    session.out.page(&Page::line(json::of(&answer), text).warnings(same))?;
-    Ok(Exit::Success)
+    let same = about_the_same(&others, id, &message.services);
+    session.finish(&Page::line(json::of(&answer), text).warnings(same))
 }
 
 /// The warning that another open incident is about one of the same services.
-fn about_the_same(all: &[pb::Incident], (id, services): (u64, &[String])) -> Option<String> {
+fn about_the_same(all: &[pb::Incident], id: u64, services: &[String]) -> Option<String> {
     let is_same = |one: &&pb::Incident| {
         one.id != id && one.services.iter().any(|service| services.contains(service))
     };
@@ -168,8 +161,7 @@ fn about_the_same(all: &[pb::Incident], (id, services): (u64, &[String])) -> Opt
 
 async fn list(args: &ListArgs, session: &Session) -> Outcome {
     let answer = all(&session.client()?, args.all, args.stale).await?;
-    session.out.page(&list_page(&answer, clock::now().0, args.all))?;
-    Ok(Exit::Success)
+    session.finish(&list_page(&answer, clock::now().0, args.all))
 }
 
 /// Reads the open incidents, and with `closed` also the others.
@@ -197,19 +189,9 @@ async fn one(args: &ShowArgs, session: &Session) -> Result<pb::GetIncidentRespon
 }
 
 fn list_page(answer: &pb::ListIncidentsResponse, now: u64, closed: bool) -> Page {
-    let mut table = Table::new([
-        Column::new("INCIDENT"),
-        Column::new("SEVERITY"),
-        Column::new("STATUS"),
-        Column::new("LASTS"),
-        Column::new("COMMANDER"),
-        Column::new("TO DO"),
-        Column::new("TITLE"),
-        Column::wide("SERVICES"),
-        Column::wide("SINCE"),
-        Column::wide("POSTMORTEM"),
-        Column::wide("CAUSE"),
-    ]);
+    let mut table =
+        Table::new(["INCIDENT", "SEVERITY", "STATUS", "LASTS", "COMMANDER", "TO DO", "TITLE"])
+            .wide(["SERVICES", "SINCE", "POSTMORTEM", "CAUSE"]);
     for incident in &answer.incidents {
         let left = incident.follow_ups.iter().filter(|task| task.done_at_ms.is_none()).count();
         let end = incident.closed_at_ms.unwrap_or(now);
@@ -279,7 +261,7 @@ fn described(answer: &pb::GetIncidentResponse, now: Timestamp) -> String {
     let likely = answer.likely_changes.iter();
     let likely = likely.map(|one| format!("change:   {}", change::line(one, incident.began_at_ms)));
     lines.extend(likely);
-    lines.extend(answer.timeline.iter().map(|entry| entry_line((incident.id, entry), now)));
+    lines.extend(answer.timeline.iter().map(|entry| entry_line(incident.id, entry, now)));
     lines.extend(events::retention::left_out(&answer.pruned));
     if answer.shortened {
         lines.push("later records are left out: holdfast audit search --since MOMENT".to_owned());
@@ -303,7 +285,7 @@ fn one_line(text: &str) -> String {
 }
 
 /// The line of an entry: `14:01:52.114Z ann wrote (identified): the disk is full`.
-fn entry_line((incident, entry): (u64, &pb::TimelineEntry), now: Timestamp) -> String {
+fn entry_line(incident: u64, entry: &pb::TimelineEntry, now: Timestamp) -> String {
     let text = match &entry.entry {
         Some(Entry::Record(record)) => return events::sentence(record, now),
         Some(Entry::Note(note)) => noted(incident, note),
@@ -348,7 +330,7 @@ mod tests {
         let all = [pb::Incident { id: 900, ..incident() }, incident()];
         let said = |services: &[&str]| {
             let services: Vec<String> = services.iter().map(|&name| name.to_owned()).collect();
-            about_the_same(&all, (900, &services))
+            about_the_same(&all, 900, &services)
         };
         let warning = said(&["web", "shop"]).expect("the first is about shop");
         assert!(warning.starts_with("incident 812 is open"), "{warning}");

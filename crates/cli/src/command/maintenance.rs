@@ -15,7 +15,8 @@ use crate::client::{Client, status};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, shown};
+use crate::options::StaleArgs;
+use crate::output::{Page, Table, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 
@@ -30,7 +31,7 @@ pub(crate) enum Args {
     /// Plan a maintenance window, and show what it covers.
     Add(AddArgs),
     /// Show all maintenance windows, and when each comes next.
-    List(ListArgs),
+    List(StaleArgs),
     /// Show one maintenance window with its next times.
     Show(NameArgs),
     /// End the window that is under way; one that does not repeat is deleted.
@@ -69,14 +70,6 @@ pub(crate) struct AddArgs {
     /// Only show when the window takes place, and what it covers.
     #[arg(long)]
     dry_run: bool,
-}
-
-/// Arguments of `maintenance list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
 }
 
 /// Arguments of commands about one window.
@@ -125,14 +118,7 @@ fn declared(args: AddArgs, now: Timestamp) -> Resource {
 }
 
 fn page(windows: &[(Resource, u64)], now: Timestamp) -> Page {
-    let mut table = Table::new([
-        Column::new("NAME"),
-        Column::new("STATE"),
-        Column::new("EFFECTS"),
-        Column::new("COVERS"),
-        Column::new("REASON"),
-        Column::wide("WHEN"),
-    ]);
+    let mut table = Table::new(["NAME", "STATE", "EFFECTS", "COVERS", "REASON"]).wide(["WHEN"]);
     let mut entries = Vec::new();
     for (resource, revision) in windows {
         let ResourceSpec::Maintenance(window) = &resource.spec else { continue };
@@ -150,7 +136,7 @@ fn page(windows: &[(Resource, u64)], now: Timestamp) -> Page {
         entries.push(planned::data(resource, *revision, &standing));
     }
     let nothing = "no maintenance is planned; `holdfast maintenance add` plans some";
-    planned::page(ResourceKind::Maintenance, (table, entries), nothing)
+    planned::page(ResourceKind::Maintenance, table, entries, nothing)
 }
 
 /// Shows one window with its next times.
@@ -170,8 +156,7 @@ async fn show(key: &ResourceKey, session: &Session) -> Outcome {
         true => page(&list, now).text(lines.join("\n")),
         false => Page::new(planned::data(&resource, entry.revision, &standing)),
     };
-    session.out.page(&shown)?;
-    Ok(Exit::Success)
+    session.finish(&shown)
 }
 
 /// Prints the calendar feed, whatever the form of the output is.

@@ -10,25 +10,23 @@ mod preview;
 use std::str::FromStr;
 use std::time::Duration;
 
+use holdfast_core::logic_version::OVERRIDE_TICKETS;
 use holdfast_core::time::millis;
 use holdfast_core::{EndpointName, PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::overrides;
+use crate::client::{overrides, rpc};
 use crate::clock;
 use crate::command::safety::Overriding;
 use crate::exit::Exit;
 use crate::number;
-use crate::output::{Cell, Column, Page, Table, json, note};
+use crate::output::{Cell, Page, Table, json, note};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::survey::knowing;
 use crate::words::{self, parse_duration};
 
 use afterwards::Deed;
-
-/// Logic version of the programs that know tickets of orders.
-const TICKETS: u32 = 9;
 
 /// Commands of `override`.
 #[derive(Debug, clap::Subcommand)]
@@ -186,11 +184,11 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 async fn set(args: SetArgs, session: &Session) -> Outcome {
     let order = args.order.to_proto();
     let told = words::order(Some(&order));
-    let asked = (&args.service, &order);
     let override_rules = args.overriding.names();
     let changes = match preview::fetch(
         &session.client()?,
-        asked,
+        &args.service,
+        &order,
         millis(args.lasting),
         &override_rules,
     )
@@ -215,7 +213,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     }
     let mut client = session.client()?;
     if !args.ticket.is_empty() {
-        client = knowing(&client, TICKETS).await?;
+        client = knowing(&client, OVERRIDE_TICKETS).await?;
     }
     let message = pb::SetOverrideRequest {
         request_id: client.request_id(),
@@ -226,11 +224,9 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         ticket: args.ticket,
         override_rules,
     };
-    let answer = client
-        .call(format!("order {told} for service {}", args.service), async |channel| {
-            overrides(channel).set_override(client.request(message.clone())).await
-        });
-    let answer = answer.await.map_err(offline::suggest)?.value;
+    let what = format!("order {told} for service {}", args.service);
+    let answer =
+        rpc!(client.call(what), overrides.set_override(message)).await.map_err(offline::suggest)?;
     let text = format!(
         "override {} on {}: {told}, until {}\nundo: holdfast override clear {}",
         answer.id,
@@ -252,22 +248,12 @@ async fn list(args: ListArgs, session: &Session) -> Outcome {
         overrides(channel).list_overrides(client.request(message)).await
     });
     let answer = answer.await?;
-    session.out.page(&list_page(&answer, clock::now().0))?;
-    Ok(Exit::Success)
+    session.finish(&list_page(&answer, clock::now().0))
 }
 
 fn list_page(answer: &pb::ListOverridesResponse, now: u64) -> Page {
-    let mut table = Table::new([
-        Column::new("ID"),
-        Column::new("SERVICE"),
-        Column::new("ORDER"),
-        Column::new("BY"),
-        Column::new("LEFT"),
-        Column::new("REASON"),
-        Column::wide("SET"),
-        Column::wide("EXPIRES"),
-        Column::wide("TICKET"),
-    ]);
+    let mut table = Table::new(["ID", "SERVICE", "ORDER", "BY", "LEFT", "REASON"])
+        .wide(["SET", "EXPIRES", "TICKET"]);
     for order in &answer.overrides {
         table.row([
             Cell::new(order.id),
@@ -306,10 +292,8 @@ async fn clear(id: u64, reason: String, session: &Session) -> Outcome {
     // Once it is cleared, nothing says whose it was.
     let service = afterwards::service_of(&client, id).await;
     let message = pb::ClearOverrideRequest { request_id: client.request_id(), id, reason };
-    let answer = client.call(format!("clear override {id}"), async |channel| {
-        overrides(channel).clear_override(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("clear override {id}");
+    let answer = rpc!(client.call(what), overrides.clear_override(message)).await?;
     session.out.page(&Page::line(
         json::of(&answer),
         format!("override {id} cleared (index {})", answer.index),

@@ -8,7 +8,6 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use crate::client::status;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::reading::read;
@@ -62,8 +61,7 @@ async fn preview(args: PreviewArgs, session: &Session) -> Outcome {
     let empty = answer.empty_components.iter();
     let warnings: Vec<String> = empty.map(|component| without_service(component)).collect();
     let data = json!({ "page": first, "files": paths, "warnings": warnings });
-    session.out.page(&Page::line(data, text).warnings(warnings))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text).warnings(warnings))
 }
 
 fn without_service(component: &str) -> String {

@@ -7,8 +7,7 @@ use holdfast_core::{RegionName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::Value;
 
-use crate::client::{Client, overrides};
-use crate::exit::Exit;
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
@@ -47,6 +46,9 @@ pub(crate) struct PauseArgs {
 pub(crate) struct ResumeArgs {
     #[command(flatten)]
     part: PartArgs,
+    /// Resume monitoring that stopped after a panic, and leave pauses in force.
+    #[arg(long, conflicts_with_all = ["region", "service"])]
+    monitoring: bool,
     /// Reason for ending the pause, recorded in the audit log.
     #[arg(long, default_value = "", value_name = "TEXT")]
     reason: String,
@@ -77,8 +79,7 @@ pub(crate) async fn pause(args: PauseArgs, session: &Session) -> Outcome {
     };
     let until = words::moment(expires_at_ms);
     let text = format!("{what} is paused until {until}; verdicts and DNS go on\nundo: {resume}");
-    session.out.page(&Page::line(data, text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text))
 }
 
 async fn pause_all(client: &Client, args: PauseArgs) -> Result<(Value, u64), Failure> {
@@ -87,10 +88,7 @@ async fn pause_all(client: &Client, args: PauseArgs) -> Result<(Value, u64), Fai
         reason: args.reason,
         lasting_ms: millis(args.lasting),
     };
-    let answer = client.call("pause automation", async |channel| {
-        overrides(channel).pause_automation(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call("pause automation"), overrides.pause_automation(message)).await?;
     Ok((json::of(&answer), answer.expires_at_ms))
 }
 
@@ -107,10 +105,7 @@ async fn pause_part(
         lasting_ms: millis(args.lasting),
         ..Default::default()
     };
-    let answer = client.call("pause automation", async |channel| {
-        overrides(channel).set_pause(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call("pause automation"), overrides.set_pause(message)).await?;
     Ok((json::of(&answer), answer.expires_at_ms))
 }
 
@@ -119,22 +114,19 @@ pub(crate) async fn resume(args: ResumeArgs, session: &Session) -> Outcome {
     let client = session.client()?;
     let (request_id, reason) = (client.request_id(), args.reason);
     let part = args.part.to_proto();
-    let what = words::paused_part(part.as_ref());
+    let what =
+        if args.monitoring { "monitoring".into() } else { words::paused_part(part.as_ref()) };
     let (data, index) = if part.is_some() {
         let message = pb::EndPauseRequest { request_id, part, reason, ..Default::default() };
-        let answer = client.call(format!("resume {what}"), async |channel| {
-            overrides(channel).end_pause(client.request(message.clone())).await
-        });
-        let answer = answer.await?.value;
+        let answer =
+            rpc!(client.call(format!("resume {what}")), overrides.end_pause(message)).await?;
         (json::of(&answer), answer.index)
     } else {
-        let message = pb::ResumeAutomationRequest { request_id, reason };
-        let answer = client.call("resume automation", async |channel| {
-            overrides(channel).resume_automation(client.request(message.clone())).await
-        });
-        let answer = answer.await?.value;
+        let message =
+            pb::ResumeAutomationRequest { request_id, reason, monitoring: args.monitoring };
+        let answer =
+            rpc!(client.call("resume automation"), overrides.resume_automation(message)).await?;
         (json::of(&answer), answer.index)
     };
-    session.out.page(&Page::line(data, format!("{what} goes on (index {index})")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, format!("{what} goes on (index {index})")))
 }

@@ -17,9 +17,8 @@ use holdfast_wire::pb::v1 as pb;
 pub(crate) use self::pages::open_lines;
 pub(crate) use self::start::{StartArgs, start};
 use self::wait::follow;
-use crate::client::{Client, plans};
+use crate::client::{Client, plans, rpc};
 use crate::command::safety::Overriding;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json};
 use crate::reading::read;
@@ -188,7 +187,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let (change, args, going_on) = match args {
         Args::Run(RunArgs { plan, start: args }) => {
             let of = pb::run_terms::Of::Plan(plan.to_string());
-            return start(session, (of, &format!("run plan {plan}")), args).await;
+            return start(session, of, &format!("run plan {plan}"), args).await;
         }
         Args::Check(args) => return check::run(args, session).await,
         Args::Status(args) => return status(args, session).await,
@@ -237,23 +236,20 @@ async fn status(args: StatusArgs, session: &Session) -> Outcome {
     let Some(which) = args.run else {
         let answer = list(&client, None, false, args.stale).await?;
         let none = "no open runs; `holdfast plan history` shows the ended ones";
-        session.out.page(&pages::list(&answer, none))?;
-        return Ok(Exit::Success);
+        return session.finish(&pages::list(&answer, none));
     };
     let id = which.number(&client, args.stale).await?;
     if args.wait {
         return follow(session, &client, id, pb::RunState::Succeeded).await;
     }
     let answer = fetch(&client, id, args.stale).await?;
-    session.out.page(&pages::whole(&answer, session.out.format))?;
-    Ok(Exit::Success)
+    session.finish(&pages::whole(&answer, session.out.format))
 }
 
 async fn history(args: HistoryArgs, session: &Session) -> Outcome {
     let answer = list(&session.client()?, args.plan.as_ref(), true, args.stale).await?;
     let none = "no runs; `holdfast plan run PLAN --dry-run` shows what one would do";
-    session.out.page(&pages::list(&answer, none))?;
-    Ok(Exit::Success)
+    session.finish(&pages::list(&answer, none))
 }
 
 /// Changes a run, and shows what has become of it.
@@ -284,10 +280,7 @@ async fn order(
         ..Default::default()
     };
     client.begin_again();
-    let changed = client.settle(what, async |channel| {
-        plans(channel).change_run(client.request(message.clone())).await
-    });
-    changed.await?;
+    rpc!(client.settle(what), plans.change_run(message)).await?;
     let wanted = match change {
         pb::RunChange::Rollback => pb::RunState::RolledBack,
         _ => pb::RunState::Succeeded,
@@ -311,8 +304,7 @@ async fn afterwards(
             .fact("done:", format!("the cluster took the order for run {id}"))
             .instead(format!("holdfast plan status {id}"))
     })?;
-    session.out.page(&pages::brief(&answer))?;
-    Ok(Exit::Success)
+    session.finish(&pages::brief(&answer))
 }
 
 async fn headroom(args: HeadroomArgs, session: &Session) -> Outcome {
@@ -324,13 +316,10 @@ async fn headroom(args: HeadroomArgs, session: &Session) -> Outcome {
         percent: percent.into(),
         ..Default::default()
     };
-    let answer = client.call(format!("report the headroom of {service}"), async |channel| {
-        plans(channel).report_headroom(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("report the headroom of {service}");
+    let answer = rpc!(client.call(what), plans.report_headroom(message)).await?;
     let lasting = words::duration(answer.lasting_ms);
     let text =
         format!("pool {pool} of {service} has {percent}% headroom; that counts for {lasting}");
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }

@@ -22,9 +22,8 @@ use serde_json::{Value, json};
 use self::preview::covered;
 use super::label_values::{doubts, matchers_of};
 use super::resources as declared;
-use crate::client::{Client, resources};
+use crate::client::{Client, rpc};
 use crate::clock;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{AsOf, Page, Table, shown};
 use crate::session::{Outcome, Session};
@@ -89,14 +88,14 @@ pub(super) fn standing(window: &Window, now: Timestamp) -> String {
 pub(super) async fn add(resource: &Resource, dry_run: bool, session: &Session) -> Outcome {
     let now = clock::now();
     let window = checked(resource, now)?;
-    let when = (window.to_string(), standing(&window, now));
-    create(resource, when, dry_run, session).await
+    create(resource, window.to_string(), standing(&window, now), dry_run, session).await
 }
 
 /// As [`add`], of a valid declaration with these times and this standing.
 pub(super) async fn create(
     resource: &Resource,
-    (when, standing): (String, String),
+    when: String,
+    standing: String,
     dry_run: bool,
     session: &Session,
 ) -> Outcome {
@@ -127,8 +126,7 @@ pub(super) async fn create(
         lines.push(format!("undo: {}", undo(&key)));
     }
     let lines: Vec<_> = lines.iter().map(|line| shown(line)).collect();
-    session.out.page(&Page::new(data).warnings(warnings).text(lines.join("\n")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::new(data).warnings(warnings).text(lines.join("\n")))
 }
 
 /// The command that takes back a new declaration, whether it is under way or not.
@@ -154,16 +152,14 @@ pub(super) async fn declare(
         ..Default::default()
     };
     let key = resource.key();
-    let answer = client.settle(format!("declare {key}"), async |channel| {
-        resources(channel).apply_resource(client.request(message.clone())).await
-    });
+    let answer = rpc!(client.settle(format!("declare {key}")), resources.apply_resource(message));
     let instead = |failure: Failure| match revision {
         0 if failure.reason() == Some("STALE_REVISION") => {
             failure.instead(format!("choose another name, or first holdfast delete {key}"))
         }
         _ => failure,
     };
-    Ok(answer.await.map_err(instead)?.value)
+    answer.await.map_err(instead)
 }
 
 /// All declarations of a kind, each with its revision.
@@ -202,8 +198,7 @@ pub(super) async fn list(
             .text("none of its own; it inherits those of the global group"),
         false => page_of(&found, clock::now()),
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// A declaration for programs.
@@ -217,11 +212,7 @@ pub(super) fn data(resource: &Resource, revision: u64, standing: &str) -> Value 
 }
 
 /// A page with a table of declarations; with other words if there are none.
-pub(super) fn page(
-    kind: ResourceKind,
-    (table, entries): (Table, Vec<Value>),
-    nothing: &str,
-) -> Page {
+pub(super) fn page(kind: ResourceKind, table: Table, entries: Vec<Value>, nothing: &str) -> Page {
     let page = Page::new(json!({ "kind": kind.label(), "entries": entries }));
     match table.is_empty() {
         true => page.text(nothing),
@@ -264,8 +255,7 @@ pub(super) async fn end(key: &ResourceKey, session: &Session) -> Outcome {
     };
     let data: Value =
         json!({ "kind": key.kind.label(), "name": key.name.as_str(), "index": index });
-    session.out.page(&Page::line(data, text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text))
 }
 
 /// Adds a date on which it does not take place; the oldest one gives way where there is no room.

@@ -254,7 +254,7 @@ impl Candidate {
             return Err(Failure::error(message).next(next));
         }
         let stored = self.stored.map(|(stored, replay)| (stored, replay.finish(until, None)));
-        let doubts = doubts::all((&service, &found), stored.as_ref(), has_holes);
+        let doubts = doubts::all(&service, &found, stored.as_ref(), has_holes);
         let is_exact = stored.map(|(_, baseline)| doubts::first_difference(&baseline).is_none());
         Ok(Comparison { id: service.id, found, is_exact, lost: lost.cloned(), doubts })
     }

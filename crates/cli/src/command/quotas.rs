@@ -2,11 +2,11 @@
 
 use serde_json::Value;
 
-use crate::output::{Cell, Column, Table};
+use crate::output::{Cell, Table};
 
 /// Returns a row for each limited or used item of these quotas, which are in their JSON form.
 pub(super) fn table(quotas: &[Value]) -> Table {
-    let mut table = Table::new(["NAMESPACE", "ITEM", "USED", "LIMIT"].map(Column::new));
+    let mut table = Table::new(["NAMESPACE", "ITEM", "USED", "LIMIT"]);
     for row in quotas.iter().flat_map(rows) {
         table.row(row.map(Cell::new));
     }

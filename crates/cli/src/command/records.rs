@@ -11,7 +11,7 @@ use holdfast_core::audit::Record;
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::saved;
 
@@ -27,10 +27,7 @@ pub(super) async fn from_member(
     const WHAT: &str = "read the audit log";
     client.renew();
     let (client, message) = (&*client, pb::ExportLogRequest { filter: Some(filter) });
-    let stream = client.call(WHAT, async |channel| {
-        audit(channel).export_log(client.request(message.clone())).await
-    });
-    let mut stream = stream.await?.value;
+    let mut stream = rpc!(client.call(WHAT), audit.export_log(message)).await?;
     while let Some(part) = stream.next().await {
         for line in part.map_err(|status| Failure::refused(WHAT, &status))?.lines.lines() {
             let record = record_from_json(line).map_err(|problem| {

@@ -70,5 +70,5 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let to = to.map(|place| place.to_string()).unwrap_or_default();
     let wave_size = args.wave_size.unwrap_or_default().into();
     let of = pb::run_terms::Of::Evacuation(pb::Evacuation { region, to, back, wave_size });
-    start(session, (of, &what), args.start).await
+    start(session, of, &what, args.start).await
 }

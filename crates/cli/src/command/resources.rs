@@ -11,14 +11,14 @@ use holdfast_wire::convert::spec_to_json;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use crate::client::{Client, resources};
+use crate::client::{Client, resources, rpc};
 use crate::command::export::{self, Language};
 use crate::command::history::trial::Trial;
 use crate::command::{access, alert, diff, history, schema, service, zone};
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
-use crate::output::{Cell, Column, Page, Table, note as say};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, note as say};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 
@@ -162,8 +162,7 @@ async fn get(args: GetArgs, session: &Session) -> Outcome {
     if let Some(language) = manifest.or(for_people) {
         return export::print(session, &Manifest::Resource(resource(&entry)?), language);
     }
-    session.out.page(&Page::new(data(&entry)?))?;
-    Ok(Exit::Success)
+    session.finish(&Page::new(data(&entry)?))
 }
 
 /// One declaration as it is stored.
@@ -241,12 +240,11 @@ async fn list(args: ListArgs, session: &Session) -> Outcome {
             return service::run(service::Args::List(args), session).await;
         }
         Kind::Zone => {
-            return zone::run(zone::Args::List(zone::ListArgs::of(args.stale)), session).await;
+            return zone::run(zone::Args::List(StaleArgs { stale: args.stale }), session).await;
         }
     };
     let entries = all(&mut session.client()?, Some(kind), args.stale).await?;
-    session.out.page(&page(kind, &entries)?)?;
-    Ok(Exit::Success)
+    session.finish(&page(kind, &entries)?)
 }
 
 fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failure> {
@@ -259,7 +257,7 @@ fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failu
         }
     }
     let columns = titles.iter().map(|title| title.to_ascii_uppercase().replace('_', " "));
-    let columns = ["NAME".to_owned()].into_iter().chain(columns).map(Column::new);
+    let columns = ["NAME".to_owned()].into_iter().chain(columns);
     let mut table = Table::new(columns);
     for one in &data {
         let fields = fields(one);
@@ -303,10 +301,7 @@ pub(crate) async fn delete(
         ..Default::default()
     };
     let what = format!("delete {} {}", key.kind.noun(), key.name);
-    let answer = client.settle(what, async |channel| {
-        resources(channel).delete_resource(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.settle(what), resources.delete_resource(message)).await
 }
 
 /// Deletes a declaration of any kind, once somebody has confirmed it.
@@ -341,8 +336,7 @@ async fn delete_confirmed(args: DeleteArgs, session: &Session) -> Outcome {
     let text = format!("{} {} deleted (index {index})", kind.noun(), key.name);
     let data = json!({ "kind": kind.label(), "name": key.name.as_str(), "index": index });
     let trial = Trial::of(&client, &note).await;
-    session.out.page(&history::trial::line(data, text, trial.as_ref()))?;
-    Ok(Exit::Success)
+    session.finish(&history::trial::line(data, text, trial.as_ref()))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use holdfast_backup::Series;
 use holdfast_core::State;
+use holdfast_core::logic_version::BACKUP_RESTORE;
 use holdfast_core::state::Snapshot;
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::Instant;
@@ -36,8 +37,6 @@ use crate::words;
 const RESTART: Duration = Duration::from_secs(60);
 /// The pause between two looks at them.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// First logic version in which a cluster can be restored.
-const RESTORES: u32 = 14;
 
 /// Arguments of `cluster restore`.
 #[derive(Debug, clap::Args)]
@@ -70,12 +69,12 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let series = Series::open(&args.files, &args.keys.openers()?, None).map_err(refused)?;
     let state = series.read(&mut |_| Ok(())).map_err(refused)?.state;
     match &args.only {
-        Some(wanted) => one::run(args, wanted, (series.newest(), &state), session).await,
-        None => whole(args, (series, &state), session).await,
+        Some(wanted) => one::run(args, wanted, series.newest(), &state, session).await,
+        None => whole(args, series, &state, session).await,
     }
 }
 
-async fn whole(args: &Args, (series, state): (Series, &State), session: &Session) -> Outcome {
+async fn whole(args: &Args, series: Series, state: &State, session: &Session) -> Outcome {
     if let Some(lacked) = series.lacks().filter(|_| !args.without_older_audit) {
         let (first, last) = lacked.into_inner();
         let message = format!("audit records {first} to {last} are in none of these files");
@@ -88,18 +87,16 @@ async fn whole(args: &Args, (series, state): (Series, &State), session: &Session
     members.sort_by_key(|member| member.id);
     let checked = offer.check(&client, &members[0]).await?;
     let page = |ending, answer: &pb::StageRestoreResponse| {
-        report::page(&offer, state.snapshot(), (ending, answer), &members)
+        report::page(&offer, state.snapshot(), ending, answer, &members)
     };
     if checked.restored_already {
-        session.out.page(&page(Ending::Already, &checked))?;
-        return Ok(Exit::Success);
+        return session.finish(&page(Ending::Already, &checked));
     }
     try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
     check_certificates(&client, state).await?;
     check_regions(&client, state, &members).await?;
     if args.dry_run {
-        session.out.page(&page(Ending::Checked, &checked))?;
-        return Ok(Exit::Success);
+        return session.finish(&page(Ending::Checked, &checked));
     }
     if !session.options.yes {
         session.out.aside(&page(Ending::Checked, &checked));
@@ -113,8 +110,7 @@ async fn whole(args: &Args, (series, state): (Series, &State), session: &Session
             "the restore is ordered, and each agent completes it when it runs; look at their logs",
         )
     })?;
-    session.out.page(&page(Ending::Restored, &staged))?;
-    Ok(Exit::Success)
+    session.finish(&page(Ending::Restored, &staged))
 }
 
 /// Errors: the backup has revoked a certificate that a member or this command shows.
@@ -238,7 +234,7 @@ fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
             Ok(seen) if !seen.quorum || seen.leader == 0 => {
                 return waits(format!("{name} has no quorum"));
             }
-            Ok(seen) if seen.logic_version < RESTORES => {
+            Ok(seen) if seen.logic_version < BACKUP_RESTORE => {
                 return waits(format!("{name} decides by rules that know no restore"));
             }
             Ok(_) => {}

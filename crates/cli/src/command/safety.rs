@@ -5,8 +5,7 @@ use holdfast_core::{PoolName, ResourceName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, overrides, resources};
-use crate::exit::Exit;
+use crate::client::{Client, rpc};
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
 
@@ -86,13 +85,10 @@ pub(crate) async fn approve(args: ApproveArgs, session: &Session) -> Outcome {
         override_rules: overriding.names(),
         ..Default::default()
     };
-    let answer = client.call(format!("approve the move of service {service}"), async |channel| {
-        overrides(channel).approve_move(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("approve the move of service {service}");
+    let answer = rpc!(client.call(what), overrides.approve_move(message)).await?;
     let text = format!("{service} moves to pool {to} (index {})", answer.index);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 /// Ends what a plan has laid on a service.
@@ -105,13 +101,10 @@ pub(crate) async fn unplace(args: UnplaceArgs, session: &Session) -> Outcome {
         reason,
         ..Default::default()
     };
-    let answer = client.call(format!("end the placement of service {service}"), async |channel| {
-        overrides(channel).end_placement(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("end the placement of service {service}");
+    let answer = rpc!(client.call(what), overrides.end_placement(message)).await?;
     let text = format!("{service} follows its declaration again (index {})", answer.index);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 /// Turns a switch on or off.
@@ -129,13 +122,10 @@ pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
         resource: Some(resource.to_proto()),
         ..Default::default()
     };
-    let answer = client.settle(format!("turn {key} {position}"), async |channel| {
-        resources(channel).apply_resource(client.request(message.clone())).await
-    });
-    let index = answer.await?.value.index;
+    let what = format!("turn {key} {position}");
+    let index = rpc!(client.settle(what), resources.apply_resource(message)).await?.index;
     let data = serde_json::json!({ "name": key.name.as_str(), "enabled": enabled, "index": index });
-    session.out.page(&Page::line(data, format!("{key} is {position} (index {index})")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, format!("{key} is {position} (index {index})")))
 }
 
 /// A warning for each switch that is off, with the command that turns it on; none if the agent does not tell.
@@ -146,10 +136,8 @@ pub(crate) async fn switches_off(client: &Client) -> Vec<(String, String)> {
         page_size: MOST_SWITCHES,
         ..Default::default()
     };
-    let answer = client.call("list switches", async |channel| {
-        resources(channel).list_resources(client.request(message.clone())).await
-    });
-    let entries = answer.await.map(|answer| answer.value.entries).unwrap_or_default();
+    let answer = rpc!(client.call("list switches"), resources.list_resources(message));
+    let entries = answer.await.map(|answer| answer.entries).unwrap_or_default();
     let stored = entries.iter().filter_map(|entry| super::resources::resource(entry).ok());
     stored.filter_map(|resource| warning(&resource)).take(MOST_NAMED).collect()
 }

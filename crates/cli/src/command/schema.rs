@@ -1,18 +1,11 @@
 //! `holdfast schema`: the JSON Schema of all manifests, with which editors complete and check them.
 //!
-//! It is made of the tables in docs/manifests.md, which tests hold to what the parser takes, and of the parser's ranges.
+//! A test generates it from the manifest types: `HOLDFAST_REWRITE=1 cargo test -p holdfast-cli reference`.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::exit::Exit;
-use crate::manifest::RANGES;
 use crate::session::{Outcome, Session};
-
-const REFERENCE: &str = include_str!("../../../../docs/manifests.md");
-/// Where the schema has the policies, which may stand in one another.
-const POLICY: &str = "#/oneOf/0/properties/spec/properties/policy";
-/// The key whose value others have "as for `geo`".
-const GEO_MATCH: &str = "policy.geo.rules[].match";
 
 /// Prints the schema.
 pub(crate) fn run(session: &Session) -> Outcome {
@@ -21,249 +14,9 @@ pub(crate) fn run(session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
-/// One row of the reference: the key, its value, its default, and what it is for.
-struct Row<'a> {
-    key: &'a str,
-    value: &'a str,
-    default: &'a str,
-    purpose: &'a str,
-}
-
-/// The rows below the headings of a kind, such as `## Service: checks`.
-fn rows_of(kind: &str) -> impl Iterator<Item = Row<'static>> {
-    let sections = REFERENCE.split("\n## ").skip(1);
-    let kind = kind.to_owned();
-    let of_kind = sections.filter(move |section| {
-        let title = section.lines().next().unwrap_or_default();
-        title.split(':').next() == Some(&kind)
-    });
-    of_kind.flat_map(str::lines).filter_map(|line| {
-        let cells = line.strip_prefix("| `")?.strip_suffix(" |")?;
-        let (key, rest) = cells.split_once("` | ")?;
-        let mut rest = rest.splitn(3, " | ");
-        Some(Row { key, value: rest.next()?, default: rest.next()?, purpose: rest.next()? })
-    })
-}
-
-/// The kinds that the reference has.
-fn kinds() -> Vec<&'static str> {
-    let titles = REFERENCE.split("\n## ").skip(1).filter_map(|section| section.lines().next());
-    let mut kinds: Vec<&str> = titles.filter_map(|title| title.split(':').next()).collect();
-    kinds.dedup();
-    kinds.retain(|kind| rows_of(kind).next().is_some());
-    kinds
-}
-
 fn schema() -> Value {
-    let documents: Vec<Value> = kinds().into_iter().map(document).collect();
-    json!({
-        "$schema": "https://json-schema.org/draft/2020-12/schema",
-        "title": "Holdfast manifest",
-        "oneOf": documents,
-    })
-}
-
-fn document(kind: &str) -> Value {
-    let mut spec = table();
-    for row in rows_of(kind) {
-        // What only some checks have is told behind their type.
-        let always = !row.purpose.split(' ').next().is_some_and(|word| word.ends_with(':'));
-        insert(&mut spec, row.key, leaf(&row), row.default == "needed" && always);
-    }
-    let mut metadata = json!({ "name": { "type": "string" } });
-    if kind == "Service" {
-        metadata["namespace"] = json!({ "type": "string", "default": "default" });
-    }
-    json!({
-        "type": "object",
-        "required": ["apiVersion", "kind", "metadata", "spec"],
-        "additionalProperties": false,
-        "properties": {
-            "apiVersion": { "const": "holdfast/v1" },
-            "kind": { "const": kind },
-            "metadata": {
-                "type": "object",
-                "required": ["name"],
-                "additionalProperties": false,
-                "properties": metadata,
-            },
-            "spec": spec,
-        },
-    })
-}
-
-/// A value with what the reference says of it.
-fn leaf(row: &Row<'_>) -> Value {
-    let purpose = format!("{}. Value: {}. Default: {}.", row.purpose, row.value, row.default);
-    let key = row.key.rsplit('.').next().unwrap_or_default();
-    let mut schema = value_schema(key, row.value);
-    schema["description"] = without_marks(&purpose).into();
-    schema
-}
-
-/// A text without the marks of Markdown. Links keep their words alone.
-fn without_marks(text: &str) -> String {
-    let (mut plain, mut rest) = (String::new(), text);
-    while let Some((before, link)) = rest.split_once("](") {
-        let (before, words) = before.rsplit_once('[').unwrap_or(("", before));
-        plain.extend([before, words]);
-        rest = link.split_once(')').map_or("", |(_, after)| after);
-    }
-    plain.push_str(rest);
-    plain.replace('`', "")
-}
-
-/// The keys of a route, which may have routes with the same keys.
-fn route() -> Value {
-    let place = kinds().iter().position(|kind| *kind == "AlertRoute").unwrap_or_default();
-    json!({ "$ref": format!("#/oneOf/{place}/properties/spec") })
-}
-
-/// The schema of a value that the reference writes as `number`, `list of texts`, or by its words.
-fn value_schema(key: &str, value: &str) -> Value {
-    let is_counted = value.starts_with(|one: char| one.is_ascii_digit());
-    match value {
-        "`true` or `false`" => one_of(vec![json!({ "type": "boolean" }), variable()]),
-        "table" => json!({ "type": ["object", "array"] }),
-        "decimal number" => json!({ "type": ["number", "string"] }),
-        "another policy" => json!({ "$ref": POLICY }),
-        "routes" => route(),
-        "as for `geo`" => rows_of("Service")
-            .find(|row| row.key == GEO_MATCH)
-            .map_or(Value::Null, |row| value_schema(key, row.value)),
-        _ if is_counted && value.ends_with("addresses") => list(text()),
-        _ if is_counted || value.starts_with("number") => one_of(vec![number(key), variable()]),
-        _ if value.starts_with("percentage") => json!({ "type": ["number", "string"] }),
-        _ if value.starts_with("codes") => json!({ "type": ["integer", "string"] }),
-        _ if value.starts_with("`[") => list(json!({ "type": ["number", "string"] })),
-        _ if value.ends_with("also a list") => one_of(vec![text(), list(text())]),
-        _ => match (value.strip_prefix("list of "), value.strip_prefix("lists ")) {
-            (Some(elements), _) => list(value_schema(key, elements)),
-            (_, Some(lists)) => table_of_lists(lists),
-            _ => words(value),
-        },
-    }
-}
-
-fn text() -> Value {
-    json!({ "type": "string" })
-}
-
-/// A text with a variable that `--set` fills.
-fn variable() -> Value {
-    json!({ "type": "string", "pattern": "\\$\\{" })
-}
-
-fn list(elements: Value) -> Value {
-    json!({ "type": "array", "items": elements })
-}
-
-fn table() -> Value {
-    json!({ "type": "object", "properties": {}, "additionalProperties": false })
-}
-
-fn number(key: &str) -> Value {
-    match RANGES.iter().find(|(known, ..)| *known == key) {
-        Some((_, least, most)) => json!({ "type": "integer", "minimum": least, "maximum": most }),
-        None => json!({ "type": "integer" }),
-    }
-}
-
-fn one_of(mut schemas: Vec<Value>) -> Value {
-    match schemas.len() {
-        1 => schemas.remove(0),
-        _ => json!({ "anyOf": schemas }),
-    }
-}
-
-/// What stands between backticks.
-fn spans(value: &str) -> impl Iterator<Item = &str> {
-    value.split('`').skip(1).step_by(2)
-}
-
-/// A table of lists, such as `cidr`, and of `default: true`.
-fn table_of_lists(value: &str) -> Value {
-    let mut schema = table();
-    for span in spans(value) {
-        let (key, below) = match span.split_once(": ") {
-            Some((key, _)) => (key, json!({ "type": "boolean" })),
-            None => (span, list(json!({ "type": ["integer", "string"] }))),
-        };
-        schema["properties"][key] = below;
-    }
-    schema
-}
-
-/// One of the words or small tables that the reference lists, or else any text.
-fn words(value: &str) -> Value {
-    let (tables, words): (Vec<&str>, Vec<&str>) =
-        spans(value).partition(|span| span.starts_with('{'));
-    let words: Vec<&str> = words.into_iter().map(|word| word.trim_matches('"')).collect();
-    let mut prose = value.split('`').step_by(2).flat_map(|part| part.split([' ', ',']));
-    let is_complete = prose.all(|word| ["", "or", "one", "of", "the", "next"].contains(&word));
-    // What stands for something else is in capitals, such as `IP:PORT`.
-    let is_example = words.iter().any(|word| word.contains(char::is_uppercase));
-    let mut schemas = match is_complete && !is_example && !words.is_empty() {
-        true => vec![json!({ "enum": words }), variable()],
-        false => vec![text()],
-    };
-    schemas.extend(tables.into_iter().filter_map(small_table));
-    one_of(schemas)
-}
-
-/// A table with one key, such as `{at_least: 2}`.
-fn small_table(span: &str) -> Option<Value> {
-    let (key, value) = span.strip_prefix('{')?.split_once(": ")?;
-    let below = match value.starts_with(|one: char| one.is_ascii_digit()) {
-        true => one_of(vec![number(key), variable()]),
-        false => text(),
-    };
-    let mut schema = table();
-    schema["properties"][key] = below;
-    schema["required"] = json!([key]);
-    Some(schema)
-}
-
-/// Puts a value below a path such as `pools[].endpoints[].name`.
-fn insert(schema: &mut Value, path: &str, leaf: Value, needed: bool) {
-    let (first, rest) = path.split_once('.').unwrap_or((path, ""));
-    let (name, is_list) = first.strip_suffix("[]").map_or((first, false), |name| (name, true));
-    if rest.is_empty() && needed {
-        let required = schema["required"].take();
-        let mut required = required.as_array().cloned().unwrap_or_default();
-        required.push(name.into());
-        schema["required"] = required.into();
-    }
-    let place = &mut schema["properties"][name];
-    if rest.is_empty() {
-        // A word, or a table with rows of its own.
-        match place.is_null() {
-            true => *place = leaf,
-            false => place["description"] = leaf["description"].clone(),
-        }
-        return;
-    }
-    if place.is_null() {
-        *place = if is_list { list(table()) } else { table() };
-    }
-    let below = if place.get("anyOf").is_some() {
-        table_among(&mut place["anyOf"])
-    } else if is_list {
-        &mut place["items"]
-    } else {
-        place
-    };
-    insert(below, rest, leaf, needed);
-}
-
-/// The table that a value may be in place of a word.
-fn table_among(schemas: &mut Value) -> &mut Value {
-    let count = schemas.as_array().map_or(0, Vec::len);
-    let has_table = count > 0 && schemas[count - 1].get("properties").is_some();
-    if !has_table && let Some(schemas) = schemas.as_array_mut() {
-        schemas.push(table());
-    }
-    &mut schemas[if has_table { count - 1 } else { count }]
+    let text = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/manifest.schema.json"));
+    serde_json::from_str(text).expect("the generated schema is JSON")
 }
 
 #[cfg(test)]
@@ -272,6 +25,7 @@ mod tests {
     use std::path::Path;
 
     use holdfast_core::resource::Verb;
+    use serde_json::json;
 
     use super::*;
     use crate::manifest::{Format, parse};
@@ -316,13 +70,13 @@ mod tests {
     }
 
     /// What a value breaks, with its place.
-    fn errors((root, schema): (&Value, &Value), value: &Value, place: &str) -> Vec<String> {
+    fn errors(root: &Value, schema: &Value, value: &Value, place: &str) -> Vec<String> {
         if let Some(pointer) = schema["$ref"].as_str() {
             let schema = root.pointer(&pointer[1..]).expect("it leads to a schema");
-            return errors((root, schema), value, place);
+            return errors(root, schema, value, place);
         }
         if let Some(schemas) = schema["anyOf"].as_array() {
-            let fits = schemas.iter().any(|one| errors((root, one), value, place).is_empty());
+            let fits = schemas.iter().any(|one| errors(root, one, value, place).is_empty());
             return if fits { vec![] } else { vec![format!("{place}: {value} fits nothing")] };
         }
         let own = own_errors(schema, value).into_iter();
@@ -333,7 +87,7 @@ mod tests {
         for (key, below) in value.as_object().into_iter().flatten() {
             match schema["properties"].get(key) {
                 Some(schema) => {
-                    found.extend(errors((root, schema), below, &format!("{place}.{key}")));
+                    found.extend(errors(root, schema, below, &format!("{place}.{key}")));
                 }
                 None if schema["additionalProperties"] == false => {
                     found.push(format!("{place}: there is no {key}"));
@@ -342,7 +96,7 @@ mod tests {
             }
         }
         for one in value.as_array().into_iter().flatten() {
-            found.extend(errors((root, &schema["items"]), one, &format!("{place}[]")));
+            found.extend(errors(root, &schema["items"], one, &format!("{place}[]")));
         }
         found
     }
@@ -350,7 +104,7 @@ mod tests {
     fn errors_of(root: &Value, document: &Value) -> Vec<String> {
         let is_it = |one: &&Value| one["properties"]["kind"]["const"] == document["kind"];
         let schema = root["oneOf"].as_array().expect("a list").iter().find(is_it);
-        errors((root, schema.expect("there is one")), document, "")
+        errors(root, schema.expect("there is one"), document, "")
     }
 
     /// The manifests of each release, and those of newer kinds without a release.

@@ -11,9 +11,8 @@ use holdfast_seal::SealingKeys;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::client::registry;
+use crate::client::rpc;
 use crate::durable;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::{Outcome, Session};
@@ -81,12 +80,8 @@ async fn seal(SealArgs { service }: SealArgs, session: &Session) -> Outcome {
         return Err(Failure::error(why).next(next));
     }
     let message = pb::SealSecretRequest { service: service.to_string(), secret };
-    let answer = client.call("seal the secret", async |channel| {
-        registry(channel).seal_secret(client.request(message.clone())).await
-    });
-    let sealed = answer.await?.value.sealed;
-    session.out.page(&Page::line(json!({ "sealed": sealed }), sealed.clone()))?;
-    Ok(Exit::Success)
+    let sealed = rpc!(client.call("seal the secret"), registry.seal_secret(message)).await?.sealed;
+    session.finish(&Page::line(json!({ "sealed": sealed }), sealed.clone()))
 }
 
 fn make_key(NewKeyArgs { file, add }: NewKeyArgs, session: &Session) -> Outcome {
@@ -99,8 +94,7 @@ fn make_key(NewKeyArgs { file, add }: NewKeyArgs, session: &Session) -> Outcome 
     let text = format!(
         "sealing key {id} in {path}: give the same file to every agent and nobody else\nnext: {next}"
     );
-    session.out.page(&Page::line(json!({ "key": id, "file": path }), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json!({ "key": id, "file": path }), text))
 }
 
 /// Makes a key in a new file, and says its id. When it returns, the key outlasts a power cut: the log may hold what is

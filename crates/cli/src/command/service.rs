@@ -7,15 +7,15 @@ mod owners;
 mod urgency;
 
 use holdfast_core::ServiceId;
-use holdfast_core::spec::{Prefix, Service};
+use holdfast_core::spec::{CheckKind, Prefix, Service};
+use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, explain as explaining, registry};
+use crate::client::{Client, explain as explaining, registry, rpc};
 use crate::command::history::{self, trial::Trial};
 use crate::command::{apply, export, safety};
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Format, Page, Table, json, tree};
+use crate::output::{Cell, Format, Page, Table, json, tree};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -123,8 +123,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::List(args) => {
             let namespace = args.namespace.unwrap_or_default();
             let answer = list(&mut session.client()?, &namespace, args.stale).await?;
-            session.out.page(&list_page(&answer))?;
-            Ok(Exit::Success)
+            session.finish(&list_page(&answer))
         }
         Args::Delete(args) => delete_confirmed(&args, session).await,
         Args::Explain(args) => explain(args, session).await,
@@ -194,8 +193,7 @@ async fn show(args: &GetArgs, session: &Session) -> Outcome {
         let spec = answer.service.and_then(|entry| entry.spec);
         return export::print(session, &export::service_manifest(spec)?, language);
     }
-    session.out.page(&get_page(&answer))?;
-    Ok(Exit::Success)
+    session.finish(&get_page(&answer))
 }
 
 /// Deletes a service, where it has the revision that is given.
@@ -207,10 +205,7 @@ pub(crate) async fn delete(
 ) -> Result<pb::DeleteServiceResponse, Failure> {
     let message =
         pb::DeleteServiceRequest { request_id, service: service.to_string(), if_revision };
-    let answer = client.settle(format!("delete service {service}"), async |channel| {
-        registry(channel).delete_service(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.settle(format!("delete service {service}")), registry.delete_service(message)).await
 }
 
 async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
@@ -220,24 +215,23 @@ async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
     let answer = delete(&client, service, args.if_revision, client.request_id()).await?;
     let text = format!("service {service} deleted (index {})", answer.index);
     let trial = Trial::of(&client, &args.note).await;
-    session.out.page(&history::trial::line(json::of(&answer), text, trial.as_ref()))?;
-    Ok(Exit::Success)
+    session.finish(&history::trial::line(json::of(&answer), text, trial.as_ref()))
 }
 
 /// Says why a service is answered as it is.
 pub(crate) async fn explain(args: ExplainArgs, session: &Session) -> Outcome {
     let client = session.client()?;
-    let answer = explained(&client, (&args.service, args.client), args.stale).await?;
+    let answer = explained(&client, &args.service, args.client, args.stale).await?;
     let as_of = client.as_of().get();
     let old = as_of.map(|as_of| as_of["node"].as_str().unwrap_or("the asked agent"));
-    session.out.page(&explain_page(&answer, old, session.out.format))?;
-    Ok(Exit::Success)
+    session.finish(&explain_page(&answer, old, session.out.format))
 }
 
 /// The explanation of a service, and of its answer to the clients of a network.
 pub(super) async fn explained(
     client: &Client,
-    (service, network): (&ServiceId, Option<Prefix>),
+    service: &ServiceId,
+    network: Option<Prefix>,
     stale: bool,
 ) -> Result<pb::ExplainServiceResponse, Failure> {
     read(client, format!("explain service {service}"), stale, async |channel, consistency| {
@@ -265,16 +259,9 @@ fn explain_page(answer: &pb::ExplainServiceResponse, old: Option<&str>, format: 
 }
 
 fn list_page(answer: &pb::ListServicesResponse) -> Page {
-    let mut table = Table::new([
-        Column::new("SERVICE"),
-        Column::new("NAME"),
-        Column::new("POLICY"),
-        Column::new("POOLS"),
-        Column::new("ENDPOINTS"),
-        Column::new("ANSWER"),
-        Column::wide("EPOCH"),
-        Column::new("REVISION"),
-    ]);
+    let mut table = Table::new(["SERVICE", "NAME", "POLICY", "POOLS", "ENDPOINTS", "ANSWER"])
+        .wide(["EPOCH"])
+        .columns(["REVISION"]);
     for entry in &answer.services {
         let spec = entry.spec.clone().unwrap_or_default();
         let status = entry.status.clone().unwrap_or_default();
@@ -366,16 +353,8 @@ fn get_page(answer: &pb::GetServiceResponse) -> Page {
 }
 
 fn endpoint_table(spec: &pb::Service, status: &pb::ServiceStatus) -> Table {
-    let mut table = Table::new([
-        Column::new("POOL"),
-        Column::new("ENDPOINT"),
-        Column::new("ADDRESS"),
-        Column::new("VERDICT"),
-        Column::new("SERVED"),
-        Column::wide("PRIORITY"),
-        Column::wide("WEIGHT"),
-        Column::wide("SINCE"),
-    ]);
+    let mut table = Table::new(["POOL", "ENDPOINT", "ADDRESS", "VERDICT", "SERVED"])
+        .wide(["PRIORITY", "WEIGHT", "SINCE"]);
     for pool in &spec.pools {
         for endpoint in &pool.endpoints {
             let stands = status.endpoints.iter().find(|one| one.endpoint == endpoint.name);
@@ -420,15 +399,8 @@ pub(super) fn address(endpoint: &pb::Endpoint) -> String {
 }
 
 fn check_table(spec: &pb::Service) -> Table {
-    let mut table = Table::new([
-        Column::new("CHECK"),
-        Column::new("KIND"),
-        Column::new("INTERVAL"),
-        Column::new("TIMEOUT"),
-        Column::new("RISE"),
-        Column::new("FALL"),
-        Column::wide("CONFIRM"),
-    ]);
+    let mut table =
+        Table::new(["CHECK", "KIND", "INTERVAL", "TIMEOUT", "RISE", "FALL"]).wide(["CONFIRM"]);
     for check in &spec.checks {
         table.row([
             check.name.as_str().into(),
@@ -445,23 +417,8 @@ fn check_table(spec: &pb::Service) -> Table {
 
 /// The kind of a check.
 pub(super) fn kind(check: &pb::Check) -> &'static str {
-    use pb::check::Kind;
-    match &check.kind {
-        Some(Kind::Http(http)) if http.tls.is_some() => "https",
-        Some(Kind::Http(_)) => "http",
-        Some(Kind::Tcp(_)) => "tcp",
-        Some(Kind::Grpc(_)) => "grpc",
-        Some(Kind::Dns(_)) => "dns",
-        Some(Kind::Tls(_)) => "tls",
-        Some(Kind::Database(check)) => match check.engine() {
-            pb::DatabaseEngine::Postgres => "postgres",
-            pb::DatabaseEngine::Mysql => "mysql",
-            pb::DatabaseEngine::Redis => "redis",
-            pb::DatabaseEngine::Unspecified => "-",
-        },
-        Some(Kind::Heartbeat(_)) => "heartbeat",
-        None => "-",
-    }
+    let kind = check.kind.clone().and_then(|kind| CheckKind::from_proto(kind).ok());
+    kind.map_or("-", |kind| kind.label())
 }
 
 #[cfg(test)]
@@ -481,7 +438,7 @@ mod tests {
             endpoints: vec![endpoint],
             ..pb::Pool::default()
         };
-        let http = pb::check::Kind::Http(pb::HttpCheck::default());
+        let http = pb::check::Kind::Http(holdfast_core::spec::HttpCheck::default().to_proto());
         let spec = pb::Service {
             id: "shop".into(),
             dns: Some(pb::ServiceDns {

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use holdfast_core::logic_version::{MASS_FAILURE_SETTINGS, UPGRADE_CONTROL};
 use holdfast_core::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use pb::settings_change::Moves;
 
-use crate::client::cluster;
+use crate::client::rpc;
 use crate::events::upgrade_after;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::output::{Cell, Page, Table, json};
 use crate::session::{Outcome, Session};
 use crate::survey::{knowing, leader_view};
 use crate::words::{self, parse_duration};
@@ -83,12 +83,11 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 
 async fn show(session: &Session) -> Outcome {
     let answer = leader_view(&session.client()?).await?;
-    session.out.page(&page(&answer.settings.unwrap_or_default()))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer.settings.unwrap_or_default()))
 }
 
 fn page(settings: &pb::Settings) -> Page {
-    let mut table = Table::new([Column::new("SETTING"), Column::new("VALUE")]);
+    let mut table = Table::new(["SETTING", "VALUE"]);
     let bound = |most: Option<u32>| most.map_or("none".to_owned(), |most| most.to_string());
     for (name, value) in [
         ("ttl_floor", words::seconds(settings.ttl_floor_ms)),
@@ -110,9 +109,9 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     if args.max_removed_percent.or(args.panic_percent).is_some()
         || args.evacuate_by_others.is_some()
     {
-        client = knowing(&client, 15).await?;
+        client = knowing(&client, MASS_FAILURE_SETTINGS).await?;
     } else if args.upgrade_after.is_some() {
-        client = knowing(&client, 2).await?;
+        client = knowing(&client, UPGRADE_CONTROL).await?;
     }
     let change = pb::SettingsChange {
         warm_up_ms: args.warm_up.map(millis),
@@ -126,14 +125,10 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     };
     let message =
         pb::ChangeSettingsRequest { request_id: client.request_id(), change: Some(change) };
-    let answer = client.call("change the settings", async |channel| {
-        cluster(channel).change_settings(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call("change the settings"), cluster.change_settings(message)).await?;
     let text =
         format!("the settings are changed (index {})\nsee: holdfast settings show", answer.index);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

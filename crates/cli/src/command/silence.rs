@@ -11,7 +11,8 @@ use serde_json::json;
 
 use super::planned;
 use crate::clock;
-use crate::output::{Column, Page, Table};
+use crate::options::StaleArgs;
+use crate::output::{Page, Table};
 use crate::session::{Outcome, Session};
 use crate::words::parse_duration;
 
@@ -21,7 +22,7 @@ pub(crate) enum Args {
     /// Mute alerts, and show what this covers.
     Add(AddArgs),
     /// Show all silences, and when each begins and ends.
-    List(ListArgs),
+    List(StaleArgs),
     /// End a silence; people are told of what still fires.
     End(EndArgs),
 }
@@ -53,14 +54,6 @@ pub(crate) struct AddArgs {
     dry_run: bool,
 }
 
-/// Arguments of `silence list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
 /// Arguments of `silence end`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct EndArgs {
@@ -86,11 +79,12 @@ async fn add(args: AddArgs, session: &Session) -> Outcome {
         until: Moment(args.start.unwrap_or(now) + args.lasting),
         from: args.start.map(Moment),
     };
-    let when = (Period(args.lasting).to_string(), standing(&silence, now));
+    let when = Period(args.lasting).to_string();
+    let standing = standing(&silence, now);
     let resource = Resource { name: args.name, spec: ResourceSpec::Silence(silence) };
     let valid = resource.validate().and_then(|()| resource.spec.validate_at(now));
     valid.map_err(|error| planned::refused(&resource, error))?;
-    planned::create(&resource, when, args.dry_run, session).await
+    planned::create(&resource, when, standing, args.dry_run, session).await
 }
 
 /// Reads a start, as maintenance windows or manifests have it. Errors: what is wrong with it.
@@ -114,7 +108,7 @@ fn standing(silence: &Silence, now: Timestamp) -> String {
 }
 
 fn page(silences: &[(Resource, u64)], now: Timestamp) -> Page {
-    let mut table = Table::new(["NAME", "STATE", "COVERS", "COMMENT"].map(Column::new));
+    let mut table = Table::new(["NAME", "STATE", "COVERS", "COMMENT"]);
     let mut entries = Vec::new();
     for (resource, revision) in silences {
         let ResourceSpec::Silence(silence) = &resource.spec else { continue };

@@ -10,10 +10,10 @@ use holdfast_core::{ResourceName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
 use self::figures::{burn, condition_cell, percent, share};
-use crate::client::slos;
+use crate::client::{rpc, slos};
 use crate::clock;
 use crate::exit::Exit;
-use crate::output::{Column, Page, Table, json};
+use crate::output::{Page, Table, json};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words::{self, parse_moment};
@@ -132,19 +132,18 @@ async fn list(args: &ListArgs, session: &Session) -> Outcome {
 
 fn page(answer: &pb::ListSlosResponse, is_filtered: bool) -> Page {
     let mut table = Table::new([
-        Column::new("NAME"),
-        Column::new("SERVICE"),
-        Column::new("CONDITION"),
-        Column::new("TARGET"),
-        Column::new("WINDOW"),
-        Column::new("RAW"),
-        Column::new("ADJUSTED"),
-        Column::new("BUDGET LEFT"),
-        Column::new("COVERAGE"),
-        Column::new("BURN"),
-        Column::wide("FIRING"),
-        Column::wide("INDICATOR"),
-    ]);
+        "NAME",
+        "SERVICE",
+        "CONDITION",
+        "TARGET",
+        "WINDOW",
+        "RAW",
+        "ADJUSTED",
+        "BUDGET LEFT",
+        "COVERAGE",
+        "BURN",
+    ])
+    .wide(["FIRING", "INDICATOR"]);
     for slo in &answer.slos {
         let window = slo.windows.first().cloned().unwrap_or_default();
         let (raw, adjusted) = (window.raw.unwrap_or_default(), window.adjusted.unwrap_or_default());
@@ -185,13 +184,10 @@ async fn events(args: &EventsArgs, session: &Session) -> Outcome {
         at_ms: at.map(|at| at.0),
         ..Default::default()
     };
-    let answer = client.settle(format!("report events to slo {name}"), async |channel| {
-        slos(channel).report_events(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("report events to slo {name}");
+    let answer = rpc!(client.settle(what), slos.report_events(message)).await?;
     let text = format!("slo {name} counted {total} events, {bad} of them bad");
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

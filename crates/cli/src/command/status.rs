@@ -20,7 +20,7 @@ use crate::command::alert::unheard;
 use crate::command::{history, incident, plan, safety};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::output::{Cell, Page, Table, json};
 use crate::reading::{
     last_contact, look_again, note_age, read_in_silence, report_age, report_unknown_age,
 };
@@ -160,18 +160,9 @@ fn page(
     seen: Seen,
 ) -> Page {
     let now = answer.at_ms.max(seen.now);
-    let mut table = Table::new([
-        Column::new("SERVICE"),
-        Column::new("STATE"),
-        Column::new("ACTIVE"),
-        Column::new("UP"),
-        Column::new("SERVED"),
-        Column::new("FOR"),
-        Column::wide("EPOCH"),
-        Column::wide("POLICY"),
-        Column::wide("NAME"),
-        Column::new("NOTES"),
-    ]);
+    let mut table = Table::new(["SERVICE", "STATE", "ACTIVE", "UP", "SERVED", "FOR"])
+        .wide(["EPOCH", "POLICY", "NAME"])
+        .columns(["NOTES"]);
     for line in &answer.services {
         let counted = counted(line);
         table.row([
@@ -289,6 +280,9 @@ fn warnings(
         let alerts = words::count(answer.alerts as usize, "alert");
         warnings.push(format!("{alerts} not acknowledged (holdfast alert list)"));
     }
+    warnings.extend(answer.monitoring_stopped.map(|index| {
+        format!("monitoring stopped at log index {index}, so no alerts are sent (holdfast doctor)")
+    }));
     let unheard = unheard(&answer.unheard_alerts, MAX_UNHEARD);
     warnings.extend(unheard.map(|(text, next)| format!("{text}; {next}")));
     warnings.extend(unled(&answer.unled_incidents));

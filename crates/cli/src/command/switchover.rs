@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_core::writer::DURABLE_WRITERS;
+use holdfast_core::logic_version::DURABLE_WRITERS;
 use holdfast_core::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::Instant;
 
-use crate::client::{Client, overrides};
+use crate::client::{Client, rpc};
 use crate::command::safety::Overriding;
 use crate::command::service;
 use crate::exit::Exit;
@@ -63,10 +63,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         override_rules: args.overriding.names(),
         ..Default::default()
     };
-    let answer = client.call(&what, async |channel| {
-        overrides(channel).switchover(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.call(&what), overrides.switchover(message)).await?;
     let (began, mut waits_for) = (Instant::now(), String::new());
     while began.elapsed() <= args.within {
         client.begin_again();
@@ -83,8 +80,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             }
             Ok(writer) if writer.outage.is_empty() => {
                 let text = format!("{} is the writer of {id}", writer.endpoint);
-                session.out.page(&Page::line(json::of(&answer), text))?;
-                return Ok(Exit::Success);
+                return session.finish(&Page::line(json::of(&answer), text));
             }
             Ok(writer) => waits_for = writer.outage,
             Err(failure) if failure.exit() == Exit::Unavailable => {

@@ -11,10 +11,11 @@ use holdfast_core::tsig::TsigAlgorithm;
 use holdfast_wire::pb::v1 as pb;
 use ring::rand::{SecureRandom as _, SystemRandom};
 
-use crate::client::registry;
+use crate::client::{registry, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json};
+use crate::options::StaleArgs;
+use crate::output::{Page, Table, json};
 use crate::reading::read;
 use crate::saved;
 use crate::session::{Outcome, Session};
@@ -28,7 +29,7 @@ pub(crate) enum Args {
     /// Add a key, or replace its secret with --replace, and print it as a key file of BIND.
     Add(AddArgs),
     /// Show the names of all keys.
-    List(ListArgs),
+    List(StaleArgs),
     /// Remove a key, unless a zone still names it.
     Remove(RemoveArgs),
 }
@@ -47,14 +48,6 @@ pub(crate) struct AddArgs {
     /// Replace the key of this name; agents then refuse messages signed with its former secret.
     #[arg(long)]
     replace: bool,
-}
-
-/// Arguments of `tsig list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
 }
 
 /// Arguments of `tsig remove`.
@@ -85,10 +78,8 @@ async fn add(args: &AddArgs, session: &Session) -> Result<(), Failure> {
         secret: secret.clone(),
         replace: args.replace,
     };
-    let answer = client.call(format!("add TSIG key {}", args.name), async |channel| {
-        registry(channel).apply_tsig_key(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("add TSIG key {}", args.name);
+    let answer = rpc!(client.call(what), registry.apply_tsig_key(message)).await?;
     let mut data = json::of(&answer);
     data["name"] = args.name.to_string().into();
     data["algorithm"] = args.algorithm.to_string().into();
@@ -134,14 +125,14 @@ fn secret(args: &AddArgs) -> Result<Vec<u8>, Failure> {
     })
 }
 
-async fn list(args: &ListArgs, session: &Session) -> Result<(), Failure> {
+async fn list(args: &StaleArgs, session: &Session) -> Result<(), Failure> {
     let client = session.client()?;
     let answer = read(&client, "list TSIG keys", args.stale, async |channel, consistency| {
         let message = pb::ListTsigKeysRequest { consistency };
         registry(channel).list_tsig_keys(client.request(message)).await
     });
     let answer = answer.await?;
-    let mut table = Table::new([Column::new("KEY"), Column::new("ALGORITHM")]);
+    let mut table = Table::new(["KEY", "ALGORITHM"]);
     for key in &answer.keys {
         table.row([key.name.as_str().into(), key.algorithm.as_str().into()]);
     }
@@ -158,10 +149,8 @@ async fn remove(name: &DnsName, session: &Session) -> Result<(), Failure> {
     let client = session.client()?;
     let message =
         pb::RemoveTsigKeyRequest { request_id: client.request_id(), name: name.to_string() };
-    let answer = client.call(format!("remove TSIG key {name}"), async |channel| {
-        registry(channel).remove_tsig_key(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("remove TSIG key {name}");
+    let answer = rpc!(client.call(what), registry.remove_tsig_key(message)).await?;
     let text = format!("TSIG key {name} removed (index {})", answer.index);
     session.out.page(&Page::line(json::of(&answer), text))
 }

@@ -13,10 +13,10 @@ use holdfast_wire::pb::v1::AppliedState;
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::client::{Client, dns};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json, shown};
+use crate::output::{Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -59,9 +59,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             tokio::time::sleep_until(until.min(begun + LEAST_ROUND)).await;
         }
     }
-    let verdict = judge(&agents, (&group, index), client.timeout());
+    let verdict = judge(&agents, &group, index, client.timeout());
     if verdict.is_ok() || !session.options.output.is_text() {
-        session.out.page(&page(&agents, (&group, index), verdict.is_ok()))?;
+        session.out.page(&page(&agents, &group, index, verdict.is_ok()))?;
     }
     verdict.map(|()| Exit::Success)
 }
@@ -99,10 +99,8 @@ async fn ask(
     client: &Client,
     message: &pb::WaitAppliedRequest,
 ) -> Result<Vec<pb::AgentApplied>, Failure> {
-    let answer = client.call(format!("wait for index {}", message.index), async |channel| {
-        dns(channel).wait_applied(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value.agents)
+    let what = format!("wait for index {}", message.index);
+    Ok(rpc!(client.call(what), dns.wait_applied(message)).await?.agents)
 }
 
 /// Tells whether an agent may still give older answers. So may one whose state this release does not know.
@@ -113,7 +111,8 @@ fn is_awaited(agent: &pb::AgentApplied) -> bool {
 /// Checks that some agent serves DNS, and that none lags. Errors: who lags, and how far.
 fn judge(
     agents: &[pb::AgentApplied],
-    (group, index): (&str, u64),
+    group: &str,
+    index: u64,
     waited: Duration,
 ) -> Result<(), Failure> {
     let lags = |agent: &pb::AgentApplied| format!("{} {}", shown(&agent.name), state(agent, index));
@@ -146,8 +145,8 @@ fn state(agent: &pb::AgentApplied, wanted: u64) -> String {
     }
 }
 
-fn page(agents: &[pb::AgentApplied], (group, index): (&str, u64), applied: bool) -> Page {
-    let mut table = Table::new(["AGENT", "REGION", "STATE"].map(Column::new));
+fn page(agents: &[pb::AgentApplied], group: &str, index: u64, applied: bool) -> Page {
+    let mut table = Table::new(["AGENT", "REGION", "STATE"]);
     for agent in agents {
         let state = state(agent, index);
         table.row([agent.name.as_str().into(), agent.region.as_str().into(), state.into()]);
@@ -167,7 +166,7 @@ mod tests {
     }
 
     fn judged(agents: &[pb::AgentApplied]) -> Result<(), (Exit, String)> {
-        let verdict = judge(agents, ("eu", 9), Duration::from_secs(10));
+        let verdict = judge(agents, "eu", 9, Duration::from_secs(10));
         verdict.map_err(|failure| (failure.exit(), failure.message().to_owned()))
     }
 

@@ -8,12 +8,13 @@ use holdfast_core::spec::RecordData;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, registry};
+use crate::client::{Client, registry, rpc};
 use crate::command::history::{self, trial::Trial};
 use crate::command::{export, zone_dnssec, zone_file, zone_move};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, json};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -24,7 +25,7 @@ pub(crate) enum Args {
     /// Show one zone with its records.
     Get(GetArgs),
     /// Show all zones.
-    List(ListArgs),
+    List(StaleArgs),
     /// Delete a zone, unless a service still has a name in it.
     Delete(DeleteArgs),
     /// Make, show, replace and remove the keys that sign a zone.
@@ -39,7 +40,7 @@ pub(crate) enum Args {
     /// Give a zone with its services to another group, and wait until it has arrived.
     Move(zone_move::MoveArgs),
     /// Show the group that decides for each zone.
-    Owners(zone_move::OwnersArgs),
+    Owners(StaleArgs),
 }
 
 /// Arguments of `zone get`.
@@ -50,14 +51,6 @@ pub(crate) struct GetArgs {
     /// Print the zone as a manifest that `apply` takes.
     #[arg(long, value_enum, value_name = "LANGUAGE")]
     manifest: Option<export::Language>,
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
-/// Arguments of `zone list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
     /// Show the asked agent's own state, which may be old; works without a quorum.
     #[arg(long)]
     stale: bool,
@@ -75,12 +68,6 @@ pub(crate) struct DeleteArgs {
 impl GetArgs {
     pub(crate) fn of(zone: DnsName, manifest: Option<export::Language>, stale: bool) -> Self {
         Self { zone, manifest, stale }
-    }
-}
-
-impl ListArgs {
-    pub(crate) fn of(stale: bool) -> Self {
-        Self { stale }
     }
 }
 
@@ -143,10 +130,7 @@ pub(crate) async fn delete(
     request_id: String,
 ) -> Result<pb::DeleteZoneResponse, Failure> {
     let message = pb::DeleteZoneRequest { request_id, zone: zone.to_string() };
-    let answer = client.settle(format!("delete zone {zone}"), async |channel| {
-        registry(channel).delete_zone(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.settle(format!("delete zone {zone}")), registry.delete_zone(message)).await
 }
 
 async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Result<(), Failure> {
@@ -160,13 +144,7 @@ async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Result<(), Fa
 }
 
 fn list_page(answer: &pb::ListZonesResponse) -> Page {
-    let mut table = Table::new([
-        Column::new("ZONE"),
-        Column::new("RECORDS"),
-        Column::new("SERIAL"),
-        Column::new("REVISION"),
-        Column::new("COPIED"),
-    ]);
+    let mut table = Table::new(["ZONE", "RECORDS", "SERIAL", "REVISION", "COPIED"]);
     for zone in &answer.zones {
         table.row([
             zone.name.as_str().into(),
@@ -203,13 +181,7 @@ fn get_page(answer: &pb::GetZoneResponse) -> Page {
     for line in settings_of(&zone, answer.signed) {
         let _ = writeln!(text, "{line}");
     }
-    let mut table = Table::new([
-        Column::new("NAME"),
-        Column::new("TTL"),
-        Column::new("TYPE"),
-        Column::new("DATA"),
-        Column::new("BY"),
-    ]);
+    let mut table = Table::new(["NAME", "TTL", "TYPE", "DATA", "BY"]);
     let declared = zone.records.iter().map(|record| (record, "declaration"));
     let dynamic = answer.dynamic.iter().map(|record| (record, "update"));
     for (record, origin) in declared.chain(dynamic) {

@@ -8,10 +8,10 @@ use holdfast_core::DnsName;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::Value;
 
-use crate::client::{Client, registry};
+use crate::client::{Client, registry, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::output::{Cell, Page, Table, Tone, json};
 use crate::reading;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -169,10 +169,8 @@ fn request(client: &Client, zone: &DnsName, step: pb::SigningStep) -> pb::Change
 }
 
 async fn send(client: &Client, message: pb::ChangeZoneSigningRequest) -> Result<(), Failure> {
-    let answer = client.call(format!("change the keys of {}", message.zone), async |channel| {
-        registry(channel).change_zone_signing(client.request(message.clone())).await
-    });
-    answer.await.map(drop)
+    let what = format!("change the keys of {}", message.zone);
+    rpc!(client.call(what), registry.change_zone_signing(message)).await.map(drop)
 }
 
 async fn read(client: &Client, zone: &DnsName) -> Result<pb::GetZoneSigningResponse, Failure> {
@@ -229,14 +227,8 @@ fn ds_page(zone: &DnsName, answer: &pb::GetZoneSigningResponse) -> Page {
 }
 
 fn status_page(answer: &pb::GetZoneSigningResponse) -> Page {
-    let mut table = Table::new([
-        Column::new("KEY"),
-        Column::new("ALGORITHM"),
-        Column::new("SINCE"),
-        Column::new("IN CDS"),
-        Column::new("SEEN AT PARENT"),
-        Column::new("PUBLIC KEY"),
-    ]);
+    let mut table =
+        Table::new(["KEY", "ALGORITHM", "SINCE", "IN CDS", "SEEN AT PARENT", "PUBLIC KEY"]);
     for key in &answer.keys {
         table.row([
             Cell::new(key.tag),

@@ -87,7 +87,7 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
         };
     }
     let condition = (args.if_revision, args.dry_run);
-    apply::declare_zone(&client, &zone, (condition, &args.note), session).await
+    apply::declare_zone(&client, &zone, condition, &args.note, session).await
 }
 
 /// Says line by line what a file has otherwise than the zone.
@@ -99,13 +99,13 @@ pub(crate) async fn diff(args: &DiffArgs, session: &Session) -> Outcome {
             let next = next_serial(stored.serial, zone.soa.serial);
             let serial = stored.serial;
             let stored = export::decode::<Zone>("zone", stored.zone)?;
-            differences(Some((&stored, serial)), (&zone, next))
+            differences(Some((&stored, serial)), &zone, next)
         }
         None => {
             // Serials of new zones come from the log.
             let index = zone::list(&client, false).await?.index;
             let before = u32::try_from(index & u64::from(u32::MAX)).unwrap_or_default();
-            differences(None, (&zone, next_serial(before, zone.soa.serial)))
+            differences(None, &zone, next_serial(before, zone.soa.serial))
         }
     };
     let differs = !lines.is_empty();
@@ -128,7 +128,7 @@ fn next_serial(before: u32, in_file: u32) -> u32 {
 /// The lines of master files that go (`-`) and come (`+`), sorted by name. Each zone stands with its serial.
 ///
 /// A serial alone is no difference, because serials go on by themselves.
-fn differences(stored: Option<(&Zone, u32)>, (zone, next): (&Zone, u32)) -> Vec<String> {
+fn differences(stored: Option<(&Zone, u32)>, zone: &Zone, next: u32) -> Vec<String> {
     let lines = |zone: &Zone| -> BTreeSet<String> {
         let text = write_zone_file(zone, 0);
         text.lines().filter(|line| *line != ALIAS_MARK).map(ToOwned::to_owned).collect()
@@ -390,20 +390,20 @@ mod tests {
         };
         let (before, after) = (zone("www A 192.0.2.1\nold A 192.0.2.9"), zone("www A 192.0.2.2"));
         assert_eq!(
-            differences(Some((&before, 7)), (&after, 8)),
+            differences(Some((&before, 7)), &after, 8),
             [
                 "- old.example.test. 60 IN A 192.0.2.9",
                 "- www.example.test. 60 IN A 192.0.2.1",
                 "+ www.example.test. 60 IN A 192.0.2.2",
             ]
         );
-        assert_eq!(differences(Some((&before, 7)), (&before, 8)), Vec::<String>::new());
+        assert_eq!(differences(Some((&before, 7)), &before, 8), Vec::<String>::new());
         let aliased = zone("www A 192.0.2.1\nold A 192.0.2.9\n@ ALIAS www");
         assert_eq!(
-            differences(Some((&before, 7)), (&aliased, 8)),
+            differences(Some((&before, 7)), &aliased, 8),
             ["+ ; example.test. 60 IN ALIAS www.example.test."]
         );
-        let created = differences(None, (&after, 8));
+        let created = differences(None, &after, 8);
         assert_eq!(created.len(), 3);
         let soa = |lines: &[String]| -> Vec<String> {
             lines.iter().filter(|line| line.contains(" SOA ")).cloned().collect()
@@ -412,7 +412,7 @@ mod tests {
         assert_eq!(soa(&created), [expected]);
         let mut slower = after.clone();
         slower.soa.refresh = Duration::from_secs(9);
-        let changed = differences(Some((&after, 8)), (&slower, 9));
+        let changed = differences(Some((&after, 8)), &slower, 9);
         let expected = [
             "- example.test. 60 IN SOA ns.other. me.example.test. 8 2 3 4 5",
             "+ example.test. 60 IN SOA ns.other. me.example.test. 9 9 3 4 5",

@@ -13,8 +13,8 @@ use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 
-pub(crate) use self::owners::{OwnersArgs, owners};
-use crate::client::{Client, regions};
+pub(crate) use self::owners::owners;
+use crate::client::{Client, rpc};
 use crate::command::audit::retention::glance;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -51,10 +51,8 @@ async fn list(
 ) -> Result<pb::ListRegionGroupsResponse, Failure> {
     let consistency = pb::Consistency::Linearizable.into();
     let message = pb::ListRegionGroupsRequest { consistency, group: 0, with_services };
-    let answer = client.call_harmless("list the owners of zones", async |channel| {
-        regions(channel).list_region_groups(client.request(message)).await
-    });
-    Ok(answer.await?.value)
+    let what = "list the owners of zones";
+    rpc!(client.call_harmless(what), regions.list_region_groups(message)).await
 }
 
 /// Moves a zone to another group, and waits until it has arrived.
@@ -235,10 +233,8 @@ impl Mover<'_> {
             dry_run: *dry_run,
             reclaim: *reclaim,
         };
-        let answer = client.settle(format!("move zone {zone}"), async |channel| {
-            regions(channel).transfer_zone(client.request(message.clone())).await
-        });
-        Ok(answer.await?.value.epoch)
+        let what = format!("move zone {zone}");
+        Ok(rpc!(client.settle(what), regions.transfer_zone(message)).await?.epoch)
     }
 
     /// Waits until the old owner has learnt the outcome of its release.

@@ -10,18 +10,16 @@ use holdfast_core::spec::{
     BodyExpectation, Check, CheckKind, DatabaseCheck, DatabaseEngine, DnsCheck, GrpcCheck,
     HeartbeatCheck, HttpCheck, HttpVersion, SpecError, TcpCheck, TlsCheck, TlsOptions,
 };
-use holdfast_core::{CheckName, DnsName, pem};
+use holdfast_core::{CheckName, DnsName, erased};
 use serde::{Deserialize, Serialize};
 
+use self::tls::TlsForm;
 use super::duration::Span;
 use super::guards;
 use super::text::{Bytes, Codes, Headers};
-use crate::saved;
 
-mod shown;
+mod tls;
 
-/// The largest file of certificate authorities.
-const MAX_CA_BYTES: u64 = 1 << 20;
 const INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(4);
 const CONFIRM: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(1));
@@ -52,57 +50,87 @@ pub(super) struct CheckForm(Flat);
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Flat {
+    /// The check's name; an endpoint is up when all its checks pass.
     name: CheckName,
+    /// The protocol of the probes.
     #[serde(rename = "type")]
     kind: Type,
+    /// From one probe to the next. Default: `10s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     interval: Option<Span>,
+    /// How long a probe may take; [silence](#service-an-endpoint-that-is-silent) is decided after about as long.
+    /// Default: `4s`, at most half the interval.
     #[serde(skip_serializing_if = "Option::is_none")]
     timeout: Option<Span>,
+    /// Passes in a row until it is up. Default: `2`.
     #[serde(skip_serializing_if = "Option::is_none")]
     rise: Option<u16>,
+    /// Failures in a row until it is down. Default: `3`.
     #[serde(skip_serializing_if = "Option::is_none")]
     fall: Option<u16>,
+    /// From the start of one probe to that of the next, while something changes. Default: a tenth of the interval,
+    /// `50ms` to `1s`.
     #[serde(skip_serializing_if = "Option::is_none")]
     confirm: Option<Span>,
+    /// Another port to probe. Default: the endpoint's.
     #[serde(skip_serializing_if = "Option::is_none")]
     port: Option<u16>,
+    /// http, https: the protocol version. Value: `"1.1"` or `"2"`. Default: `"1.1"`.
     #[serde(skip_serializing_if = "Option::is_none")]
     http_version: Option<Version>,
+    /// http, https: the request method. Default: `GET`.
     #[serde(skip_serializing_if = "Option::is_none")]
     method: Option<String>,
+    /// http, https: the path of the request. Value: text that begins with `/`. Default: `/`.
     #[serde(skip_serializing_if = "Option::is_none")]
     path: Option<String>,
+    /// http, https: the Host header, such as `shop.example.com`. Default: the endpoint's address; over TLS the
+    /// service's name.
     #[serde(skip_serializing_if = "Option::is_none")]
     host: Option<String>,
+    /// http, https: further headers. `Host`, in any letter case, acts as `host`. Default: `{}`.
     #[serde(default, skip_serializing_if = "Headers::is_empty")]
     headers: Headers,
+    /// http, https: a slower answer is a failure.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
         deserialize_with = "guards::max_latency"
     )]
     max_latency: Option<Span>,
+    /// http, https: how many redirects are followed. See [Redirects](#redirects). Value: 0 to 10. Default: `0`.
     #[serde(skip_serializing_if = "Option::is_none")]
     follow_redirects: Option<u8>,
+    /// http, https: a probe [asks over the connection of the last one](#service-checks-that-reuse-their-connection);
+    /// only in HTTP/1.1. Example check: `type: http, reuse_connection: true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     reuse_connection: Option<bool>,
+    /// tcp: the bytes that the probe sends. Write line ends in double quotes: `"PING\r\n"`. Default: nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     send: Option<Bytes>,
+    /// grpc: the service to ask about. Default: the server as a whole.
     #[serde(skip_serializing_if = "Option::is_none")]
     service: Option<String>,
+    /// dns: the name to ask for; `"."` is the root. Default: needed.
     #[serde(skip_serializing_if = "Option::is_none")]
     query: Option<DnsName>,
+    /// dns: the record type to query. Value: type, such as `AAAA`. Default: `A`.
     #[serde(skip_serializing_if = "Option::is_none")]
     record_type: Option<String>,
+    /// heartbeat: how long the endpoint may be silent; it reports by
+    /// `holdfast endpoint heartbeat SERVICE ENDPOINT CHECK`. Default: needed.
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl: Option<Span>,
+    /// postgres, mysql, redis: the user of a [database check](dns/databases.md); only redis needs none.
     #[serde(skip_serializing_if = "Option::is_none")]
     user: Option<String>,
+    /// postgres, mysql, redis: its password, a secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     password: Option<String>,
+    /// postgres, mysql: the database to connect to. Default: for postgres `postgres`, else none.
     #[serde(skip_serializing_if = "Option::is_none")]
     database: Option<String>,
+    /// postgres, mysql, redis: a standby that is further behind is lagging; at least `1s`.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -126,14 +154,19 @@ enum Version {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Expect {
+    /// http, https: the accepted status codes. Value: list of codes and ranges, such as `[200, 300-399]`.
+    /// Default: `200-299`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "guards::status")]
     status: Vec<Codes>,
+    /// http, https: judged on the first 64 KiB, as the next two, in the body's [character
+    /// encoding](#character-encodings).
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
         deserialize_with = "guards::body_contains"
     )]
     body_contains: Option<String>,
+    /// http, https: a pattern that the body must match. Value: regular expression.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
@@ -146,16 +179,21 @@ struct Expect {
         deserialize_with = "guards::body_pointer"
     )]
     body_pointer: Option<Pointer>,
+    /// tcp: bytes that the answer must hold.
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
         deserialize_with = "guards::received"
     )]
     received: Option<Bytes>,
+    /// dns: the expected response code. Value: code, such as `NXDOMAIN`. Default: `NOERROR`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "guards::rcode")]
     rcode: Option<String>,
+    /// dns: records that must be in the answer, [as `dig +short` prints them](#dns-record-data). Default: `[]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "guards::data")]
     data: Vec<String>,
+    /// http, https: the statuses of a healthy [standby](dns/databases.md#patroni); `expect.status` then identifies a
+    /// primary. Value: list of codes and ranges, such as `[503]`.
     #[serde(
         default,
         skip_serializing_if = "Vec::is_empty",
@@ -167,37 +205,10 @@ struct Expect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Pointer {
+    /// http, https: a value in a JSON body. Value: JSON pointer, such as `/ready`. Default: none.
     pointer: String,
+    /// The right value there. Default: needed beside `pointer`.
     equals: String,
-}
-
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct TlsForm {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    server_name: Option<String>,
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "guards::ca_file"
-    )]
-    ca_file: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "guards::ca_pem")]
-    ca_pem: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    verify: Option<bool>,
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "guards::min_days_left"
-    )]
-    min_days_left: Option<u16>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    client_cert_file: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    client_key_file: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    client_pem: Option<String>,
 }
 
 impl TryFrom<Flat> for CheckForm {
@@ -208,7 +219,7 @@ impl TryFrom<Flat> for CheckForm {
         let databases: &[Type] = &[Postgres, Mysql, Redis];
         let web: &[Type] = &[Http, Https];
         let expect = flat.expect.clone().unwrap_or_default();
-        let rules: [(&str, bool, &[Type]); 19] = [
+        let rules: &[(&str, bool, &[Type])] = &[
             (
                 "port",
                 flat.port.is_some(),
@@ -232,8 +243,6 @@ impl TryFrom<Flat> for CheckForm {
             ("record_type", flat.record_type.is_some(), &[Dns]),
             ("expect.rcode", expect.rcode.is_some(), &[Dns]),
             ("expect.data", !expect.data.is_empty(), &[Dns]),
-        ];
-        let further: [(&str, bool, &[Type]); 8] = [
             ("reuse_connection", flat.reuse_connection.is_some(), web),
             ("ttl", flat.ttl.is_some(), &[Heartbeat]),
             ("tls", flat.tls.is_some(), &[Https, Grpc, Tls, Postgres, Mysql, Redis]),
@@ -243,7 +252,7 @@ impl TryFrom<Flat> for CheckForm {
             ("database", flat.database.is_some(), &[Postgres, Mysql]),
             ("max_lag", flat.max_lag.is_some(), databases),
         ];
-        for (key, given, types) in rules.into_iter().chain(further) {
+        for &(key, given, types) in rules {
             if given && !types.contains(&flat.kind) {
                 let allowed: Vec<_> = types.iter().map(|t| t.label()).collect();
                 return Err(format!(
@@ -427,77 +436,101 @@ impl Flat {
     }
 }
 
-impl TlsForm {
-    fn into_options(self, base: &Path) -> Result<TlsOptions, Problem> {
-        let ca_pem = match (self.ca_file, self.ca_pem) {
-            (Some(_), Some(_)) => return Err(("tls", "give ca_file or ca_pem, not both".into())),
-            (Some(file), None) => {
-                Some(read_ca(&base.join(&file)).map_err(|why| ("tls.ca_file", why))?)
+/// The exported form, which includes default values.
+impl From<&Check> for CheckForm {
+    fn from(check: &Check) -> Self {
+        let mut flat = Flat::blank(check);
+        match &check.kind {
+            CheckKind::Http(http) => flat.show_http(http),
+            CheckKind::Tcp(tcp) => {
+                flat.port = tcp.port;
+                flat.send = (!tcp.send.is_empty()).then(|| Bytes(tcp.send.clone()));
+                let received = (!tcp.expect.is_empty()).then(|| Bytes(tcp.expect.clone()));
+                flat.expect = received.map(|r| Expect { received: Some(r), ..Expect::default() });
             }
-            (None, pem) => pem.map(|pem| TlsOptions::without_keys(&pem)),
+            CheckKind::Grpc(grpc) => {
+                flat.port = grpc.port;
+                flat.service = (!grpc.service.is_empty()).then(|| grpc.service.clone());
+                flat.tls = grpc.tls.as_ref().map(TlsForm::from);
+            }
+            CheckKind::Dns(dns) => {
+                flat.port = dns.port;
+                flat.query = Some(dns.name.clone());
+                flat.record_type = Some(dns.record_type.clone());
+                let (rcode, data) = (Some(dns.expect_rcode.clone()), dns.expect_data.clone());
+                flat.expect = Some(Expect { rcode, data, ..Expect::default() });
+            }
+            CheckKind::Tls(tls) => {
+                flat.port = tls.port;
+                flat.tls = Some(TlsForm::from(&tls.options));
+            }
+            CheckKind::Database(login) => {
+                flat.port = login.port;
+                flat.user.clone_from(&login.user);
+                flat.password.clone_from(&login.password);
+                flat.database.clone_from(&login.database);
+                flat.max_lag = login.max_lag.map(Span);
+                flat.tls = login.tls.as_ref().map(TlsForm::from);
+            }
+            CheckKind::Heartbeat(heartbeat) => flat.ttl = Some(Span(heartbeat.ttl)),
+        }
+        let shown = Timing {
+            interval: check.interval,
+            timeout: check.timeout,
+            rise: check.rise,
+            fall: check.fall,
+            confirm: check.confirm,
         };
-        let files = (self.client_cert_file, self.client_key_file);
-        let client_pem = match (files, self.client_pem) {
-            ((None, None), pem) => pem,
-            ((Some(cert), key), None) => {
-                let key = key.map(|key| base.join(key));
-                Some(read_pair(&base.join(cert), key.as_deref())?)
-            }
-            ((None, Some(_)), None) => {
-                return Err(("tls", "client_key_file needs client_cert_file".into()));
-            }
-            (_, Some(_)) => {
-                return Err(("tls", "give client_cert_file or client_pem, not both".into()));
-            }
+        // A heartbeat is not probed: its timing is shown only where it is not the default.
+        if flat.ttl.is_none() || shown != Timing::of(&flat) {
+            flat.interval = Some(Span(shown.interval));
+            flat.timeout = Some(Span(shown.timeout));
+            flat.rise = Some(shown.rise);
+            flat.fall = Some(shown.fall);
+            flat.confirm = Some(Span(shown.confirm));
+        }
+        Self(flat)
+    }
+}
+
+impl Flat {
+    /// Returns a form with only the name and type of a check.
+    fn blank(check: &Check) -> Self {
+        let keys = serde_json::json!({ "name": check.name, "type": check.kind.label() });
+        erased::read(keys, None, |keys| Self::deserialize(keys))
+            .expect("`Type` has every label of `CheckKind`, and all other keys are optional")
+    }
+
+    fn show_http(&mut self, http: &HttpCheck) {
+        self.tls = http.tls.as_ref().map(TlsForm::from);
+        self.http_version = Some(match http.version {
+            HttpVersion::Http11 => Version::Http11,
+            HttpVersion::Http2 => Version::Http2,
+        });
+        self.method = Some(http.method.clone());
+        self.path = Some(http.path.clone());
+        self.host.clone_from(&http.host);
+        self.headers = Headers(http.headers.clone());
+        self.port = http.port;
+        self.max_latency = http.max_latency.map(Span);
+        self.follow_redirects = Some(http.follow_redirects);
+        // Older programs refuse the key, so it is shown only where it is set.
+        self.reuse_connection = http.reuse_connection.then_some(true);
+        let mut expect = Expect {
+            status: http.expect_status.iter().copied().map(Codes).collect(),
+            standby_status: http.standby_status.iter().copied().map(Codes).collect(),
+            ..Expect::default()
         };
-        Ok(TlsOptions {
-            client_pem,
-            server_name: self.server_name,
-            ca_pem,
-            verify: self.verify.unwrap_or(true),
-            min_days_left: self.min_days_left,
-        })
+        match http.expect_body.clone() {
+            Some(BodyExpectation::Contains(text)) => expect.body_contains = Some(text),
+            Some(BodyExpectation::Matches(text)) => expect.body_matches = Some(text),
+            Some(BodyExpectation::Pointer { pointer, equals }) => {
+                expect.body_pointer = Some(Pointer { pointer, equals });
+            }
+            None => {}
+        }
+        self.expect = (expect != Expect::default()).then_some(expect);
     }
-}
-
-fn read_ca(path: &Path) -> Result<String, String> {
-    let text = read_pem(path, pem::why_no_certificate)?;
-    let kept = TlsOptions::without_keys(&text);
-    if kept.contains("-----BEGIN CERTIFICATE-----") {
-        return Ok(kept);
-    }
-    let why = pem::why_no_certificate(text.as_bytes());
-    Err(format!("{} holds no PEM certificate: {why}", path.display()))
-}
-
-/// Reads a client's certificate with its private key, which may stand in a file of its own.
-fn read_pair(cert: &Path, key: Option<&Path>) -> Result<String, Problem> {
-    let chain = read_pem(cert, pem::why_no_certificate);
-    let chain = chain.map_err(|why| ("tls.client_cert_file", why))?;
-    let private = key.map_or(Ok(String::new()), |key| read_pem(key, pem::why_no_key));
-    let private = private.map_err(|why| ("tls.client_key_file", why))?;
-    let both = format!("{chain}\n{private}");
-    if both.contains("PRIVATE KEY-----") {
-        return Ok(both);
-    }
-    let (file, why) = match key {
-        Some(key) => (key, pem::why_no_key(private.as_bytes())),
-        None => (cert, "name its file"),
-    };
-    Err(("tls.client_key_file", format!("{} holds no private key: {why}", file.display())))
-}
-
-fn read_pem(path: &Path, why_not: fn(&[u8]) -> &'static str) -> Result<String, String> {
-    if pem::holds_key(&path.to_string_lossy()) {
-        return Err(pem::NO_FILE.to_owned());
-    }
-    let unreadable =
-        |why: &dyn std::fmt::Display| format!("{} cannot be read: {why}", path.display());
-    let size = std::fs::metadata(path).map_err(|e| unreadable(&e))?.len();
-    if size > MAX_CA_BYTES {
-        return Err(unreadable(&format_args!("{size} bytes are more than {MAX_CA_BYTES}")));
-    }
-    saved::pem(path, why_not).map_err(|e| unreadable(&e))
 }
 
 #[cfg(test)]

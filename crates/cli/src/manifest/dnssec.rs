@@ -9,10 +9,15 @@ use super::duration::Span;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct DnssecForm {
+    /// The algorithm of new keys. Default: `ecdsa-p256`.
     algorithm: AlgorithmForm,
+    /// The proof that a name or record does not exist. Default: `compact`.
     denial: DenialForm,
+    /// How long a signature is valid. Value: time, `2d` to `90d`. Default: `14d`.
     validity: Span,
+    /// How long agents may take to follow a change; key rollovers wait for it. Default: `5m`.
     zone_propagation_delay: Span,
+    /// How long the parent's servers may take; key rollovers wait for it. Default: `1h`.
     parent_propagation_delay: Span,
 }
 

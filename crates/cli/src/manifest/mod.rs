@@ -75,8 +75,6 @@ const MAX_DOCUMENTS: usize = 101_000;
 const MAX_NODES: usize = 64_000_000;
 /// Bytes of a text from which on plain records are not left to the parser.
 const LARGE_TEXT: usize = 64 << 10;
-/// Keys whose numbers have a range, with the least and the most.
-pub(crate) const RANGES: &[(&str, u32, u32)] = &wrong::RANGES;
 
 /// One document.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -285,7 +283,7 @@ fn to_yaml(document: &Document) -> Result<String, ManifestError> {
         }
     });
     let text = written.map_err(|error| ManifestError::Export(error.to_string()))?;
-    if !text.contains(output::turns) {
+    if !text.contains(holdfast_core::signs::changes_direction) {
         return Ok(text);
     }
     // JSON is YAML, and writes out what turns the writing direction.
@@ -419,7 +417,7 @@ fn read_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
             if !is_json && let Some((place, message)) = indent::misplaced(&text, &message) {
                 (Some(place), message)
             } else if !wrong::has_odd_line(&text)
-                && let Some(keys) = places::keys((&text, place), &message, ':', refusal)
+                && let Some(keys) = places::keys(&text, place, &message, ':', refusal)
             {
                 (place, wrong::needs_keys(&keys))
             } else {
@@ -435,7 +433,7 @@ fn toml_error(text: &str, error: &toml::de::Error) -> ManifestError {
         let error = toml_document(changed).err()?;
         Some(error.message().to_owned())
     };
-    let message = match places::keys((text, place), error.message(), '=', refusal) {
+    let message = match places::keys(text, place, error.message(), '=', refusal) {
         _ if variables::is_unfilled(error.message()) => error.message().to_owned(),
         Some(keys) => wrong::needs_keys(&keys),
         None => wrong::in_words(error.message().to_owned(), &wrong::without_tabs(text), place),

@@ -5,7 +5,8 @@ const UNKNOWN: &str = "no-such-key";
 /// The keys that belong at `position`, if `message` says that another value stands there. `sign` stands between a key and its
 /// value, and `refusal` is what the parser says of a text.
 pub(super) fn keys(
-    (text, position): (&str, Option<(u64, u64)>),
+    text: &str,
+    position: Option<(u64, u64)>,
     message: &str,
     sign: char,
     refusal: impl Fn(&str) -> Option<String>,
@@ -57,10 +58,10 @@ mod tests {
                 assert_eq!(changed, expected);
                 Some("unknown field `no-such-key`, expected one of `x`, `y`".to_owned())
             };
-            let found = keys((text, position), "expected mapping start", ':', refusal);
+            let found = keys(text, position, "expected mapping start", ':', refusal);
             assert_eq!(found.as_deref(), Some("x, y"));
         }
         let refusal = |_: &str| -> Option<String> { panic!("another error needs no keys") };
-        assert_eq!(keys(("a: 1", Some((1, 4))), "invalid u8", ':', refusal), None);
+        assert_eq!(keys("a: 1", Some((1, 4)), "invalid u8", ':', refusal), None);
     }
 }

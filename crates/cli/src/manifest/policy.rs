@@ -40,6 +40,7 @@ pub(super) enum PolicyForm {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Multivalue {
+    /// The most addresses in one answer. Default: `8`.
     #[serde(default = "default_max")]
     max: u8,
 }
@@ -52,6 +53,7 @@ fn default_max() -> u8 {
 #[serde(deny_unknown_fields)]
 pub(super) struct GeoForm {
     rules: Vec<RuleForm>,
+    /// Chooses among these pools. Value: another policy. Default: `failover`.
     #[serde(default)]
     then: PolicyForm,
 }
@@ -59,6 +61,8 @@ pub(super) struct GeoForm {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RuleForm {
+    /// The clients of the rule. Value: lists `cidr`, `asn`, `country`, `subdivision`, `continent`; or `default: true`.
+    /// Default: everybody.
     #[serde(
         default,
         rename = "match",
@@ -66,6 +70,7 @@ struct RuleForm {
         deserialize_with = "guards::matches"
     )]
     matches: MatchForm,
+    /// Which pools they get, in this order. Value: list of pools.
     pools: Vec<PoolName>,
 }
 
@@ -74,6 +79,7 @@ struct RuleForm {
 pub(super) struct NearestForm {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     regions: Vec<RegionForm>,
+    /// Chooses among the endpoints that are near. Value: another policy. Default: `failover`.
     #[serde(default)]
     then: PolicyForm,
 }
@@ -81,10 +87,12 @@ pub(super) struct NearestForm {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RegionForm {
+    /// A region of agents that measures for clients.
     region: RegionName,
+    /// The clients that it measures for. Value: as for `geo`. Default: by `at`.
     #[serde(default, rename = "match", skip_serializing_if = "MatchForm::is_empty")]
     matches: MatchForm,
-    /// Degrees to the north and to the east.
+    /// Where it is. Value: `[north, east]` in degrees.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     at: Option<(f64, f64)>,
 }
@@ -93,16 +101,22 @@ pub(super) struct RegionForm {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct MatchForm {
+    /// Client networks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     cidr: Vec<String>,
+    /// Continent codes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     continent: Vec<Code>,
+    /// Country codes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     country: Vec<Code>,
+    /// Subdivision codes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     subdivision: Vec<String>,
+    /// AS numbers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     asn: Vec<u32>,
+    /// Matches all other clients.
     #[serde(skip_serializing_if = "is_false")]
     default: bool,
 }

@@ -1,5 +1,7 @@
 //! Whatever is declared comes back from its export, in every language.
 
+#![allow(clippy::needless_update, reason = "a new field of a check needs no edit here")]
+
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -225,16 +227,25 @@ fn kind() -> impl Strategy<Value = CheckKind> {
         (port(), bytes(), bytes()).prop_map(|(port, send, expect)| CheckKind::Tcp(TcpCheck {
             port,
             send,
-            expect
+            expect,
+            ..TcpCheck::default()
         })),
         (port(), text(), of(tls())).prop_map(|(port, service, tls)| CheckKind::Grpc(GrpcCheck {
             port,
             service,
-            tls
+            tls,
+            ..GrpcCheck::default()
         })),
         dns.prop_map(|(port, name, record_type, expect_data)| {
             let (record_type, expect_rcode) = (record_type.to_owned(), "NXDOMAIN".to_owned());
-            CheckKind::Dns(DnsCheck { port, name, record_type, expect_rcode, expect_data })
+            CheckKind::Dns(DnsCheck {
+                port,
+                name,
+                record_type,
+                expect_rcode,
+                expect_data,
+                ..DnsCheck::default()
+            })
         }),
         (port(), tls()).prop_map(|(port, options)| CheckKind::Tls(TlsCheck { port, options })),
         ms(500..=DAY).prop_map(|ttl| CheckKind::Heartbeat(HeartbeatCheck { ttl })),
@@ -283,7 +294,7 @@ fn http() -> impl Strategy<Value = HttpCheck> {
             max_latency,
             follow_redirects,
             reuse_connection: reuses && version == HttpVersion::Http11,
-            standby_status: Vec::new(),
+            ..HttpCheck::default()
         }
     })
 }

@@ -26,9 +26,12 @@ const PRIORITY_STEP: u16 = 10;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ServiceForm {
+    /// How much depends on it. Value: 0 (critical to safety) to 4 (best effort).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tier: Option<u8>,
     dns: DnsForm,
+    /// How the answer is chosen. Value: `failover`, `weighted`, `sticky`, `multivalue`, or one of the next.
+    /// Default: `failover`.
     #[serde(default)]
     policy: PolicyForm,
     pools: Vec<PoolForm>,
@@ -45,6 +48,7 @@ pub(super) struct ServiceForm {
     owner: Option<OwnerForm>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     depends_on: Vec<DependencyForm>,
+    /// List of [objectives](guides/set-objectives.md), each with a `name` and the keys of [Slo](#slo) except `service`.
     #[serde(default, skip_serializing)]
     slos: Vec<SloForm>,
 }
@@ -52,18 +56,25 @@ pub(super) struct ServiceForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DnsForm {
+    /// What clients resolve. Value: name in a declared zone.
     name: DnsName,
+    /// How long resolvers keep the answer. Value: time, `1s` to `24h`. Default: `30s`, or by `tier`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ttl: Option<Span>,
+    /// The TTL while the answer may change soon. Value: time, `1s` to `dns.ttl`. Default: `5s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ttl_min: Option<Span>,
+    /// TXT records beside the addresses. Default: `[]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     txt: Vec<String>,
-    /// The parameters of an HTTPS record, such as `alpn=h2,h3`.
+    /// An HTTPS record beside the addresses. Value: text, such as `alpn=h2,h3`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     https: Option<String>,
+    /// Answer [host names](dns/addresses.md#endpoints-by-host-name) with their addresses, even where a CNAME is
+    /// possible.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     flatten: bool,
+    /// A second name in the same zone, which [answers standbys](dns/databases.md#the-read-name).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     read_name: Option<DnsName>,
 }
@@ -93,13 +104,19 @@ impl DnsForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PoolForm {
+    /// A group of endpoints that serve together.
     name: PoolName,
+    /// Where it is.
     #[serde(skip_serializing_if = "Option::is_none")]
     region: Option<RegionName>,
+    /// Which pool is preferred. Value: number, the lowest first. Default: 10, 20, … in their order.
     #[serde(skip_serializing_if = "Option::is_none")]
     priority: Option<u16>,
+    /// The factor for the weight of each of its endpoints; 0 makes all of them spares. Example: of two pools with
+    /// weight 1, one with three endpoints and one with one, the first gets three quarters. Default: `1`.
     #[serde(default = "one")]
     weight: u16,
+    /// With fewer endpoints up, the next pool serves. Default: `1`.
     #[serde(default = "one")]
     min_up: u16,
     #[serde(default)]
@@ -109,10 +126,17 @@ struct PoolForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EndpointForm {
+    /// The endpoint's name, unique in the service.
     name: EndpointName,
+    /// The [address](dns/addresses.md) for clients and probes; probes of a name that loses its addresses use the last
+    /// ones for 30 s. Value: `IP:PORT` or `NAME:PORT`.
     address: EndpointAddress,
+    /// The address for probes, if it differs. Value: `IP:PORT` or `NAME:PORT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     probe_address: Option<EndpointAddress>,
+    /// Its part of the answers under `weighted` and `sticky`, times that of its pool. An endpoint with 0 is a spare: it
+    /// is answered only while none with a higher weight is served. Under other policies, only SRV records have weights.
+    /// Default: `1`.
     #[serde(default = "one")]
     weight: u16,
 }
@@ -124,7 +148,10 @@ fn one() -> u16 {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct QuorumForm {
+    /// How many regions must report an endpoint as down. Value: `any`, `majority`, `all`, `{at_least: 2}` or
+    /// `{percent: 60}`. Default: `majority`.
     regions: Regions,
+    /// An endpoint is not down while more observers see it up. Default: `33`.
     veto_percent: u8,
 }
 
@@ -148,16 +175,28 @@ impl Default for QuorumForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct FailoverForm {
+    /// Whether the service moves, only records that it would, or [waits for a person](guides/keep-moves-safe.md).
+    /// Default: `enforce`.
     mode: ModeWord,
-    /// `manual` by default for an exclusive service, and else `auto`.
+    /// Whether it [returns to a preferred pool](guides/keep-moves-safe.md#come-back-with-care) by itself.
+    /// Default: `auto`.
     failback: Option<FailbackWord>,
+    /// How long a pool must be up before the answer returns to it. An endpoint waits too if it left the answer three
+    /// times within this time. Default: `5m`.
     hold_down: Span,
+    /// No return for this long after a move; a dead pool is still left at once. Default: `5m`.
     cooldown: Span,
+    /// The most moves from pool to pool in `failover.window`. Default: `6`.
     max_moves: u16,
+    /// See `max_moves`. Default: `1h`.
     window: Span,
+    /// The answer when nothing is up. Value: `fail_open`, `last_known_good`, `fail_closed` or `{fallback: POOL}`.
+    /// Default: `fail_open`.
     all_down: AllDownForm,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     exclusive: Option<ExclusiveForm>,
+    /// Whether automatic moves [stay in the region](guides/keep-moves-safe.md#stay-in-the-region); every pool needs its
+    /// `region`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     prevent_cross_region: bool,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "present")]
@@ -167,8 +206,12 @@ struct FailoverForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct RerouteForm {
+    /// Regions of agents whose clients (by `match`, else by `at`) [get another
+    /// endpoint](dns/steering.md#lead-a-region-around-what-it-cannot-reach) if that region alone cannot reach one.
+    /// Value: list with the keys of `policy.nearest.regions`. Default: those of `policy.nearest`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     regions: Vec<RegionForm>,
+    /// How long the region alone must see the endpoint down; 1 s to 1 h. Default: `10s`.
     after: Span,
 }
 
@@ -200,8 +243,12 @@ fn present<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct ExclusiveForm {
+    /// Makes the service [exclusive](dns/exclusive.md), and `failover.failback` manual. How long an agent or a guard
+    /// acts without a quorum. Default: `10s`.
     lease: Span,
+    /// Whether the endpoints run under `holdfast guard`, and so stop without a lease. Default: `true`.
     guarded: bool,
+    /// The name of a hook that stops the former writer.
     #[serde(skip_serializing_if = "Option::is_none")]
     fence: Option<ResourceName>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "SwitchoverForm::given")]
@@ -211,7 +258,10 @@ struct ExclusiveForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SwitchoverForm {
+    /// The name of the hook that demotes, promotes and rejoins endpoints in every
+    /// [switchover](dns/exclusive.md#switchover). Default: none.
     hook: ResourceName,
+    /// The longest lag at which a standby is promoted. Default: the RPO, or else 30 s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     max_lag: Option<Span>,
 }

@@ -16,6 +16,7 @@ mod documented;
 mod examples;
 mod key_order;
 mod misplaced;
+mod reference;
 mod released;
 mod zone_names;
 

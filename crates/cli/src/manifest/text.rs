@@ -127,7 +127,7 @@ impl<'de> Visitor<'de> for BytesReader {
                 return Err(de::Error::unknown_field(&key, &["hex"]));
             }
             let text: String = map.next_value()?;
-            let parsed = from_hex(&text);
+            let parsed = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok();
             bytes = Some(
                 parsed.ok_or_else(|| de::Error::custom(format!("{text:?} is not hexadecimal")))?,
             );
@@ -141,21 +141,13 @@ impl Serialize for Bytes {
         match std::str::from_utf8(&self.0) {
             Ok(text) => serializer.serialize_str(text),
             Err(_) => {
-                let hex: String = self.0.iter().map(|byte| format!("{byte:02x}")).collect();
+                let hex = data_encoding::HEXLOWER.encode(&self.0);
                 let mut map = serializer.serialize_map(Some(1))?;
                 map.serialize_entry("hex", &hex)?;
                 map.end()
             }
         }
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Vec<u32> = text.chars().map(|c| c.to_digit(16)).collect::<Option<_>>()?;
-    let whole = digits.len().is_multiple_of(2);
-    whole.then(|| {
-        digits.chunks(2).filter_map(|pair| u8::try_from(pair[0] * 16 + pair[1]).ok()).collect()
-    })
 }
 
 /// Headers: a map, or, where the order counts or a name comes twice, a list of `Name: value`.

@@ -53,7 +53,9 @@ impl From<ServerForm> for String {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NotifyForm {
+    /// A secondary that gets a NOTIFY after each change. Value: address.
     address: ServerForm,
+    /// Signs that NOTIFY. Value: TSIG key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<DnsName>,
 }
@@ -74,7 +76,9 @@ pub(super) struct TransferForm {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct Written {
+    /// The networks that may copy the zone. Value: list of networks. Default: `[]`.
     allow: Option<Vec<PrefixForm>>,
+    /// The keys whose holders may copy it. Value: list of TSIG keys. Default: `[]`.
     keys: Option<Vec<DnsName>>,
     notify: Vec<NotifyForm>,
 }

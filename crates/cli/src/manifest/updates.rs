@@ -11,9 +11,13 @@ use super::guards;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct UpdateForm {
+    /// The key whose holder may change records. Value: TSIG key.
     key: DnsName,
+    /// The names that it may change. Value: list of names. Default: `[]`: the whole zone.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "guards::names")]
     names: Vec<String>,
+    /// The types that it may change. Value: list of types. Default: `[]`: all but NS, DNAME, DS, DNSKEY, CDS, CDNSKEY
+    /// and CSYNC.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "guards::types")]
     types: Vec<TypeForm>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -24,7 +28,9 @@ pub(super) struct UpdateForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RegistersForm {
+    /// Addresses at names of services become endpoints of this pool. Value: pool. Default: none.
     pool: PoolName,
+    /// Their port. Default: needed beside `pool`.
     port: u16,
 }
 

@@ -30,6 +30,7 @@ const MAILBOX: &str = "hostmaster";
 pub(super) struct ZoneForm {
     #[serde(default)]
     soa: SoaForm,
+    /// The TTL of records without one. Default: `5m`.
     #[serde(default = "default_ttl")]
     ttl: Span,
     /// None where the zone comes from primaries.
@@ -41,6 +42,7 @@ pub(super) struct ZoneForm {
     transfer: Option<TransferForm>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     updates: Vec<UpdateForm>,
+    /// Whether answers differ by client network (ECS).
     #[serde(default, skip_serializing_if = "is_false")]
     client_subnet: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -60,12 +62,18 @@ fn default_ttl() -> Span {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct SoaForm {
+    /// Who is responsible. Value: name or address. Default: `hostmaster` in the zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     mailbox: Option<String>,
+    /// How often secondaries ask. Default: `1h`.
     refresh: Span,
+    /// How soon they ask again. Default: `10m`.
     retry: Span,
+    /// How long they serve the zone while no agent answers them. Default: `14d`.
     expire: Span,
+    /// How long resolvers keep a negative answer. Default: `30s`.
     negative_ttl: Span,
+    /// The highest serial that the zone had elsewhere; its serials continue from there. Default: `0`.
     #[serde(skip_serializing_if = "is_zero")]
     serial: u32,
 }
@@ -99,7 +107,9 @@ impl From<&Soa> for SoaForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NameServerForm {
+    /// A name server. Value: name. Default: needed, unless it has `primaries`.
     name: String,
+    /// Its addresses, where it lies in the zone. Value: list of IP addresses. Default: `[]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     addresses: Vec<IpAddr>,
 }
@@ -107,11 +117,15 @@ struct NameServerForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct RecordForm {
+    /// The record's owner. Value: name; `@` is the apex.
     name: String,
+    /// Its TTL. Default: that of the zone.
     #[serde(skip_serializing_if = "Option::is_none")]
     ttl: Option<Span>,
+    /// Its type. Value: type, such as `MX`.
     #[serde(rename = "type")]
     kind: String,
+    /// Its data. Value: text; for TXT also a list.
     data: Texts,
 }
 

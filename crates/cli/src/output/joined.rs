@@ -188,10 +188,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::output::{Column, Format};
+    use crate::output::Format;
 
     fn part(group: &str, service: &str, index: u64) -> GroupPart {
-        let mut table = Table::new([Column::new("SERVICE")]);
+        let mut table = Table::new(["SERVICE"]);
         table.row([service.into()]);
         let data = json!({ "services": [{ "id": service }], "index": index, "healthy": true });
         GroupPart { pages: vec![Page::new(data).table(table)], ..GroupPart::empty(group.into()) }
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn csv_has_the_cells_of_groups_with_other_columns_under_their_titles() {
         let part = |group: &str, titles: &[&'static str]| {
-            let mut table = Table::new(titles.iter().copied().map(Column::new));
+            let mut table = Table::new(titles.iter().copied());
             table.row(titles.iter().map(|title| format!("{group}.{title}").into()));
             let pages = vec![Page::new(json!({})).table(table)];
             GroupPart { pages, ..GroupPart::empty(group.into()) }

@@ -13,12 +13,13 @@ mod tree;
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::{Arc, OnceLock};
 
+use holdfast_core::signs::changes_direction;
 use serde_json::Value;
 
 pub(crate) use capture::{captured, is_captured};
 pub(crate) use joined::GroupPart;
-pub(crate) use shown::{SECRET, fact, shown, turns};
-pub(crate) use table::{Cell, Column, Table, Tone};
+pub(crate) use shown::{SECRET, fact, shown};
+pub(crate) use table::{Cell, Table, Tone};
 pub(crate) use tree::tree;
 
 use self::shown::shown_lines;
@@ -174,8 +175,9 @@ pub(crate) fn pretty(data: &Value) -> String {
 
 /// JSON without characters that a terminal acts on and YAML refuses: these stand in its texts alone, and are written out.
 fn plain(json: String) -> String {
-    let is_odd =
-        |one: char| matches!(one, '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}') || turns(one);
+    let is_odd = |one: char| {
+        matches!(one, '\u{7f}'..='\u{9f}' | '\u{fffe}' | '\u{ffff}') || changes_direction(one)
+    };
     if !json.contains(is_odd) {
         return json;
     }
@@ -191,7 +193,7 @@ fn yaml(data: &Value) -> Result<String, Failure> {
         Failure::error(format!("cannot print this as YAML: {error}")).next("use -o json")
     })?;
     // YAML takes these as they are; JSON has an escape for each.
-    Ok(if text.contains(turns) { pretty(data) } else { text })
+    Ok(if text.contains(changes_direction) { pretty(data) } else { text })
 }
 
 /// How old the data is that no quorum confirmed; empty where one did.
@@ -311,8 +313,7 @@ mod tests {
     use serde_json::json;
 
     fn page() -> Page {
-        let mut table =
-            Table::new([Column::new("NAME"), Column::new("STATE"), Column::wide("EPOCH")]);
+        let mut table = Table::new(["NAME", "STATE"]).wide(["EPOCH"]);
         table.row([Cell::new("shop"), Cell::state("up"), Cell::new(88)]);
         table.row([Cell::new("a-longer-name"), Cell::state("down"), Cell::new(7)]);
         Page::new(json!({"services": [{"name": "shop", "epoch": 88}]}))
@@ -348,11 +349,11 @@ mod tests {
     #[test]
     fn no_form_of_a_page_turns_the_writing_direction() {
         let odd = "user:a\u{202e}b\u{2066}c\u{9b}";
-        let mut table = Table::new([Column::new("SUBJECT")]);
+        let mut table = Table::new(["SUBJECT"]);
         table.row([odd.into()]);
         let data = json!({ "subject": odd });
         let page = Page::new(data.clone()).text(odd).table(table);
-        let is_odd = |one: char| turns(one) || one == '\u{9b}';
+        let is_odd = |one: char| changes_direction(one) || one == '\u{9b}';
         for format in [Format::Table, Format::Wide, Format::Json, Format::Yaml, Format::Csv] {
             let text = page.render(format, false).expect("printable");
             assert!(!text.contains(is_odd), "{format:?}: {text:?}");

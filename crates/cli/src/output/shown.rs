@@ -6,11 +6,6 @@ use std::borrow::Cow;
 /// What is shown in place of a secret.
 pub(crate) const SECRET: &str = "(secret)";
 
-/// Whether the character turns the writing direction, so that a line shows other text than it holds.
-pub(crate) fn turns(character: char) -> bool {
-    matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
 /// Whether a terminal would act on the character, or show nothing for it.
 fn is_hidden(character: char) -> bool {
     let turns = matches!(character, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}');

@@ -1,7 +1,5 @@
 //! Tables: columns as wide as their widest cell, two spaces apart, nothing drawn. Only a terminal gets long texts last, or cut.
 
-use std::borrow::Cow;
-
 use std::fmt::Write as _;
 
 use holdfast_console::{PrintedTable, Shade};
@@ -98,21 +96,10 @@ impl From<&str> for Cell {
 
 /// One column.
 #[derive(Debug, Clone)]
-pub(crate) struct Column {
-    title: Cow<'static, str>,
+struct Column {
+    title: String,
+    /// Whether only `-o wide` and CSV show it.
     wide: bool,
-}
-
-impl Column {
-    /// A column that is always shown.
-    pub(crate) fn new(title: impl Into<Cow<'static, str>>) -> Self {
-        Self { title: title.into(), wide: false }
-    }
-
-    /// A column that only `wide` and csv show.
-    pub(crate) fn wide(title: &'static str) -> Self {
-        Self { title: title.into(), wide: true }
-    }
 }
 
 /// Rows under titles.
@@ -124,8 +111,30 @@ pub(crate) struct Table {
 
 impl Table {
     /// A table without rows.
-    pub(crate) fn new(columns: impl IntoIterator<Item = Column>) -> Self {
-        Self { columns: columns.into_iter().collect(), rows: Vec::new() }
+    pub(crate) fn new(titles: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self { columns: Vec::new(), rows: Vec::new() }.columns(titles)
+    }
+
+    /// Appends columns that are always shown.
+    pub(crate) fn columns(self, titles: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.wide_unless(true, titles)
+    }
+
+    /// Appends columns that only `-o wide` and CSV show.
+    pub(crate) fn wide(self, titles: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.wide_unless(false, titles)
+    }
+
+    /// Appends columns that the default format shows only if `is_relevant`.
+    pub(crate) fn wide_unless(
+        mut self,
+        is_relevant: bool,
+        titles: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Self {
+        for title in titles {
+            self.columns.push(Column { title: title.into(), wide: !is_relevant });
+        }
+        self
     }
 
     /// Adds a row: one cell for each column.
@@ -154,7 +163,7 @@ impl Table {
                 rows.push(cells.chain([Cell::new(&group)]).collect());
             }
         }
-        columns.push(Column::new("IN"));
+        columns.push(Column { title: "IN".into(), wide: false });
         Some(Self { columns, rows })
     }
 
@@ -206,7 +215,7 @@ impl Table {
             cells.map(|cell| (cell.text.clone(), cell.shade())).collect()
         };
         PrintedTable {
-            titles: shown.iter().map(|&i| self.columns[i].title.to_string()).collect(),
+            titles: shown.iter().map(|&i| self.columns[i].title.clone()).collect(),
             rows: self.rows.iter().map(row).collect(),
         }
     }
@@ -281,7 +290,7 @@ mod tests {
 
     #[test]
     fn values_that_would_break_csv_are_quoted() {
-        let mut table = Table::new([Column::new("UP FOR"), Column::new("NOTE")]);
+        let mut table = Table::new(["UP FOR", "NOTE"]);
         table.row(["a,b".into(), "say \"x\"".into()]);
         table.row(["-".into(), "-2.5s!".into()]);
         table.row(["=1+A1".into(), "@SUM(A1,A2)".into()]);
@@ -312,7 +321,7 @@ mod tests {
 
     #[test]
     fn a_terminal_gets_the_longest_text_last_and_other_long_ones_cut() {
-        let mut table = Table::new(["NAME", "DATA", "NOTE", "BY"].map(Column::new));
+        let mut table = Table::new(["NAME", "DATA", "NOTE", "BY"]);
         let (key, note) = ("k".repeat(400), "n".repeat(61));
         table.row(["a".into(), key.clone().into(), note.clone().into(), "ada".into()]);
         table.row(["b".into(), "1".into(), "2".into(), "ben".into()]);
@@ -325,14 +334,14 @@ mod tests {
         assert!(table.for_terminal(true).render(true, false).contains(&note), "`wide` is whole");
         let piped = table.render(false, false);
         assert!(piped.starts_with("NAME  DATA ") && piped.contains(&note), "{piped}");
-        let mut short = Table::new([Column::new("NAME"), Column::wide("EPOCH")]);
+        let mut short = Table::new(["NAME"]).wide(["EPOCH"]);
         short.row(["shop".into(), "8".into()]);
         assert_eq!(short.for_terminal(false).render(false, false), "NAME\nshop\n");
     }
 
     #[test]
     fn cells_are_measured_in_characters() {
-        let mut table = Table::new([Column::new("MOVE"), Column::new("AT")]);
+        let mut table = Table::new(["MOVE", "AT"]);
         table.row(["eu → us".into(), "1".into()]);
         table.row(["eu".into(), "2".into()]);
         assert_eq!(table.render(false, false), "MOVE     AT\neu → us  1\neu       2\n");

@@ -131,11 +131,7 @@ pub(crate) struct Answer {
 }
 
 impl Answer {
-    pub(crate) fn encode(
-        body: Vec<u8>,
-        clock: Timestamp,
-        (me, durable): (AgentId, Promise),
-    ) -> Bytes {
+    pub(crate) fn encode(body: Vec<u8>, clock: Timestamp, me: AgentId, durable: Promise) -> Bytes {
         let durable = Some(PromiseRecord::new(me, durable));
         encode(&Self { body: body.into(), clock_ms: clock.0, durable }).into()
     }
@@ -319,6 +315,12 @@ pub(crate) struct EntriesReply {
     pub(crate) entries: Vec<Bytes>,
     #[prost(uint64, tag = "2")]
     pub(crate) committed: u64,
+    /// Whether the member votes to stop monitoring at the first entry that was asked for.
+    #[prost(bool, tag = "3")]
+    pub(crate) monitoring_panicked: bool,
+    /// The term of that entry, if the member knows that a majority voted so.
+    #[prost(uint64, optional, tag = "4")]
+    pub(crate) monitoring_stopped_in: Option<u64>,
 }
 
 /// Asks a member for a part of its stored snapshot, which should reach this index at the least.

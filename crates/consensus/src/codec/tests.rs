@@ -10,7 +10,7 @@ use crate::testing::{log_id, vote};
 use crate::types::{Blob, Membership, NodeRecord, RaftEntry, SnapshotMeta, StoredMembership, Vote};
 
 fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 fn membership() -> Membership {

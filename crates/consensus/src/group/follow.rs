@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use holdfast_core::membership::KEEPS_MEMBERS;
+use holdfast_core::logic_version::RECOVERY_KEEPS_MEMBERS;
 use holdfast_core::{Command, Generation};
 use holdfast_wire::peer::{PeerAddress, RefusalReason, WireError};
 use openraft::EntryPayload;
@@ -134,9 +134,8 @@ impl Following {
         if refusal.reason != (RefusalReason::OldGeneration { present: generation }) {
             return None;
         }
-        let reply: IdentifyReply =
-            ask(&self.link, (&peer, generation), IDENTIFY, Vec::new()).await?;
-        if reply.former || reply.logic_version() < KEEPS_MEMBERS {
+        let reply: IdentifyReply = ask(&self.link, &peer, generation, IDENTIFY, Vec::new()).await?;
+        if reply.former || reply.logic_version() < RECOVERY_KEEPS_MEMBERS {
             return Some(Standing::LeftOut);
         }
         let is_kept = reply.yours().is_some_and(|known| known == 0 || known == self.link.directory);
@@ -160,8 +159,7 @@ impl Following {
         let (mut next, mut memberships) = (last, 0);
         for _ in 0..MOST_PARTS {
             let call = encode(&EntriesCall { from: next, to: u64::MAX });
-            let reply =
-                ask::<EntriesReply>(&self.link, (peer, generation), READ_ENTRIES, call).await;
+            let reply = ask::<EntriesReply>(&self.link, peer, generation, READ_ENTRIES, call).await;
             let Some(reply) = reply.filter(|reply| !reply.entries.is_empty()) else { break };
             for bytes in &reply.entries {
                 let Ok(entry) = decode_entry(bytes) else { return false };
@@ -198,7 +196,7 @@ impl Following {
 
     /// Orders that the snapshot of `peer` replaces all that this member has. Returns `false` if it gave none.
     async fn begin_anew(&self, peer: &PeerAddress, generation: u64, reach: u64) -> bool {
-        let Some((meta, body)) = ask_snapshot(&self.link, (peer, generation), reach).await else {
+        let Some((meta, body)) = ask_snapshot(&self.link, peer, generation, reach).await else {
             return false;
         };
         let state = rt::at_length(|| holdfast_wire::snapshot::decode(&body));

@@ -131,8 +131,7 @@ impl Mender<'_> {
     async fn fetch_snapshot(&self, reach: u64, why: &str) -> io::Result<LogId> {
         let generation = self.link.generation.number();
         for peer in self.peers {
-            let Some((meta, body)) =
-                ask_snapshot(self.link, (&peer.peer(), generation), reach).await
+            let Some((meta, body)) = ask_snapshot(self.link, &peer.peer(), generation, reach).await
             else {
                 continue;
             };
@@ -198,8 +197,9 @@ impl Mender<'_> {
             return false;
         };
         let call = EntriesCall { from: *from, to: last + 1 };
-        let peer = (peer, self.link.generation.number());
-        let Some(reply) = ask::<EntriesReply>(self.link, peer, READ_ENTRIES, encode(&call)).await
+        let generation = self.link.generation.number();
+        let Some(reply) =
+            ask::<EntriesReply>(self.link, peer, generation, READ_ENTRIES, encode(&call)).await
         else {
             return false;
         };
@@ -248,16 +248,18 @@ pub(crate) async fn perform(io: &dyn LogIo, write: Write) -> io::Result<()> {
 /// Fetches the snapshot of a member of a generation, which must include the entry `reach`.
 pub(super) async fn ask_snapshot(
     link: &Link,
-    peer: (&PeerAddress, u64),
+    peer: &PeerAddress,
+    generation: u64,
     reach: u64,
 ) -> Option<(SnapshotMeta, Bytes)> {
-    ask_in_parts(link, peer, READ_SNAPSHOT, reach).await
+    ask_in_parts(link, peer, generation, READ_SNAPSHOT, reach).await
 }
 
 /// Fetches the file of a snapshot by requests of this kind.
 pub(super) async fn ask_in_parts(
     link: &Link,
-    peer: (&PeerAddress, u64),
+    peer: &PeerAddress,
+    generation: u64,
     kind: MessageKind,
     reach: u64,
 ) -> Option<(SnapshotMeta, Bytes)> {
@@ -265,7 +267,7 @@ pub(super) async fn ask_in_parts(
     let mut tries = 0;
     loop {
         let call = SnapshotPartCall { offset: file.len() as u64, reach };
-        let reply: SnapshotPartReply = ask(link, peer, kind, encode(&call)).await?;
+        let reply: SnapshotPartReply = ask(link, peer, generation, kind, encode(&call)).await?;
         file.extend_from_slice(&reply.part);
         if reply.length > 0 && file.len() as u64 >= reply.length {
             let whole = SnapshotIo::read(&file.split().freeze());
@@ -288,13 +290,13 @@ pub(super) async fn ask_in_parts(
 /// Asks a member of a generation, such as for a part of its log or snapshot.
 pub(super) async fn ask<M: prost::Message + Default>(
     link: &Link,
-    (peer, generation): (&PeerAddress, u64),
+    peer: &PeerAddress,
+    generation: u64,
     kind: MessageKind,
     body: Vec<u8>,
 ) -> Option<M> {
     let patience = if kind == READ_STATE { PATIENCE_FOR_STATE } else { PATIENCE } + link.leeway;
-    let answer =
-        link.ask_in((&link.places.of(peer), generation), kind, body.into(), patience).await;
+    let answer = link.ask_in(&link.places.of(peer), generation, kind, body.into(), patience).await;
     let unable =
         |error: &_| tracing::info!(agent = %peer.id, %error, "an agent gives nothing of its log");
     decode("answer", &answer.inspect_err(unable).ok()?).ok()
@@ -330,7 +332,12 @@ impl Group {
         let entries = log.limited_get_log_entries(from, to).await.map_err(internal)?;
         let entries = entries.iter().map(|entry| codec::encode_entry(entry).into()).collect();
         let committed = self.0.status.borrow().committed;
-        Ok(encode(&EntriesReply { entries, committed }).into())
+        let panics = self.0.machine.monitoring_panics().borrow();
+        let monitoring_panicked = panics.vote == Some(from);
+        let agreed = panics.agreed.iter().rfind(|(index, _)| *index == from);
+        let monitoring_stopped_in = agreed.map(|(_, term)| *term);
+        let reply = EntriesReply { entries, committed, monitoring_panicked, monitoring_stopped_in };
+        Ok(encode(&reply).into())
     }
 
     /// Answers the request [`SnapshotPartCall`], and first makes a snapshot if the existing one is

@@ -14,6 +14,7 @@ mod follow;
 mod former;
 mod membership;
 mod mend;
+mod monitoring_stop;
 mod notes;
 mod pace;
 mod present;
@@ -262,6 +263,13 @@ impl Group {
     /// never the newest.
     pub fn steady_view(&self) -> watch::Receiver<Arc<View>> {
         self.0.steady.clone()
+    }
+
+    /// The state after the last entry that moved traffic, from before monitoring ran for it.
+    ///
+    /// Only its answers are final, so it is for DNS only.
+    pub fn early_view(&self) -> watch::Receiver<Arc<View>> {
+        self.0.machine.early_view()
     }
 
     /// The state that other members reported while this one does not hear the leader.

@@ -125,7 +125,8 @@ fn step_for(round_trip: Duration, votes: bool) -> Duration {
 
 /// The heartbeat that would be better than `now`. Each member comes with its vote and its round trip, if known.
 fn better(
-    (shortest, now): (Duration, Duration),
+    shortest: Duration,
+    now: Duration,
     members: &[(bool, Option<Duration>)],
 ) -> Option<Duration> {
     let needed = |room: u32| {
@@ -313,7 +314,7 @@ impl Group {
         let known = self.0.samples.fastest(SAMPLES);
         let trip = |one: &MemberStatus| (one.voter, known.get(&one.id).map(|sample| sample.took));
         let members: Vec<_> = others.iter().map(trip).collect();
-        better((shortest, self.0.config.timings.heartbeat), &members)
+        better(shortest, self.0.config.timings.heartbeat, &members)
     }
 
     async fn change_pace(&self, heartbeat: Duration) {

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::membership::KEEPS_MEMBERS;
+use holdfast_core::logic_version::RECOVERY_KEEPS_MEMBERS;
 use holdfast_core::{Actor, AgentId, Command, Entry, Generation, RequestId};
 use holdfast_wire::peer::{Message, PeerRefusal, RefusalReason, WireError};
 use openraft::async_runtime::WatchReceiver as _;
@@ -189,7 +189,7 @@ impl Group {
             Ok(reply) => !reply.stopped() && [0, reply.directory()].contains(&node.directory),
             Err(_) => !voter && view.region_groups.keys().any(|one| one.as_str() == node.region),
         };
-        stays && view.answers.logic_version >= KEEPS_MEMBERS
+        stays && view.answers.logic_version >= RECOVERY_KEEPS_MEMBERS
     }
 
     async fn ask_of(&self, id: AgentId, node: &NodeRecord, voter: bool) -> Answer {

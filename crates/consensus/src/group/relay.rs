@@ -257,8 +257,8 @@ impl Relay {
 
     /// Fetches the stored or the present state of a peer, which must include the entry `reach`.
     async fn state_of(&self, peer: &PeerAddress, kind: MessageKind, reach: u64) -> Option<Copy> {
-        let peer = (peer, self.link.generation.number());
-        let (meta, body) = ask_in_parts(&self.link, peer, kind, reach).await?;
+        let generation = self.link.generation.number();
+        let (meta, body) = ask_in_parts(&self.link, peer, generation, kind, reach).await?;
         let index = meta.last_log_id?.index;
         let restore = || {
             let snapshot = holdfast_wire::snapshot::decode(&body).ok()?;

@@ -202,7 +202,8 @@ mod tests {
     /// The answer of `group` to a message of agent `from` with the certificate of agent `shown`.
     async fn say(
         group: &Group,
-        (from, shown): (u64, u64),
+        from: u64,
+        shown: u64,
         kind: MessageKind,
         body: impl Into<Bytes>,
     ) -> Result<Bytes, RefusalReason> {
@@ -232,9 +233,9 @@ mod tests {
         let group = cluster.group(1);
         let others = [IDENTIFY, MessageKind::Propose, MessageKind::ReadIndex];
         for kind in RAFT.into_iter().chain(others) {
-            let denied = say(group, (2, 3), kind, "").await;
+            let denied = say(group, 2, 3, kind, "").await;
             assert_eq!(denied, Err(RefusalReason::Denied), "{}", kind.label());
-            let heard = say(group, (2, 2), kind, "").await;
+            let heard = say(group, 2, 2, kind, "").await;
             assert_ne!(heard, Err(RefusalReason::Denied), "{}", kind.label());
         }
     }
@@ -247,10 +248,10 @@ mod tests {
         // Nobody knows agent 9; it may as well bear the name of a member that was removed meanwhile.
         for shown in [9, 2] {
             for kind in RAFT {
-                let heard = say(group, (9, shown), kind, "").await;
+                let heard = say(group, 9, shown, kind, "").await;
                 assert_eq!(heard, Err(RefusalReason::Malformed), "{}", kind.label());
             }
-            assert!(say(group, (9, shown), IDENTIFY, "").await.is_ok());
+            assert!(say(group, 9, shown, IDENTIFY, "").await.is_ok());
             for kind in [
                 MessageKind::Propose,
                 MessageKind::ReadIndex,
@@ -260,7 +261,7 @@ mod tests {
                 MessageKind::AuditHead,
                 MessageKind::AuditRead,
             ] {
-                let denied = say(group, (9, shown), kind, "").await;
+                let denied = say(group, 9, shown, kind, "").await;
                 assert_eq!(denied, Err(RefusalReason::Denied), "{}", kind.label());
             }
         }
@@ -275,7 +276,7 @@ mod tests {
         let group = cluster.group(1);
         assert!(cluster.status(1).members.is_empty());
         for (from, shown, denied) in [(2, 2, false), (2, 3, true), (9, 9, true)] {
-            let answer = say(group, (from, shown), MessageKind::ReadIndex, "").await;
+            let answer = say(group, from, shown, MessageKind::ReadIndex, "").await;
             assert_eq!(answer == Err(RefusalReason::Denied), denied, "{shown} as {from}");
         }
     }
@@ -298,11 +299,11 @@ mod tests {
         let snapshot = rpc::snapshot_call(&stolen, Vec::new(), 0, [0; 32]);
         let bodies = [election.clone(), election.clone(), append, transfer, snapshot];
         for (kind, body) in RAFT.into_iter().zip(bodies) {
-            let denied = say(group, (thief, thief), kind, Call::encode(0, 0, body)).await;
+            let denied = say(group, thief, thief, kind, Call::encode(0, 0, body)).await;
             assert_eq!(denied, Err(RefusalReason::Denied), "{}", kind.label());
         }
         let asked = Call::encode(0, 0, election);
-        let own = say(group, (victim, victim), MessageKind::PreVote, asked).await;
+        let own = say(group, victim, victim, MessageKind::PreVote, asked).await;
         assert!(own.is_ok(), "{own:?}");
         assert_eq!(cluster.leader().await, leader, "none of it reached raft");
     }
@@ -338,7 +339,7 @@ mod tests {
             let proposal = Proposal { request_id: None, actor, command, digest: None };
             let proposal = holdfast_wire::command::encode(&proposal).into();
             let call = encode(&ProposeCall { patience_ms: 1000, proposal });
-            let answer = say(cluster.group(leader), (from, from), MessageKind::Propose, call).await;
+            let answer = say(cluster.group(leader), from, from, MessageKind::Propose, call).await;
             match answer {
                 Ok(_) => assert!(taken, "{what} was taken"),
                 Err(reason) => {

@@ -247,7 +247,7 @@ impl Group {
             }
         };
         let link = &self.0.link;
-        Ok(Answer::encode(bytes, link.clocks.own(), (link.me, link.promises.durable())))
+        Ok(Answer::encode(bytes, link.clocks.own(), link.me, link.promises.durable()))
     }
 
     async fn answer_snapshot(

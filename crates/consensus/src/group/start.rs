@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use holdfast_core::logic_version::LOG_JOURNAL;
 use holdfast_core::{BootId, State, View};
 use openraft::vote::RaftLeaderId as _;
 use openraft_rt::AsyncRuntime as _;
@@ -25,6 +26,7 @@ use super::clock::Stamper;
 use super::follow::Following;
 use super::former::{TOLD_FOR, Teller};
 use super::mend::{Mender, learn_term, perform};
+use super::monitoring_stop::{self, MonitoringStop};
 use super::notes::Notes;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
 use super::relay::{CopiedState, Relay};
@@ -43,9 +45,7 @@ use crate::error::{IDENTITY, StartError};
 use crate::files::Keeper;
 use crate::generation::{self, Life};
 use crate::identity::{self, Identity, LOG, Rules, is_retired};
-use crate::log_store::{
-    Fatal, JOURNAL_SINCE, LogIo, LogStore, MemoryDisk, RedbIo, Stored, Unreadable, Write,
-};
+use crate::log_store::{Fatal, LogIo, LogStore, MemoryDisk, RedbIo, Stored, Unreadable, Write};
 use crate::network::{Gate, IDENTIFY, Link, Network, Places, Tidings};
 use crate::promises::{self, Promise, Promises};
 use crate::restoration;
@@ -106,7 +106,7 @@ impl Group {
             Ok(stored) => {
                 config.storage.keep_room().await;
                 config.timings = timings_on(&*io, config.paced()).await;
-                Self::start_on((io.clone(), stored), config, seams, &machine).await
+                Self::start_on(io.clone(), stored, config, seams, &machine).await
             }
             Err(error) => Err(log_error(&config, error)),
         };
@@ -117,7 +117,8 @@ impl Group {
     }
 
     async fn start_on(
-        (io, stored): (Arc<dyn LogIo>, Stored),
+        io: Arc<dyn LogIo>,
+        stored: Stored,
         config: GroupConfig,
         seams: &Seams,
         slot: &OnceLock<StateMachine>,
@@ -166,6 +167,8 @@ impl Group {
 
         let machine = StateMachine::new(config.group, seams.audit.clone(), snapshots);
         machine.attach(&log);
+        let stops = monitoring_stop::load(&config.storage).unwrap_or_default();
+        machine.monitoring_panics().send_modify(|panics| panics.agreed = stops);
         machine.inherit(log.last_index());
         let _ = slot.set(machine.clone());
         let (network, sm) = (Network(link.clone()), machine.clone());
@@ -180,7 +183,9 @@ impl Group {
         let Identity { boot, rules, .. } = identity;
         let log = Some(log);
         let parts = Parts { config, link, machine, log, unreadable: false, fresh, boot, rules };
-        Ok(parts.assemble(raft))
+        let group = parts.assemble(raft);
+        drop(Rt::spawn(MonitoringStop::of(&group).run(group.0.stop.clone())));
+        Ok(group)
     }
 }
 
@@ -343,10 +348,10 @@ impl Parts {
                 stop: stop.clone(),
             };
             drop(Rt::spawn(reporter.run()));
-            begin_duties((&link, &config), proposer, fresh, &stop);
+            begin_duties(&link, &config, proposer, fresh, &stop);
         }
-        let copied = begin_beside_raft((&link, &machine, &config), &status, &relayed, &stop);
-        let renewal = heed_generations((&link, &machine, &config), log.as_ref(), &stop);
+        let copied = begin_beside_raft(&link, &machine, &config, &status, &relayed, &stop);
+        let renewal = heed_generations(&link, &machine, &config, log.as_ref(), &stop);
         let steady = steady::begin(machine.view(), stop.clone());
         permit_journal(log.clone(), machine.view(), stop.clone());
         let is_open = !(fresh && config.opens_when_told);
@@ -382,7 +387,9 @@ impl Parts {
 ///
 /// Returns the token that is cancelled when the group has to be started again.
 fn heed_generations(
-    (link, machine, config): (&Arc<Link>, &StateMachine, &GroupConfig),
+    link: &Arc<Link>,
+    machine: &StateMachine,
+    config: &GroupConfig,
     log: Option<&LogStore>,
     stop: &CancellationToken,
 ) -> CancellationToken {
@@ -406,7 +413,8 @@ fn heed_generations(
 
 /// Begins what a member does while its Raft runs.
 fn begin_duties(
-    (link, config): (&Arc<Link>, &GroupConfig),
+    link: &Arc<Link>,
+    config: &GroupConfig,
     proposer: &Arc<Proposer>,
     fresh: bool,
     stop: &CancellationToken,
@@ -436,7 +444,7 @@ fn permit_journal(
 ) {
     let Some(log) = log else { return };
     drop(Rt::spawn(async move {
-        let in_force = views.wait_for(|view| view.answers.logic_version >= JOURNAL_SINCE);
+        let in_force = views.wait_for(|view| view.answers.logic_version >= LOG_JOURNAL);
         if let Some(Ok(_)) = stop.run_until_cancelled(in_force).await {
             log.permit_journal();
         }
@@ -453,7 +461,9 @@ fn begin_vouching(config: &GroupConfig, link: &Arc<Link>, machine: &StateMachine
 /// Begins what members owe each other beside Raft, also where Raft did not start: word of what was agreed on, of where they
 /// are, and word to former members.
 fn begin_beside_raft(
-    (link, machine, config): (&Arc<Link>, &StateMachine, &GroupConfig),
+    link: &Arc<Link>,
+    machine: &StateMachine,
+    config: &GroupConfig,
     status: &watch::Receiver<GroupStatus>,
     views: &watch::Sender<Arc<View>>,
     stop: &CancellationToken,

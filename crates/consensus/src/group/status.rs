@@ -162,7 +162,8 @@ impl Reporter {
             }
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);
             alone = self.warn_if_alone(&status, alone);
-            crate::metrics::status(&self.config.group.to_string(), &status);
+            let is_stopped = self.machine.view().borrow().monitoring_stopped.is_some();
+            crate::metrics::status(&self.config.group.to_string(), &status, is_stopped);
             self.status.send_if_modified(|published| {
                 let changed = *published != status;
                 *published = status;

@@ -245,7 +245,7 @@ fn open(disk: &Disk, failed: &Arc<AtomicBool>) -> LogStore {
     }
     let journal = Journal::over(file, run).expect("whole");
     let files = (Named::nameless(database), Some(journal));
-    let engine = Engine::with_files(files.0, files.1, None, ("test", fatal)).expect("opens");
+    let engine = Engine::with_files(files.0, files.1, None, "test", fatal).expect("opens");
     LogStore::open(Arc::new(RedbIo::inline(engine))).expect("opens")
 }
 

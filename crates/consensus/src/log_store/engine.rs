@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Programs of older versions read only the database. So there is a journal only after logic version
-//! [`JOURNAL_SINCE`](super::JOURNAL_SINCE) is in force, because they cannot take part from then on.
+//! `LOG_JOURNAL` is in force, because they cannot take part from then on.
 //! If the disk has no room for a journal, the database takes every write.
 
 use std::io;
@@ -63,7 +63,7 @@ impl Engine {
                 "the journal of the raft log is gone; after a crash, the newest changes may be missing here"
             );
         }
-        Self::with_files(database, journal, Some(place), (group, fatal))
+        Self::with_files(database, journal, Some(place), group, fatal)
     }
 
     /// Makes an engine over open files.
@@ -71,7 +71,8 @@ impl Engine {
         database: Named,
         mut journal: Option<Journal>,
         place: Option<PathBuf>,
-        (group, fatal): (&str, Fatal),
+        group: &str,
+        fatal: Fatal,
     ) -> io::Result<Self> {
         settle(&database.database, &mut journal, &[])?;
         Ok(Self {

@@ -59,9 +59,6 @@ const READ_ATTEMPTS: usize = 4;
 /// A disk that takes nothing for so long hangs. Slow ones take seconds.
 const HANGS_AFTER: Duration = Duration::from_secs(10);
 
-/// Programs that know this logic version can read a journal beside the database.
-pub(crate) const JOURNAL_SINCE: u32 = 7;
-
 /// One group's log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
@@ -161,7 +158,7 @@ impl LogStore {
         self.lock().last
     }
 
-    /// Allows the files of logic version [`JOURNAL_SINCE`].
+    /// Allows the files of logic version `LOG_JOURNAL`.
     pub(crate) fn permit_journal(&self) {
         self.io.permit_journal();
     }

@@ -233,7 +233,7 @@ mod tests {
         let backend = redb::backends::InMemoryBackend::new();
         let database = Database::builder().create_with_backend(backend).expect("it opens");
         let fatal = Fatal::hook(|why| panic!("{why}"));
-        let engine = Engine::with_files(Named::nameless(database), None, None, ("test", fatal));
+        let engine = Engine::with_files(Named::nameless(database), None, None, "test", fatal);
         let engine = engine.expect("nothing is missing");
         let (sender, receiver) = channel();
         for _ in 0..WORDS {

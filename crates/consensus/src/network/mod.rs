@@ -140,13 +140,14 @@ impl Link {
         body: Bytes,
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
-        self.ask_in((to, self.generation.number()), kind, body, timeout).await
+        self.ask_in(to, self.generation.number(), kind, body, timeout).await
     }
 
     /// Asks `to` at this very address, in this generation.
     pub(crate) async fn ask_in(
         &self,
-        (to, generation): (&PeerAddress, u64),
+        to: &PeerAddress,
+        generation: u64,
         kind: MessageKind,
         body: Bytes,
         timeout: Duration,

@@ -10,8 +10,10 @@
 //! so that no decision waits for those after it. An entry that does not decode stops the group here, loudly: its
 //! effect is unknown, and guessing would split the replicas. The view stays.
 //!
-//! A [panic](mod@panic) stops the group too, and the state is [rolled back](rollback).
+//! A [panic](mod@panic) stops the group too, and the state is [rolled back](rollback). A panic in [`monitoring`] stops only
+//! monitoring, and DNS gets a failover before monitoring runs.
 
+mod monitoring;
 mod panic;
 mod read;
 mod rollback;
@@ -44,6 +46,7 @@ use crate::rt;
 use crate::types::{
     Answer, LogId, Membership, RaftEntry, RaftSnapshot, SnapshotMeta, StoredMembership, Types,
 };
+pub(crate) use monitoring::{MonitoringPanics, position};
 pub(crate) use panic::{Panic, Stage, contain};
 pub(crate) use rollback::replay;
 pub(crate) use snapshot_io::SnapshotIo;
@@ -66,6 +69,9 @@ struct Shared {
     /// proposal asks for it, and must not wait for what is being applied.
     witnessed: Mutex<Option<(Timestamp, Instant)>>,
     view: watch::Sender<Arc<View>>,
+    /// The view of the last entry that moved traffic, from before monitoring ran.
+    early_view: watch::Sender<Arc<View>>,
+    monitoring_panics: watch::Sender<MonitoringPanics>,
     progress: watch::Sender<Progress>,
     /// Why this group no longer applies.
     halted: watch::Sender<Option<String>>,
@@ -116,6 +122,8 @@ struct Batch {
     records: Vec<Record>,
     /// Whether one of them may have changed so much that publishing it takes long.
     long: bool,
+    /// A panic in monitoring, after which the last entry was rolled back and may be retried.
+    monitoring_panic: Option<Panic>,
 }
 
 struct Waiting {
@@ -154,6 +162,8 @@ impl StateMachine {
             log: OnceLock::new(),
             machine: Mutex::new(machine),
             witnessed: Mutex::default(),
+            early_view: watch::Sender::default(),
+            monitoring_panics: watch::Sender::default(),
             view,
             progress: watch::Sender::default(),
             halted: watch::Sender::default(),
@@ -250,6 +260,7 @@ impl StateMachine {
         }
         let (mut machine, mut command) = (self.lock(), None);
         let (begun, records) = (Instant::now(), batch.records.len());
+        let is_isolated = machine.state.isolates_monitoring();
         let apply = || self.apply_to(&mut machine, entry, batch, &mut command);
         let applied = contain(Stage::Apply, entry.log_id.index, apply);
         if let Some(command) = command {
@@ -258,6 +269,11 @@ impl StateMachine {
         applied.unwrap_or_else(|mut panic| {
             panic.command = command;
             batch.records.truncate(records);
+            if is_isolated && self.undo_monitoring_panic(&mut machine, entry.log_id, &panic) {
+                let error = Error::other(panic.to_string());
+                batch.monitoring_panic = Some(panic);
+                return Err(error);
+            }
             Err(self.roll_back(&mut machine, &panic))
         })
     }
@@ -297,7 +313,7 @@ impl StateMachine {
                 let long = large || may_take_long(&entry.command);
                 batch.long |= long;
                 let applied = beside(long, || {
-                    let applied = machine.state.apply(id.index, &entry);
+                    let applied = self.apply_in_stages(machine, id, &entry);
                     // To let go of 100,000 records takes long too.
                     drop(entry);
                     applied
@@ -333,7 +349,7 @@ impl StateMachine {
 
     /// Hands over what a batch brought about: first to the audit store, then to whoever reads. It wakes nobody; see
     /// [`StateMachine::wake_watchers`].
-    fn publish(&self, Batch { records, long }: Batch) -> Result<()> {
+    fn publish(&self, Batch { records, long, .. }: Batch) -> Result<()> {
         if !records.is_empty() {
             self.0.audit.append(records);
         }
@@ -534,9 +550,18 @@ impl RaftStateMachine<Types> for StateMachine {
                 tokio::task::yield_now().await;
                 begun = Instant::now();
             }
-            let applied = item.and_then(|(entry, responder)| {
-                Ok((self.apply_entry(&entry, &mut batch)?, responder))
-            });
+            let applied = match item {
+                Ok((entry, responder)) => {
+                    let mut answer = self.apply_entry(&entry, &mut batch);
+                    if let Some(panic) = batch.monitoring_panic.take() {
+                        self.conclude(std::mem::take(&mut batch), std::mem::take(&mut answers))?;
+                        self.await_monitoring_stop(entry.log_id, &panic).await?;
+                        answer = self.apply_entry(&entry, &mut batch);
+                    }
+                    answer.map(|answer| (answer, responder))
+                }
+                Err(error) => Err(error),
+            };
             match applied {
                 Ok((answer, responder)) => {
                     answers.extend(responder.map(|responder| (responder, answer)));

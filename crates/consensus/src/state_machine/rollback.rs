@@ -67,7 +67,7 @@ impl StateMachine {
     }
 
     /// Replays the entries before `end`, or fewer if the view of one of them panics.
-    fn rebuild(&self, end: u64) -> Result<(State, Option<LogId>)> {
+    pub(super) fn rebuild(&self, end: u64) -> Result<(State, Option<LogId>)> {
         let log = self.0.log.get().and_then(WeakLog::upgrade);
         let log = log.ok_or_else(|| Error::other("the log is closed"))?;
         let (mut state, mut applied) = (State::new(self.0.group), None);
@@ -82,6 +82,8 @@ impl StateMachine {
                 entries = log.entries(index, end, READ_BYTES)?.into_iter();
             }
             let entry = entries.next().filter(|entry| entry.log_id.index == index);
+            let entry =
+                entry.inspect(|entry| self.stop_monitoring_if_agreed(&mut state, entry.log_id));
             let replayed = entry.and_then(|it| replay(&mut state, &it).map(|()| it.log_id));
             let missing = || Error::other(format!("entry {index} cannot be read from the log"));
             applied = Some(replayed.ok_or_else(missing)?);

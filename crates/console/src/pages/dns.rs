@@ -47,7 +47,7 @@ pub(super) fn page(visit: &Visit<'_>) -> Screen {
         steering.iter().flat_map(|rule| &rule.0).filter_map(|one| one.strip_prefix("cidr:"));
     let networks: Vec<&str> =
         clients.split([' ', ',']).filter(|one| !one.is_empty()).chain(ruled).collect();
-    screen.panels.push(answers(visit, (panel, &command), &general, &networks));
+    screen.panels.push(answers(visit, panel, &command, &general, &networks));
     if !steering.is_empty() {
         screen.panels.push(rules(service, &steering));
     }
@@ -78,7 +78,8 @@ fn last_moved(visit: &Visit<'_>) -> String {
 
 fn answers(
     visit: &Visit<'_>,
-    (mut panel, command): (Panel, &CommandLine),
+    mut panel: Panel,
+    command: &CommandLine,
     general: &Value,
     networks: &[&str],
 ) -> Panel {

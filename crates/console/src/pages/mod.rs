@@ -136,7 +136,7 @@ impl Visit<'_> {
         let global = self.pulse.region_groups.first().map(|_| GLOBAL_NAME);
         let to_group = |name: &str| Link {
             is_current: name == self.group(),
-            ..Link::new(format!("Group {name}"), self.query.with(page, ("in", name)))
+            ..Link::new(format!("Group {name}"), self.query.with(page, "in", name))
         };
         global.into_iter().chain(regions).map(to_group).collect()
     }

@@ -31,7 +31,7 @@ pub(super) fn one(visit: &Visit<'_>) -> Screen {
         let (slo, shown) = (&printed.data["slo"], &printed.data["series_window"]);
         let windows = slo["windows"].as_array().into_iter().flatten().filter_map(|one| {
             let window = one["window"].as_str()?;
-            let href = visit.query.with("objective", ("window", window));
+            let href = visit.query.with("objective", "window", window);
             Some(Link { is_current: one["window"] == *shown, ..Link::new(window, href) })
         });
         let panel = Panel { actions: windows.collect(), ..Panel::new("Budget left", &command) };

@@ -27,8 +27,8 @@ pub(super) fn incidents(visit: &Visit<'_>) -> Screen {
     let (command, service) = (CommandLine::of("incident list --all"), visit.query.get("service"));
     let mut screen = Screen::new("Incidents", "Incidents");
     let panel = match service {
-        "" => incident_list(visit, ("Open and closed", &command), None),
-        _ => incident_list(visit, ("Open and closed", &command), Some(&|id: &str| id == service)),
+        "" => incident_list(visit, "Open and closed", &command, None),
+        _ => incident_list(visit, "Open and closed", &command, Some(&|id: &str| id == service)),
     };
     if !service.is_empty() {
         screen.title = format!("Incidents of {service}");
@@ -38,17 +38,18 @@ pub(super) fn incidents(visit: &Visit<'_>) -> Screen {
 }
 
 pub(super) fn open_incidents(visit: &Visit<'_>) -> Panel {
-    incident_list(visit, ("Open incidents", &CommandLine::of("incident list")), None)
+    incident_list(visit, "Open incidents", &CommandLine::of("incident list"), None)
 }
 
 /// Returns the open incidents that are about one of some services.
 pub(super) fn open_incidents_of(visit: &Visit<'_>, is_wanted: &dyn Fn(&str) -> bool) -> Panel {
-    incident_list(visit, ("Open incidents", &CommandLine::of("incident list")), Some(is_wanted))
+    incident_list(visit, "Open incidents", &CommandLine::of("incident list"), Some(is_wanted))
 }
 
 fn incident_list(
     visit: &Visit<'_>,
-    (title, command): (&str, &CommandLine),
+    title: &str,
+    command: &CommandLine,
     is_wanted: Option<&dyn Fn(&str) -> bool>,
 ) -> Panel {
     let printed = visit.run(command);
@@ -177,7 +178,7 @@ fn add_records(visit: &Visit<'_>, panel: &mut Panel, mut grid: Grid) {
         let is_one_moment = grid.rows[0].get("AT") == oldest.get("AT");
         let at = oldest.get("AT").parse::<holdfast_core::Timestamp>().ok();
         let until = at.map(|at| holdfast_core::Timestamp(at.0 + u64::from(!is_one_moment)));
-        let older = until.map(|until| visit.query.with("audit", ("until", &until.to_string())));
+        let older = until.map(|until| visit.query.with("audit", "until", &until.to_string()));
         panel.actions.extend(older.map(|href| Link::new("Older", href)));
         if is_one_moment {
             let text =

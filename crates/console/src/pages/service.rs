@@ -131,7 +131,7 @@ fn matrix(visit: &Visit<'_>, id: &str, facts: &ServiceFacts) -> Panel {
     let mut panel = Panel::new("Endpoints by region", &CommandLine::of("service get").name(id));
     panel.actions.extend(WINDOWS.map(|(other, _)| Link {
         is_current: other == name,
-        ..Link::new(other, visit.query.with("service", ("window", other)))
+        ..Link::new(other, visit.query.with("service", "window", other))
     }));
     panel.parts.push(Part::Matrix(matrix));
     panel.parts.extend((!pager.links.is_empty()).then_some(Part::Pager(pager)));
@@ -147,10 +147,10 @@ fn row(
 ) -> MatrixRow {
     let seen = regions.iter().map(|region| {
         let marks = one.regions.get(*region).map_or(&[][..], Vec::as_slice);
-        Lane::new((&format!("Seen from {region}"), Meaning::Health), marks, window)
+        Lane::new(&format!("Seen from {region}"), Meaning::Health, marks, window)
     });
-    let verdict = Lane::new(("Verdict", Meaning::Health), &one.verdicts, window);
-    let served = Lane::new(("In the answer", Meaning::Served), &one.served, window);
+    let verdict = Lane::new("Verdict", Meaning::Health, &one.verdicts, window);
+    let served = Lane::new("In the answer", Meaning::Served, &one.served, window);
     let is_served = if one.is_served { LaneState::Up } else { LaneState::Down };
     let decided =
         [verdict.now(Meaning::Health, one.verdict), served.now(Meaning::Served, is_served)];

@@ -1,4 +1,5 @@
 //! Counts the work of matchers on this thread, so that tests can bound it without a clock.
+//! Release builds do not contain it.
 
 extern crate std;
 
@@ -6,11 +7,11 @@ use core::cell::RefCell;
 
 /// Work that matchers have done.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Effort {
+pub struct Effort {
     /// Patterns that were compiled.
-    pub(crate) compiled: usize,
+    pub compiled: usize,
     /// Comparisons of a matcher with labels.
-    pub(crate) compared: usize,
+    pub compared: usize,
 }
 
 std::thread_local! {
@@ -22,7 +23,7 @@ pub(super) fn record(change: impl FnOnce(&mut Effort)) {
 }
 
 /// Runs an action, and returns the work that it caused.
-pub(crate) fn effort_of(action: impl FnOnce()) -> Effort {
+pub fn effort_of(action: impl FnOnce()) -> Effort {
     EFFORT.take();
     action();
     EFFORT.take()

@@ -55,6 +55,7 @@ impl FailoverEvent {
         Some(Self { at, service, from, to, family, planned: has(PLANNED) })
     }
 
+    /// Returns the key of the alert about this failover.
     pub(crate) fn key(&self) -> AlertKey {
         let Self { at, service, from, to, family, planned } = self;
         let mut subject = format!("{service}:{from}:{to}:{}", at.0);

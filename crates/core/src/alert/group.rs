@@ -327,7 +327,7 @@ impl AlertGroup {
             };
             let ready = candidates.iter().filter_map(|alert| Some((alert, ready_at(alert)?)));
             let ready: Vec<Ready<'_>> = ready.collect();
-            self.consider((receiver, known), &ready, situation, &mut due);
+            self.consider(receiver, known, &ready, situation, &mut due);
             before.add(after, known);
             if works {
                 working.add(after, known);
@@ -337,12 +337,12 @@ impl AlertGroup {
         if let Some(receiver) = stand_in {
             let ready = candidates.iter().filter(|alert| alert.key.is_about_receiver());
             let ready: Vec<Ready<'_>> = ready.map(|alert| (alert, alert.ready_at)).collect();
-            self.consider((receiver, told.get(receiver)), &ready, situation, &mut due);
+            self.consider(receiver, told.get(receiver), &ready, situation, &mut due);
         }
         for (receiver, known) in told {
             let is_named = self.way.steps().any(|(_, named)| named == receiver);
             if !is_named && stand_in != Some(receiver) {
-                self.consider((receiver, Some(known)), &[], situation, &mut due);
+                self.consider(receiver, Some(known), &[], situation, &mut due);
             }
         }
         due
@@ -401,14 +401,15 @@ impl AlertGroup {
     /// Adds the next notice to one receiver, or the time at which it is due.
     fn consider(
         &self,
-        (receiver, told): (&ResourceName, Option<&LastNotice>),
+        receiver: &ResourceName,
+        told: Option<&LastNotice>,
         ready: &[Ready<'_>],
         situation: Situation<'_>,
         due: &mut Due,
     ) {
         match self.next_notice(told, ready, situation) {
             Some(at) if at > situation.at => due.look_again(at),
-            Some(_) => due.notices.push(self.notice((receiver, told), ready, situation)),
+            Some(_) => due.notices.push(self.notice(receiver, told, ready, situation)),
             None => {}
         }
     }
@@ -439,7 +440,8 @@ impl AlertGroup {
     /// Writes a notice with everything that a receiver should know about the group.
     fn notice(
         &self,
-        (receiver, told): (&ResourceName, Option<&LastNotice>),
+        receiver: &ResourceName,
+        told: Option<&LastNotice>,
         ready: &[Ready<'_>],
         situation: Situation<'_>,
     ) -> Notice {

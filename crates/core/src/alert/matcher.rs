@@ -182,7 +182,7 @@ impl Matcher {
 
     /// Returns `true` if the labels fulfil the condition.
     pub fn matches(&self, labels: &Labels) -> bool {
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         super::effort::record(|effort| effort.compared += 1);
         let value = labels.get(&self.name);
         let same = match &self.pattern {

@@ -7,7 +7,7 @@
 //!            receiver ◀───────────────────── Outbox ◀────────────────────────────────┘
 //! ```
 //!
-//! [`conditions()`](crate::state::conditions()) says what holds in a state, and so has an alert.
+//! The state machine's `conditions()` says what holds in a state, and so has an alert.
 //! [`AlertGroup::due`] says which notices are due at a moment, and when the next ones may be.
 //! [`Outbox`] decides what the leader may send. Nothing here reads a clock or sends anything.
 //! docs/adr/0007-alerts-are-state.md has the reasons.
@@ -15,8 +15,8 @@
 mod cause;
 mod change_notice;
 mod coverage;
-#[cfg(test)]
-pub(crate) mod effort;
+#[cfg(debug_assertions)]
+pub mod effort;
 mod failing;
 mod failover;
 mod family;

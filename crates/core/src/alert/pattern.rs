@@ -49,7 +49,7 @@ impl Pattern {
     /// sentence about it.
     pub(super) fn new(pattern: &str) -> Result<Self, String> {
         let Translation { written, folds, cost, .. } = Translation::of(pattern)?;
-        #[cfg(test)]
+        #[cfg(debug_assertions)]
         super::effort::record(|effort| effort.compiled += 1);
         // The other engines take more time to build, or more memory, than they save on labels.
         let engines = Regex::config()

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{AlertFamily, Severity};
 use crate::id::BootId;
+use crate::logic_version::QUORUM_ALERTS;
 
 /// Trouble of an agent that the state cannot know.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -45,7 +46,7 @@ impl AgentTrouble {
         Self::RegionQuorum,
     ];
     /// First logic version that knows [`AgentTrouble::Quorum`].
-    pub const QUORUM_FROM: u32 = 11;
+    pub const QUORUM_FROM: u32 = QUORUM_ALERTS;
 
     /// Returns the family of the alert.
     pub fn family(self) -> AlertFamily {

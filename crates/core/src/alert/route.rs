@@ -158,7 +158,7 @@ impl AlertRoute {
     /// Returns the ways that an alert with these labels takes, and why.
     pub fn path(&self, labels: &Labels) -> RoutePath<'_> {
         let mut path = RoutePath::default();
-        self.follow(labels, (&Way::default(), 0), &mut path);
+        self.follow(labels, &Way::default(), 0, &mut path);
         path
     }
 
@@ -166,7 +166,8 @@ impl AlertRoute {
     fn follow<'a>(
         &'a self,
         labels: &Labels,
-        (above, depth): (&Way, usize),
+        above: &Way,
+        depth: usize,
         path: &mut RoutePath<'a>,
     ) -> bool {
         let refused_by = self.matchers.refusing(labels);
@@ -176,7 +177,7 @@ impl AlertRoute {
         }
         let (way, before) = (self.below(above), path.ways.len());
         for route in &self.routes {
-            if route.follow(labels, (&way, depth + 1), path) && !route.continues {
+            if route.follow(labels, &way, depth + 1, path) && !route.continues {
                 break;
             }
         }
@@ -226,14 +227,15 @@ impl AlertRoute {
             return Err(spec_error("receiver", problem));
         }
         let mut left = Self::MOST;
-        self.validate_below("", (&Way::default(), 0), &mut left)
+        self.validate_below("", &Way::default(), 0, &mut left)
     }
 
     /// Checks the route at `field` and those below it, of which there may be `left`.
     fn validate_below(
         &self,
         field: &str,
-        (above, depth): (&Way, usize),
+        above: &Way,
+        depth: usize,
         left: &mut usize,
     ) -> Result<(), SpecError> {
         if *left == 0 || depth == Self::DEEPEST {
@@ -247,7 +249,7 @@ impl AlertRoute {
             spec_error(format!("{field}{part}"), problem)
         })?;
         for (place, route) in self.routes.iter().enumerate() {
-            route.validate_below(&format!("{field}routes[{place}]."), (&way, depth + 1), left)?;
+            route.validate_below(&format!("{field}routes[{place}]."), &way, depth + 1, left)?;
         }
         Ok(())
     }

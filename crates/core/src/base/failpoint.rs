@@ -1,14 +1,30 @@
-//! A switch that injects a panic into alerting, for tests. Release builds do not contain it.
+//! Switches that inject a panic into the state machine, for tests. Release builds do not contain them.
 
 use core::sync::atomic::{AtomicBool, Ordering};
 
-static ALERTING: AtomicBool = AtomicBool::new(false);
-
-/// Makes alerting panic on every failover, automatic or manual, in this process.
-pub fn break_alerting() {
-    ALERTING.store(true, Ordering::Relaxed);
+/// A stage that can be made to panic on every failover, automatic or manual.
+#[derive(Debug)]
+pub struct Failpoint {
+    name: &'static str,
+    enabled: AtomicBool,
 }
 
-pub(crate) fn is_alerting_broken() -> bool {
-    ALERTING.load(Ordering::Relaxed)
+/// The evaluation of alerts.
+pub static ALERTING: Failpoint = Failpoint { name: "alerting", enabled: AtomicBool::new(false) };
+/// The selection of endpoints.
+pub static FAILOVER: Failpoint = Failpoint { name: "failover", enabled: AtomicBool::new(false) };
+
+/// Enables the failpoint of this name, and no other, in this process.
+pub fn enable(name: &str) {
+    for point in [&ALERTING, &FAILOVER] {
+        point.enabled.store(point.name == name, Ordering::Relaxed);
+    }
+}
+
+impl Failpoint {
+    /// Panics if the failpoint is enabled and the condition holds.
+    pub fn panic_if(&self, condition: impl FnOnce() -> bool) {
+        let fires = self.enabled.load(Ordering::Relaxed) && condition();
+        assert!(!fires, "a panic injected into {}", self.name);
+    }
 }

@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 
@@ -18,6 +19,11 @@ impl Hash {
         Self(Sha256::digest(bytes).into())
     }
 
+    /// Parses 64 hexadecimal digits in either case.
+    pub fn from_hex(text: &str) -> Option<Self> {
+        HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()?.try_into().ok().map(Self)
+    }
+
     /// Returns the first 64 bits.
     pub fn prefix(&self) -> u64 {
         u64::from_be_bytes(core::array::from_fn(|place| self.0[place]))
@@ -26,7 +32,7 @@ impl Hash {
 
 impl fmt::Display for Hash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        HEXLOWER.encode_write(&self.0, f)
     }
 }
 impl fmt::Debug for Hash {

@@ -145,6 +145,16 @@ number!(/// Id of a call of a hook; each call has the next number.
 number!(/// Random number that an agent draws at each process start.
     BootId, u64);
 
+impl GroupId {
+    /// The group of which every agent is a member.
+    pub const GLOBAL: Self = Self(1);
+
+    /// Returns `true` for the id of a region group.
+    pub fn is_regional(self) -> bool {
+        self.0 > Self::GLOBAL.0
+    }
+}
+
 /// Id of a client's request, which the client chooses; a repetition returns the first result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId(pub u128);

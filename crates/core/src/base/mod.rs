@@ -6,6 +6,7 @@ pub mod failpoint;
 pub mod generation;
 pub mod hash;
 pub mod id;
+pub mod logic_version;
 pub mod merkle;
 pub mod name;
 pub mod octets;

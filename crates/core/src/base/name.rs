@@ -28,9 +28,7 @@ const PLAIN: &[u8] = b"-_*";
 ///
 /// They come from web or mail addresses, or from quoted or commented text.
 const DOUBTFUL: &[u8] = b"\"();@:$\\.";
-/// Logic version from which names may hold other bytes than host names and `_`.
-pub(crate) const ANY_BYTE: u32 = 2;
-/// Stored type name of a name that needs [`ANY_BYTE`].
+/// Stored type name of a name that needs `BINARY_LABELS`.
 pub(crate) const UNUSUAL: &str = "UnusualName";
 
 /// A fully qualified domain name in lower case, without the final dot.

@@ -141,7 +141,8 @@ pub fn encode<T: Serialize + ?Sized>(value: &T, version: u32) -> Encoded {
 }
 
 /// Encodes a value with its empty parts, as often as a lower version can express it.
-fn encode_whole<T: Serialize + ?Sized>(value: &T, version: u32) -> Encoded {
+#[doc(hidden)]
+pub fn encode_whole<T: Serialize + ?Sized>(value: &T, version: u32) -> Encoded {
     let context = Context::new(version, Pass::Whole);
     let encoded = encode_in(value, &context);
     if context.least_empty.get() < u32::MAX && encoded.version < version {

@@ -22,14 +22,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::Hash;
 use crate::id::{AgentId, BootId, GroupId, RegionName};
+use crate::logic_version::SIGNED_VOTES;
 use crate::merkle;
 use crate::observation::{ObserverState, Report, Target};
 use crate::octets::Octets;
 use crate::stored;
 use crate::time::Timestamp;
-
-/// Logic version from which votes are signed.
-pub const SIGNED_VOTES: u32 = 15;
 
 /// First line of what is signed.
 const FORMAT: &str = "holdfast-ballot/1";

@@ -26,19 +26,14 @@ use crate::resource::{Hook, HookNumber, HookSide, HookType};
 use crate::shared_map::SharedMap;
 use crate::spec::Service;
 use crate::time::Timestamp;
+pub use crate::writer::{DEMOTE, LAG, PROMOTE};
 
 /// Action that asks whether a hook answers.
 pub const PING: &str = "ping";
-/// Action that asks for the lag of replication, in seconds.
-pub const LAG: &str = "lag";
 /// Action that asks for any other number.
 pub const QUERY: &str = "query";
 /// Action that stops a former writer.
 pub const FENCE: &str = "fence";
-/// Action that makes a standby the writer.
-pub const PROMOTE: &str = "promote";
-/// Action that makes a writer a standby.
-pub const DEMOTE: &str = "demote";
 
 /// Most addresses of a pool that a call names.
 const MOST_ADDRESSES: usize = 32;
@@ -113,7 +108,7 @@ pub struct NewCall {
     pub owner: CallOwner,
     /// Name of the hook.
     pub hook: ResourceName,
-    /// What the hook is asked to do, such as [`PROMOTE`].
+    /// What the hook is asked to do, such as `promote`.
     pub action: String,
     /// Service that the call is about.
     pub service: Option<ServiceId>,

@@ -20,13 +20,25 @@ use core::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{EndpointName, PoolName, RegionName, ResourceName};
+use crate::logic_version::CNAME_FLATTENING;
 use crate::overrides::Order;
-use crate::safety::RuleRefusal;
 use crate::spec::{Policy, Service};
 use crate::time::Timestamp;
 
 /// Name of the built-in plan that leaves a region.
 pub(crate) const EVACUATE: &str = "evacuate";
+
+/// A safety rule's refusal of a change.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("safety rule {rule} refuses this: {problem}")]
+pub struct RuleRefusal {
+    /// The rule.
+    pub rule: ResourceName,
+    /// What the rule has against the change.
+    pub problem: String,
+    /// Time at which the refusal ends by itself, if it does.
+    pub until: Option<Timestamp>,
+}
 
 /// Pools to which a plan leads the clients of a service.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +86,7 @@ impl PoolLayout {
         if matches!(spec.policy, Policy::Steered(_)) {
             return Err(format!("service {id} chooses by client, so it moves only as a whole"));
         }
-        if version < crate::hosts::FLATTENS && spec.mixes_names_and_ips() {
+        if version < CNAME_FLATTENING && spec.mixes_names_and_ips() {
             return Err(format!("service {id} has names and addresses, which share no answer"));
         }
         Ok(())

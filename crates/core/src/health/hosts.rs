@@ -15,7 +15,6 @@ use serde::{Deserialize, Serialize};
 use crate::decision::Served;
 use crate::id::{AgentId, ServiceId};
 use crate::name::DnsName;
-pub use crate::spec::FLATTENS;
 use crate::spec::{Address, AddressFamily, Service};
 
 /// Most addresses of each family that are kept for one host name.

@@ -47,6 +47,16 @@ pub enum Verdict {
     Down,
 }
 
+impl From<Verdict> for ObserverState {
+    fn from(verdict: Verdict) -> Self {
+        match verdict {
+            Verdict::Unknown => Self::Unknown,
+            Verdict::Up => Self::Up,
+            Verdict::Down => Self::Down,
+        }
+    }
+}
+
 impl Verdict {
     /// Name of the verdict: `up`, `down` or `unknown`.
     pub fn label(self) -> &'static str {
@@ -196,7 +206,7 @@ pub fn tally<'a>(rule: &Quorum, voters: u32, voices: impl Iterator<Item = Voice<
     };
     let stale = !heard.is_majority() || !reachable;
     let veto = is_vetoed(rule, &regions);
-    let result = ruling((up_votes, down_votes), needed, veto).filter(|_| !stale);
+    let result = ruling(up_votes, down_votes, needed, veto).filter(|_| !stale);
     let disagree = |region: &RegionTally| region.down > 0 && result.is_none();
     let partial =
         !stale && result != Some(Verdict::Down) && (down_votes > 0 || regions.iter().any(disagree));
@@ -213,7 +223,7 @@ fn votes(regions: &[RegionTally]) -> (u32, u32) {
 }
 
 /// Returns the verdict that follows from the votes; `None` between the thresholds.
-fn ruling((up_votes, down_votes): (u32, u32), needed: u32, veto: bool) -> Option<Verdict> {
+fn ruling(up_votes: u32, down_votes: u32, needed: u32, veto: bool) -> Option<Verdict> {
     if down_votes >= needed && !veto {
         Some(Verdict::Down)
     } else if up_votes >= needed {

@@ -94,7 +94,9 @@ impl Reachability {
 /// Times for which a blind spot rises, and heals.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpotTimes {
+    /// Time before a blind spot takes effect.
     pub(crate) after: Duration,
+    /// Time for which the endpoint must be reachable again before the blind spot ends.
     pub(crate) hold_down: Duration,
 }
 

@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 
 use crate::alert::{Matchers, labels_of_service};
 use crate::decision::Selection;
+pub use crate::guidance::RuleRefusal;
 use crate::guidance::{Guidance, PoolLayout};
 use crate::id::{EndpointName, PoolName, ResourceName};
 use crate::overrides::Order;
@@ -27,18 +28,6 @@ use crate::resource::{
 use crate::shared_map::SharedMap;
 use crate::spec::{Endpoint, Pool, Service};
 use crate::time::Timestamp;
-
-/// A safety rule's refusal of a change.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("safety rule {rule} refuses this: {problem}")]
-pub struct RuleRefusal {
-    /// The rule.
-    pub rule: ResourceName,
-    /// What the rule has against the change.
-    pub problem: String,
-    /// Time at which the refusal ends by itself, if it does.
-    pub until: Option<Timestamp>,
-}
 
 /// Safety rules by name, each with its parsed matchers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -84,7 +73,8 @@ impl RuleBook {
     pub(crate) fn covering(
         &self,
         spec: &Service,
-        (resources, owners): (&Resources, &SharedMap<String, String>),
+        resources: &Resources,
+        owners: &SharedMap<String, String>,
     ) -> Vec<Safeguard> {
         if self.is_empty() {
             return Vec::new();

@@ -15,17 +15,17 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call::{DEMOTE, LAG, PROMOTE};
 use crate::decision::Served;
 use crate::id::{CallId, EndpointName, ResourceName, ServiceId};
 use crate::name::DnsName;
 use crate::time::Timestamp;
 
-/// Logic version from which the writer is stored, and the selection follows it.
-pub const DURABLE_WRITERS: u32 = 18;
-
-/// Beginning of a [`Writer::refusal`] that holds the error of the fence hook.
-pub(crate) const FAILED_FENCE: &str = "fence of hook";
+/// Hook action that asks for the lag of replication, in seconds.
+pub const LAG: &str = "lag";
+/// Hook action that makes a standby the writer.
+pub const PROMOTE: &str = "promote";
+/// Hook action that makes a writer a standby.
+pub const DEMOTE: &str = "demote";
 
 /// The writer of an exclusive service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +64,8 @@ pub struct Writer {
     pub stopped: bool,
     /// `true` once a hook or a plan has promoted this service, even if it was removed since.
     pub needs_promotion: bool,
+    /// Last error of the fence hook during the open withdrawal.
+    pub fence_error: Option<String>,
 }
 
 impl Writer {
@@ -87,6 +89,7 @@ impl Writer {
             fence_after: Timestamp(0),
             stopped: false,
             needs_promotion: false,
+            fence_error: None,
         }
     }
 

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The state holds only what people add. Verdicts, selections, orders and alerts stay in the audit
-//! log, and [`crate::timeline`] is computed when somebody reads it.
+//! log, and the timeline is computed when somebody reads it.
 
 mod cause;
 mod change;

@@ -9,7 +9,7 @@
 //! A request is denied unless a binding allows it. Places limit changes, and with `limit_reads`
 //! also reads. Agents and the group itself are not checked, because an agent's key is stored beside
 //! the state. Without any binding, people may do everything, and programs everything
-//! but [`Verb::Administer`] and [`Verb::Approve`]. The same holds before logic version [`ROLES`].
+//! but [`Verb::Administer`] and [`Verb::Approve`]. The same holds before logic version `RBAC`.
 //!
 //! `apply` judges changes in the log's order, so a right that was withdrawn is gone everywhere at
 //! once.
@@ -18,7 +18,6 @@ mod reads;
 mod teams;
 
 pub use reads::ReadScope;
-pub use teams::TEAMS;
 pub(crate) use teams::is_of_other_team;
 
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -46,9 +45,6 @@ use crate::revision::DeclarationKey;
 use crate::run::RunChange;
 use crate::sealing::SealingChange;
 use crate::time::Timestamp;
-
-/// Logic version from which bindings decide who may change what.
-pub const ROLES: u32 = 5;
 
 /// Prefix of the actor's name for a dynamic update, which the zone's own rules judge.
 const SIGNED: &str = "tsig:";
@@ -196,9 +192,11 @@ impl Ask {
             C::ClearOverride { id, .. } => Self::of_service(Order, &service_of(*id)?),
             C::SetPause { part: Some(PausedPart::Service(id)), .. }
             | C::EndPause { part: PausedPart::Service(id), .. } => Self::of_service(Order, id),
-            C::Pause { .. } | C::Resume { .. } | C::SetPause { .. } | C::EndPause { .. } => {
-                Self::new(Order, "cluster", "automation")
-            }
+            C::Pause { .. }
+            | C::Resume { .. }
+            | C::ResumeMonitoring { .. }
+            | C::SetPause { .. }
+            | C::EndPause { .. } => Self::new(Order, "cluster", "automation"),
             C::AcknowledgeAlert { key, .. } => match key.service() {
                 Some(service) => Self::of_service(Order, &service),
                 None => Self::new(Order, "cluster", "alerts"),

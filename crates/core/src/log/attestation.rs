@@ -2,6 +2,8 @@
 
 use alloc::string::String;
 
+use crate::logic_version::ATTESTATIONS;
+
 use serde::{Deserialize, Serialize};
 
 /// A fact that only the audit chain keeps. The actor of its entry is the one whom it is about.
@@ -32,7 +34,7 @@ pub enum Attestation {
 
 impl Attestation {
     /// First logic version that knows attestations.
-    pub const FROM: u32 = 14;
+    pub const FROM: u32 = ATTESTATIONS;
     /// Most bytes of a text that the record keeps.
     pub const LONGEST_TEXT: usize = 1000;
 }

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::command::Actor;
 use crate::event::Event;
 use crate::id::{RequestId, ServiceId};
+use crate::logic_version::AUDIT_STUBS;
 use crate::observation::ObserverState;
 use crate::quorum::{Verdict, first_probe};
 use crate::retention::RetentionClass;
@@ -103,8 +104,6 @@ pub struct Record {
 const VERSIONED: u8 = 0;
 /// Beginning of the content of a stub.
 const STUB: [u8; 2] = [VERSIONED, 0];
-/// Logic version that brought stubs.
-const STUBS: u32 = 14;
 /// Length of a hash in bytes.
 const HASH_BYTES: usize = 32;
 
@@ -136,7 +135,7 @@ impl Record {
         {
             let kept =
                 (content.index, content.at, content.service.clone(), *class, *pruning, before);
-            let stub = Self::stub((sequence, previous, hash), kept);
+            let stub = Self::stub(sequence, previous, hash, kept);
             if stub.content == content {
                 return stub;
             }
@@ -167,27 +166,27 @@ impl Record {
     pub(crate) fn pruned(&self, class: RetentionClass, pruning: u64, before: u128) -> Self {
         let Content { index, at, service, .. } = &self.content;
         let kept = (*index, *at, service.clone(), class, pruning, before);
-        Self::stub((self.sequence, self.previous, self.hash), kept)
+        Self::stub(self.sequence, self.previous, self.hash, kept)
     }
 
-    fn stub((sequence, previous, hash): (u64, Hash, Hash), kept: StubContent) -> Self {
+    fn stub(sequence: u64, previous: Hash, hash: Hash, kept: StubContent) -> Self {
         let mut bytes = stored::encode(&(sequence, previous), 1).bytes;
         bytes.extend(STUB);
-        bytes.extend(stored::encode(&kept, STUBS).bytes);
+        bytes.extend(stored::encode(&kept, AUDIT_STUBS).bytes);
         bytes.extend(hash.0);
         let (index, at, service, class, pruning, before) = kept;
         let event = Event::RecordPruned { class, pruning, before: alloc::format!("{before:032x}") };
         let content =
             Content { index, at, actor: Actor::system(), request_id: None, service, event };
-        Self { sequence, previous, content, hash, version: STUBS, bytes: bytes.into() }
+        Self { sequence, previous, content, hash, version: AUDIT_STUBS, bytes: bytes.into() }
     }
 
     /// Reads a stub; `None` unless the bytes are exactly those of one.
     fn read_stub(bytes: &[u8]) -> Option<Self> {
         let (hashed, hash) = bytes.split_last_chunk::<HASH_BYTES>()?;
         let ((sequence, previous), rest): ((u64, Hash), _) = stored::decode_part(hashed, 1)?;
-        let kept = stored::decode(rest.strip_prefix(STUB.as_slice())?, STUBS)?;
-        Some(Self::stub((sequence, previous, Hash(*hash)), kept))
+        let kept = stored::decode(rest.strip_prefix(STUB.as_slice())?, AUDIT_STUBS)?;
+        Some(Self::stub(sequence, previous, Hash(*hash), kept))
             .filter(|stub| stub.as_bytes() == bytes)
     }
 

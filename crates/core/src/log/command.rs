@@ -71,16 +71,12 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Logic version from which a request id is bound to its actor and content.
-    pub const BINDS_REQUESTS: u32 = 18;
     /// Time for which the state remembers a request id.
     pub const REPLAY_WINDOW: Duration = Duration::from_secs(24 * 3600);
     /// Most request ids that the state remembers; it forgets the oldest first.
     pub const REPLAY_LIMIT: usize = 200_000;
     /// Time for which the state remembers the request id of a dynamic update.
-    ///
-    /// This is longer than any agent accepts the same signature.
-    pub const UPDATE_REPLAY_WINDOW: Duration = Duration::from_secs(3600);
+    pub const UPDATE_REPLAY_WINDOW: Duration = ZoneUpdate::REPLAY_WINDOW;
     /// Most request ids of dynamic updates that the state remembers, beside the other ids.
     pub const UPDATE_REPLAY_LIMIT: usize = 200_000;
 }
@@ -412,6 +408,11 @@ pub enum Command {
     },
     /// Shows that the group can still record verdicts, for the objectives that these measure.
     KeepWatch,
+    /// Resumes monitoring that stopped after a panic; does nothing if it runs.
+    ResumeMonitoring {
+        /// Reason, for the audit log.
+        reason: String,
+    },
     /// Claims a call of a hook for an agent, or records how its attempt ended.
     ChangeCall {
         /// Agent that speaks.
@@ -600,6 +601,7 @@ impl Command {
             Self::ClearOverride { .. } => "clear_override",
             Self::Pause { .. } => "pause",
             Self::Resume { .. } => "resume",
+            Self::ResumeMonitoring { .. } => "resume_monitoring",
             Self::AdmitAgent { .. } => "admit_agent",
             Self::RemoveAgent { .. } => "remove_agent",
             Self::RequestMembership(_) => "request_membership",

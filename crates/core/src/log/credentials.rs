@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::Hash;
 use crate::id::AgentId;
+use crate::logic_version::MANAGED_CREDENTIALS;
 use crate::membership::Member;
 use crate::time::Timestamp;
 
@@ -36,7 +37,7 @@ pub struct Credentials {
 
 impl Credentials {
     /// First logic version that has them.
-    pub const FROM: u32 = 14;
+    pub const FROM: u32 = MANAGED_CREDENTIALS;
     /// Most revoked certificates.
     pub const MOST_REVOKED: usize = 4096;
     /// Most certificates in one revocation.

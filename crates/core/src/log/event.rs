@@ -281,6 +281,13 @@ pub enum Event {
         /// Settings after the change.
         to: Settings,
     },
+    /// Monitoring stopped after a panic, or was resumed.
+    MonitoringChanged {
+        /// `true` if it runs from now on.
+        running: bool,
+        /// Reason for the change.
+        reason: String,
+    },
     /// A newer logic version came into force.
     LogicVersionRaised {
         /// The new logic version.

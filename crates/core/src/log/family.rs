@@ -59,6 +59,7 @@ impl Command {
             | Self::ClearOverride { .. }
             | Self::Pause { .. }
             | Self::Resume { .. }
+            | Self::ResumeMonitoring { .. }
             | Self::SetPause { .. }
             | Self::EndPause { .. }
             | Self::Steer { .. }

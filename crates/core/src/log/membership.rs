@@ -26,13 +26,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Rejection;
 use crate::id::{AgentId, AgentName, RegionName, RequestId};
+use crate::logic_version::{
+    FORMER_MEMBER_ADDRESSES, FORMER_MEMBER_NAMES, ODD_VOTERS_IN_TWO_REGIONS, SILENT_MEMBER_REMOVAL,
+};
 use crate::spec::SpecError;
 use crate::time::Timestamp;
 
 /// Most members of a group.
 pub(crate) const MAX_MEMBERS: usize = 100;
-/// First logic version in which members that answer outlast a recovery, and follow it.
-pub const KEEPS_MEMBERS: u32 = 15;
 /// Next step of the one refusal that ends by itself: a member lags that is to vote or to lead.
 pub const STILL_CATCHING_UP: &str = "wait until it has caught up, then try again";
 
@@ -158,18 +159,6 @@ pub struct Former {
     pub name: String,
 }
 
-/// Logic version from which the state remembers the addresses of former members.
-const REMEMBERS_FORMER: u32 = 2;
-
-/// Logic version from which the state remembers their names, by which agents refuse their
-/// certificates.
-const NAMES_FORMER: u32 = 4;
-
-/// Logic version from which a group in two regions may have an odd number of voters.
-const TWO_REGIONS_MAY: u32 = 2;
-/// Logic version from which a silent agent can be removed wherever its vote was.
-const SILENT_MAY_GO: u32 = 6;
-
 impl Membership {
     /// Number of former members whose addresses are kept.
     pub const FORMER: usize = 16;
@@ -216,7 +205,7 @@ impl Membership {
                     );
                 }
                 // One that is silent has no say already, and its place may be needed for the next.
-                if is_silent && logic_version >= SILENT_MAY_GO {
+                if is_silent && logic_version >= SILENT_MEMBER_REMOVAL {
                     return Ok(true);
                 }
                 self.check_placement(left, logic_version).map(|()| true)
@@ -319,7 +308,8 @@ impl Membership {
         let no_worse = most * self.voters.len() <= before * all;
         // Of an odd number in two regions, one has to have more than the other.
         let regions: BTreeSet<&str> = self.members.values().map(|m| m.region.as_str()).collect();
-        let is_even = logic_version >= TWO_REGIONS_MAY && regions.len() == 2 && most * 2 <= all + 1;
+        let is_even =
+            logic_version >= ODD_VOTERS_IN_TWO_REGIONS && regions.len() == 2 && most * 2 <= all + 1;
         if all == 1 || 2 * most <= all || no_worse || is_even {
             return Ok(());
         }
@@ -345,16 +335,17 @@ impl Membership {
         members: BTreeMap<AgentId, Member>,
         voters: BTreeSet<AgentId>,
         joint: bool,
-        (at, logic_version): (Timestamp, u32),
+        at: Timestamp,
+        logic_version: u32,
     ) -> Option<Requested> {
         let requested = self.requested.take();
         let before = core::mem::replace(&mut self.members, members);
         let voted = core::mem::replace(&mut self.voters, voters);
         self.joint = joint;
         let gone = || before.iter().filter(|(id, _)| !self.members.contains_key(id));
-        if logic_version >= REMEMBERS_FORMER {
+        if logic_version >= FORMER_MEMBER_ADDRESSES {
             let former = |member: &Member| Former {
-                name: if logic_version >= NAMES_FORMER {
+                name: if logic_version >= FORMER_MEMBER_NAMES {
                     member.name.clone()
                 } else {
                     String::new()

@@ -25,8 +25,6 @@ use crate::revision::Note;
 use crate::shared_map::SharedMap;
 use crate::time::{Timestamp, spelled};
 
-/// First logic version with offline orders and spools.
-pub const OFFLINE: u32 = 14;
 /// Longest duration of an offline order.
 pub const LONGEST_OFFLINE: Duration = Duration::from_secs(12 * 3600);
 /// How far the signer's clock may be ahead of an agent's.

@@ -25,23 +25,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::hash::Hash;
 use crate::id::{AgentId, GroupId, RegionName, ServiceId};
+use crate::logic_version::ZONE_MOVE_SERVICES;
 use crate::name::DnsName;
 use crate::time::Timestamp;
+pub use crate::view::answers::ZoneOwner;
 
 /// Name of the global group for people; no region group can have it.
 pub const GLOBAL_NAME: &str = "global";
-/// Logic version from which a moved pause remembers its scope, and a region's lost quorum has an alert.
-pub const SPANS_GROUPS: u32 = 18;
-
-impl GroupId {
-    /// The group of which every agent is a member.
-    pub const GLOBAL: Self = Self(1);
-
-    /// Returns `true` for the id of a region group.
-    pub fn is_regional(self) -> bool {
-        self.0 > Self::GLOBAL.0
-    }
-}
 
 /// Entry of a region group in the register.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,22 +99,6 @@ impl RegionChange {
             Self::NoteVoters { .. } => "note_region_voters",
         }
     }
-}
-
-/// What a group knows of the owner of an apex.
-///
-/// A release does not change it: the old group stays the owner of the frozen zone until it learns
-/// the outcome.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ZoneOwner {
-    /// Group that owns the apex.
-    pub group: GroupId,
-    /// Owner epoch; 0 for an apex that has never left the global group.
-    pub epoch: u64,
-    /// `true` if this group's answers have the zone's data at `epoch`.
-    ///
-    /// It is `false` in the owner itself if the data was lost, until the zone is declared again.
-    pub held: bool,
 }
 
 /// Proof that a group has committed the release of an apex.
@@ -340,7 +314,7 @@ pub enum OwnershipStep {
 
 impl OwnershipStep {
     /// Logic version from which a move records a step for each service, which reports follow.
-    pub const NAMES_SERVICES: u32 = 17;
+    pub const NAMES_SERVICES: u32 = ZONE_MOVE_SERVICES;
 
     /// Returns `true` for the steps that are recorded for each service of a zone.
     pub fn is_of_service(self) -> bool {

@@ -26,9 +26,6 @@ use crate::resource::Resource;
 use crate::spec::{Service, Zone};
 use crate::time::Timestamp;
 
-/// Logic version from which revisions are kept.
-pub const KEEPS_REVISIONS: u32 = 6;
-
 /// Note that an actor adds to the change of a declaration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Note {

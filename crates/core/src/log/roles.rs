@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::Rejection;
 use crate::id::AgentId;
+use crate::logic_version::AGENT_ROLES;
 
 /// What an agent does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +33,7 @@ impl Default for AgentRoles {
 
 impl AgentRoles {
     /// First logic version that records roles.
-    pub const FROM: u32 = 15;
+    pub const FROM: u32 = AGENT_ROLES;
     /// The roles of an agent that names none.
     pub const ALL: Self = Self { voter: true, prober: true, dns: true };
     /// The roles of a witness.

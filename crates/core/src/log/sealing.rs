@@ -17,6 +17,7 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use crate::id::AgentId;
+use crate::logic_version::SEALING_KEY_ROTATION;
 use crate::revision::Declaration;
 use crate::sealed::{Sealed, SealingKeyId};
 use crate::spec::{Check, CheckKind};
@@ -32,7 +33,7 @@ pub struct SealingState {
 
 impl SealingState {
     /// First logic version in which keys rotate.
-    pub const FROM: u32 = 14;
+    pub const FROM: u32 = SEALING_KEY_ROTATION;
     /// Most keys of one agent.
     pub const MOST_KEYS: usize = 128;
 

@@ -19,7 +19,7 @@ mod ledger;
 mod partial;
 mod replay;
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 mod text;
 mod trails;
 

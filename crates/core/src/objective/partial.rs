@@ -74,7 +74,8 @@ impl PartialWindows {
     /// Returns the entries after which these excluded times agree with the trails from a time on.
     pub(crate) fn entries(
         &self,
-        (slo, trails): (&Slo, &Trails),
+        slo: &Slo,
+        trails: &Trails,
         excluded: &[Excluded],
         first: Timestamp,
     ) -> Vec<LedgerEntry> {

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::resource::Slo;
+use crate::spec::fixtures::Dice;
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 3600;
@@ -95,14 +96,4 @@ fn a_program_that_reports_every_fifth_slice_is_measured_all_the_time_and_pages()
     let objective = life.enter(910, LedgerEntry::Events(Vec::from([late]))).until(960).objective;
     assert_eq!(objective.ledger.within(span(0, 960)).measured, 960_000, "each slice counts once");
     assert!(objective.burning.pages());
-}
-
-/// Numbers that look random, and are the same in each run.
-pub(crate) struct Dice(pub(crate) u64);
-
-impl Dice {
-    pub(crate) fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.0 >> 24) % bound
-    }
 }

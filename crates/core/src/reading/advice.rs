@@ -147,7 +147,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::DrillOverdue) => format!("the drill of {service} is overdue"),
         Some(F::DrillRunning) => format!("drill {subject} is under way"),
         Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
-        Some(F::FailedOver) => where_clients_go(view, key, (service, part)),
+        Some(F::FailedOver) => where_clients_go(view, key, service, part),
         Some(F::FailoverBlocked) => what_is_blocked(view, key, service),
         Some(F::JourneyFails) => format!("too few services of journey {subject} work"),
         Some(F::ObjectiveUnmeasured) => format!("objective {part} of {service} gets no data"),
@@ -196,7 +196,7 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
 }
 
 /// Says that a pool has failed, and which one serves.
-fn where_clients_go(view: &View, key: &AlertKey, (service, pool): (&str, &str)) -> String {
+fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
     let serving = status.and_then(|status| status.selection.active.as_ref());
     if let Some(answer) = status.and_then(|status| status.selection.family.as_ref())

@@ -6,17 +6,17 @@ use crate::name::DnsName;
 use crate::propagation::{Expected, QueryType};
 use crate::spec::RecordData;
 use crate::time::Timestamp;
-use crate::view::View;
+use crate::view::input::FailoverView;
 
 impl Expected {
     /// Returns the expected answer for a name; `None` if the name is not ours.
-    pub fn of(view: &View, name: &DnsName, asked: QueryType) -> Option<Self> {
-        let here = view.answers.names.get(name)?;
+    pub fn of(view: &dyn FailoverView, name: &DnsName, asked: QueryType) -> Option<Self> {
+        let here = view.answers().names.get(name)?;
         let sets = here.sets.all();
         let records = sets.iter().flat_map(|set| &set.records);
         let allowed = records.filter_map(|(data, _)| text_of(data, asked)).collect();
         let told = sets.iter().map(|set| set.ttl).max().unwrap_or_default();
-        let status = here.service.as_ref().and_then(|id| view.services.get(id));
+        let status = here.service.as_ref().and_then(|id| view.services().get(id));
         let (longest, over_at) = match status {
             Some(status) => (
                 told.max(status.spec.dns.ttl),

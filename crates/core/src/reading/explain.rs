@@ -84,7 +84,7 @@ impl Reason {
 pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
     let status = view.services.get(id)?;
     let selection = &status.selection;
-    let root = Reason::new("selection", selection.basis.label(), headline((view, status), now))
+    let root = Reason::new("selection", selection.basis.label(), headline(view, status, now))
         .fact("epoch", status.epoch)
         .fact("selected_at", status.selected_at)
         .fact("decided_at", status.decided_at)
@@ -105,15 +105,15 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(reroutes::reasons(view, status, now))
         .with(acknowledged::reasons(view, id, now))
         .with(changes::reasons(view, id))
-        .with(status.steps.iter().map(|step| step_reason((view, status), step, now)))
-        .with(endpoint_reasons((view, status), now))
-        .with(would_change((view, status)));
+        .with(status.steps.iter().map(|step| step_reason(view, status, step, now)))
+        .with(endpoint_reasons(view, status, now))
+        .with(would_change(view, status));
     Some(root)
 }
 
-fn headline((view, status): (&View, &ServiceStatus), now: Timestamp) -> String {
+fn headline(view: &View, status: &ServiceStatus, now: Timestamp) -> String {
     let (id, since) = (&status.spec.id, ago(now, status.selected_at));
-    let answer = describe_present((view, status), &status.selection);
+    let answer = describe_present(view, status, &status.selection);
     let is_moving = status.is_between_writers();
     let answers = if is_moving { "is to answer" } else { "answers" };
     format!("{id} {answers} {answer} (epoch {}, {since})", status.epoch)
@@ -132,10 +132,9 @@ pub fn describe(selection: &Selection) -> String {
 }
 
 /// Describes a selection by the present orders and verdicts, which say more than its stored basis.
-fn describe_present(present: (&View, &ServiceStatus), selection: &Selection) -> String {
-    let (_, status) = present;
-    match orders::although_drained(present, selection)
-        .or_else(|| guidance::leader(present, selection))
+fn describe_present(view: &View, status: &ServiceStatus, selection: &Selection) -> String {
+    match orders::although_drained(view, status, selection)
+        .or_else(|| guidance::leader(view, status, selection))
     {
         Some(basis) => describe_with(selection, basis),
         None if status.lacks_primary() => describe_with(selection, ", for lack of a primary"),
@@ -205,7 +204,7 @@ fn ttl(status: &ServiceStatus, now: Timestamp) -> Option<Reason> {
     Some(reason.fact("declared_ms", declared.as_millis()).fact("forgotten_at", forgotten_at))
 }
 
-fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) -> Reason {
+fn step_reason(view: &View, status: &ServiceStatus, step: &Step, now: Timestamp) -> Reason {
     match step {
         Step::Pinned { pool, order } => Reason::new(
             "pin",
@@ -213,12 +212,12 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
             format!("override {order} pins the answer to pool {pool}"),
         ),
         Step::Pool { pool, priority, up, held, out, min_up, standing } => {
-            let ordered = *standing == Standing::Down && orders::empties(present, pool, *min_up);
-            let guided =
-                guidance::takes_out(present.1, pool).filter(|_| *standing == Standing::Down);
+            let ordered =
+                *standing == Standing::Down && orders::empties(view, status, pool, *min_up);
+            let guided = guidance::takes_out(status, pool).filter(|_| *standing == Standing::Down);
             let is = if ordered {
                 "taken out by an operator's order"
-            } else if *standing == Standing::Down && roles::stands_by(present.1, pool) {
+            } else if *standing == Standing::Down && roles::stands_by(status, pool) {
                 "on standby"
             } else {
                 guided.unwrap_or(standing.label())
@@ -235,14 +234,13 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
                 .fact("meaning", meaning)
         }
         Step::Wanted { .. } => {
-            let (_, status) = present;
             let blocked = status.blocked.as_ref();
             let wanted = blocked.map_or(&status.selection, |blocked| &blocked.wanted);
             let answer = describe_with(wanted, "");
             Reason::new("wanted", "decided", format!("verdicts and orders call for {answer}"))
         }
         Step::AllDown { policy } => {
-            let what = if present.1.lacks_primary() { "no primary" } else { "nothing" };
+            let what = if status.lacks_primary() { "no primary" } else { "nothing" };
             let text = format!("{what} is up: the policy is {policy}");
             Reason::new("all_down", policy.label(), text)
         }
@@ -250,7 +248,6 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
             let until_text =
                 until.map_or(String::new(), |at| format!(" for another {}", remaining(now, at)));
             let text = format!("the move is held back by {}{until_text}", reason.label());
-            let (view, status) = present;
             let next_step = view.lifts(&status.spec.id, *reason);
             let reason = Reason::new(reason.label(), "blocked", text).fact("next_step", next_step);
             until.map_or(reason.clone(), |at| reason.fact("until", at))
@@ -265,19 +262,21 @@ fn step_reason(present: (&View, &ServiceStatus), step: &Step, now: Timestamp) ->
     }
 }
 
-fn endpoint_reasons((view, status): (&View, &ServiceStatus), now: Timestamp) -> Vec<Reason> {
+fn endpoint_reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
     let forced = orders::forced(view, status);
     let reason = |endpoint: &EndpointStatus| {
         let forced = forced.get(&endpoint.endpoint).copied();
-        endpoint_reason((view, status), (endpoint, forced), now)
+        endpoint_reason(view, status, endpoint, forced, now)
     };
     status.endpoints.iter().map(reason).collect()
 }
 
 /// Explains an endpoint's verdict, and the one that an order forces instead.
 fn endpoint_reason(
-    (view, status): (&View, &ServiceStatus),
-    (endpoint, forced): (&EndpointStatus, Option<Verdict>),
+    view: &View,
+    status: &ServiceStatus,
+    endpoint: &EndpointStatus,
+    forced: Option<Verdict>,
     now: Timestamp,
 ) -> Reason {
     let mut notes = String::new();
@@ -400,11 +399,11 @@ fn agent_name(view: &View, id: AgentId) -> String {
 }
 
 /// Returns the events or commands that would change the answer.
-fn would_change((view, status): (&View, &ServiceStatus)) -> Option<Reason> {
+fn would_change(view: &View, status: &ServiceStatus) -> Option<Reason> {
     let text = match &status.blocked {
         Some(blocked) => format!(
             "it would answer {} but for {}",
-            describe_present((view, status), &blocked.wanted),
+            describe_present(view, status, &blocked.wanted),
             blocked.reason.label()
         ),
         None if outlasts_outage(&status.selection, &status.endpoints) => return None,

@@ -36,58 +36,56 @@ pub struct ServiceImpact {
     pub is_down: bool,
 }
 
-impl Incident {
-    /// Returns how long people and the group took.
-    pub fn delays(&self, times: &IncidentTimes) -> IncidentDelays {
-        let began = times.failed_at.unwrap_or(self.began_at);
-        let detected = times.alerted_at.map_or(self.opened_at, |at| at.min(self.opened_at));
-        let mitigated = times.answered_at.or(times.restored_at);
-        IncidentDelays {
-            to_detect: Some(detected.since(began)),
-            to_acknowledge: times.acknowledged_at.map(|at| at.since(detected)),
-            to_mitigate: mitigated.map(|at| at.since(began)),
-            to_resolve: self.closed_at.map(|at| at.since(began)),
-        }
+/// Returns how long people and the group took.
+pub fn delays(incident: &Incident, times: &IncidentTimes) -> IncidentDelays {
+    let began = times.failed_at.unwrap_or(incident.began_at);
+    let detected = times.alerted_at.map_or(incident.opened_at, |at| at.min(incident.opened_at));
+    let mitigated = times.answered_at.or(times.restored_at);
+    IncidentDelays {
+        to_detect: Some(detected.since(began)),
+        to_acknowledge: times.acknowledged_at.map(|at| at.since(detected)),
+        to_mitigate: mitigated.map(|at| at.since(began)),
+        to_resolve: incident.closed_at.map(|at| at.since(began)),
     }
+}
 
-    /// Returns the outages of the incident's services, from the records of the timeline in their
-    /// order.
-    ///
-    /// An outage that goes on counts until `now`, or until people closed the incident. An outage
-    /// that began before the first record counts from the begin of the incident.
-    pub fn impact<'a>(
-        &self,
-        records: impl IntoIterator<Item = &'a Record>,
-        now: Timestamp,
-    ) -> Vec<ServiceImpact> {
-        let mut outages: BTreeMap<ServiceId, (Duration, Option<Timestamp>)> = BTreeMap::new();
-        let service = |key: &AlertKey| {
-            let is_outage = key.family() == Some(AlertFamily::ServiceDown);
-            key.service().filter(|service| is_outage && self.services.contains(service))
-        };
-        for record in records {
-            match &record.content.event {
-                Event::AlertBegan { key, .. } => {
-                    let Some(service) = service(key) else { continue };
-                    let (_, since) = outages.entry(service).or_default();
-                    *since = since.or(Some(record.content.at));
-                }
-                Event::AlertEnded { key } => {
-                    let Some(service) = service(key) else { continue };
-                    let (lasted, since) = outages.entry(service).or_default();
-                    let began = since.take().unwrap_or(self.began_at);
-                    *lasted += record.content.at.since(began);
-                }
-                _ => {}
+/// Returns the outages of the incident's services, from the records of the timeline in their
+/// order.
+///
+/// An outage that goes on counts until `now`, or until people closed the incident. An outage
+/// that began before the first record counts from the begin of the incident.
+pub fn impact<'a>(
+    incident: &Incident,
+    records: impl IntoIterator<Item = &'a Record>,
+    now: Timestamp,
+) -> Vec<ServiceImpact> {
+    let mut outages: BTreeMap<ServiceId, (Duration, Option<Timestamp>)> = BTreeMap::new();
+    let service = |key: &AlertKey| {
+        let is_outage = key.family() == Some(AlertFamily::ServiceDown);
+        key.service().filter(|service| is_outage && incident.services.contains(service))
+    };
+    for record in records {
+        match &record.content.event {
+            Event::AlertBegan { key, .. } => {
+                let Some(service) = service(key) else { continue };
+                let (_, since) = outages.entry(service).or_default();
+                *since = since.or(Some(record.content.at));
             }
+            Event::AlertEnded { key } => {
+                let Some(service) = service(key) else { continue };
+                let (lasted, since) = outages.entry(service).or_default();
+                let began = since.take().unwrap_or(incident.began_at);
+                *lasted += record.content.at.since(began);
+            }
+            _ => {}
         }
-        let end = self.closed_at.unwrap_or(now);
-        let impact = |(service, (lasted, since)): (ServiceId, (Duration, Option<Timestamp>))| {
-            let goes_on = since.map_or(Duration::ZERO, |since| end.since(since));
-            ServiceImpact { service, down_for: lasted + goes_on, is_down: since.is_some() }
-        };
-        outages.into_iter().map(impact).collect()
     }
+    let end = incident.closed_at.unwrap_or(now);
+    let impact = |(service, (lasted, since)): (ServiceId, (Duration, Option<Timestamp>))| {
+        let goes_on = since.map_or(Duration::ZERO, |since| end.since(since));
+        ServiceImpact { service, down_for: lasted + goes_on, is_down: since.is_some() }
+    };
+    outages.into_iter().map(impact).collect()
 }
 
 #[cfg(test)]
@@ -151,11 +149,15 @@ mod tests {
             to_mitigate: seconds(5),
             to_resolve: seconds(100),
         };
-        assert_eq!(closed.delays(&times), expected);
+        assert_eq!(delays(&closed, &times), expected);
         let expected = IncidentDelays { to_detect: seconds(10), ..IncidentDelays::default() };
-        assert_eq!(incident().delays(&IncidentTimes::default()), expected, "a person saw it first");
+        assert_eq!(
+            delays(&incident(), &IncidentTimes::default()),
+            expected,
+            "a person saw it first"
+        );
         let times = IncidentTimes { restored_at: Some(second(70)), ..IncidentTimes::default() };
-        assert_eq!(incident().delays(&times).to_mitigate, seconds(60), "nothing moved");
+        assert_eq!(delays(&incident(), &times).to_mitigate, seconds(60), "nothing moved");
     }
 
     #[test]
@@ -169,7 +171,7 @@ mod tests {
             ended(22, "web"),
         ];
         let told = |incident: &Incident| {
-            let impact = incident.impact(&records, second(30));
+            let impact = impact(incident, &records, second(30));
             let told = impact.iter().map(|one| (one.down_for.as_secs(), one.is_down));
             told.collect::<Vec<_>>()
         };

@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::id::RegionName;
+use crate::logic_version::QUORUM_OF_OPINIONS;
 use crate::observation::ObserverState;
 use crate::quorum::{self, Verdict, Voice};
 use crate::spec::Quorum;
-use crate::state::HEARD_DECIDE;
 use crate::view::View;
 
 /// A loss of agents.
@@ -56,7 +56,7 @@ pub fn blind_after(rule: &Quorum, agents: &[Placed], logic_version: u32) -> Vec<
             let state = if gone { ObserverState::Unknown } else { ObserverState::Down };
             Voice { region: &one.region, votes: one.votes, state }
         });
-        let tally = match logic_version < HEARD_DECIDE {
+        let tally = match logic_version < QUORUM_OF_OPINIONS {
             true => quorum::tally_of_configured(rule, voices),
             false => quorum::tally_with_stand_ins(rule, (voters, idle), voices),
         };
@@ -116,7 +116,7 @@ mod tests {
     /// Returns the blind losses of regions in a text with one word for each agent; one in brackets
     /// does not vote.
     fn blind(rule: RegionRule, agents: &str) -> alloc::string::String {
-        blind_under(HEARD_DECIDE, rule, agents)
+        blind_under(QUORUM_OF_OPINIONS, rule, agents)
     }
 
     /// An agent with a star does not probe.

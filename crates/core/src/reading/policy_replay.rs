@@ -316,7 +316,7 @@ impl PolicyReplay {
         let recounted = self.recorded_part.as_ref().filter(|_| self.group.is_recounting());
         if let (Some(declared), Some(stored)) = (recounted, self.group.stored()) {
             let [lost, others] = [false, true].map(|are_heard| self.verdicts.observers(are_heard));
-            let opinions = recount::after_loss(stored, (&lost[..], &others[..]), &there, decidable);
+            let opinions = recount::after_loss(stored, &lost[..], &others[..], &there, decidable);
             self.group.recount(declared, &OpinionStep { opinions, ..OpinionStep::default() });
         }
         self.group.pass_through(self.group.now() + AFTER_LOSS);

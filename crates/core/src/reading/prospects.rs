@@ -22,7 +22,7 @@ use crate::decision::Served;
 use crate::id::EndpointName;
 use crate::selection::serve;
 use crate::spec::{Endpoint, Policy, Pool, Service};
-use crate::state::SetBuilder;
+use crate::state::publish::service_sets::SetBuilder;
 use crate::steer::Latencies;
 use crate::ttl::{calm_ttl, short_ttl};
 use crate::view::{RecordSet, ServiceStatus};
@@ -203,6 +203,3 @@ fn each_without(group: &Places, out: usize, mut take: impl FnMut(Places) -> bool
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

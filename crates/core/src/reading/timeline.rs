@@ -33,76 +33,77 @@ pub struct IncidentTimes {
     pub restored_at: Option<Timestamp>,
 }
 
-impl Incident {
-    /// Returns the start and the end of the timeline; an open incident has no end.
-    pub fn period(&self) -> (Timestamp, Option<Timestamp>) {
-        let after_close = self.closed_at.map(|at| Timestamp(at.0.saturating_add(1)));
-        (self.began_at.before(LEAD), after_close)
-    }
+/// Returns the start and the end of the timeline; an open incident has no end.
+pub fn period(incident: &Incident) -> (Timestamp, Option<Timestamp>) {
+    let after_close = incident.closed_at.map(|at| Timestamp(at.0.saturating_add(1)));
+    (incident.began_at.before(LEAD), after_close)
+}
 
-    /// Returns `true` if a record of that period belongs to the timeline.
-    ///
-    /// The record of a note does not, because the incident has the note itself.
-    pub fn concerns(&self, id: IncidentId, content: &Content) -> bool {
-        let is_note = || self.notes.iter().any(|note| note.number == content.index);
-        let service = content.service.as_ref();
-        let is_ours = service.is_some_and(|service| self.services.contains(service));
-        match &content.event {
-            Event::IncidentChanged { incident, .. } => *incident == id && !is_note(),
-            // Verdicts and alerts tell the same, and events come each minute.
-            Event::ObjectiveRecorded { .. } => false,
-            Event::AutomationPaused(_)
-            | Event::AutomationResumed { .. }
-            | Event::SettingsChanged { .. }
-            | Event::BreakglassUsed { .. }
-            | Event::LockdownBegan(_)
-            | Event::LockdownEnded { .. }
-            | Event::GroupRestored(_)
-            | Event::GroupRecovered { .. } => true,
-            Event::OutsideChangeBegan { .. }
-            | Event::OutsideChangeEnded { .. }
-            | Event::PartPaused { .. }
-            | Event::PartResumed { .. } => is_ours || service.is_none(),
-            Event::AlertBegan { key, .. }
-            | Event::AlertEnded { key }
-            | Event::AlertAcknowledged { key, .. } => is_ours || self.alerts.contains_key(key),
-            _ => is_ours,
-        }
+/// Returns `true` if a record of that period belongs to the timeline.
+///
+/// The record of a note does not, because the incident has the note itself.
+pub fn concerns(incident: &Incident, id: IncidentId, content: &Content) -> bool {
+    let is_note = || incident.notes.iter().any(|note| note.number == content.index);
+    let service = content.service.as_ref();
+    let is_ours = service.is_some_and(|service| incident.services.contains(service));
+    match &content.event {
+        Event::IncidentChanged { incident: changed, .. } => *changed == id && !is_note(),
+        // Verdicts and alerts tell the same, and events come each minute.
+        Event::ObjectiveRecorded { .. } => false,
+        Event::AutomationPaused(_)
+        | Event::AutomationResumed { .. }
+        | Event::SettingsChanged { .. }
+        | Event::BreakglassUsed { .. }
+        | Event::LockdownBegan(_)
+        | Event::LockdownEnded { .. }
+        | Event::GroupRestored(_)
+        | Event::GroupRecovered { .. } => true,
+        Event::OutsideChangeBegan { .. }
+        | Event::OutsideChangeEnded { .. }
+        | Event::PartPaused { .. }
+        | Event::PartResumed { .. } => is_ours || service.is_none(),
+        Event::AlertBegan { key, .. }
+        | Event::AlertEnded { key }
+        | Event::AlertAcknowledged { key, .. } => is_ours || incident.alerts.contains_key(key),
+        _ => is_ours,
     }
+}
 
-    /// Returns the measured times, from the records of the timeline in their order.
-    pub fn measured<'a>(&self, records: impl IntoIterator<Item = &'a Record>) -> IncidentTimes {
-        let told_at = self.told.values().min().copied();
-        let mut times = IncidentTimes { told_at, ..IncidentTimes::default() };
-        let mut firing: BTreeSet<&AlertKey> = BTreeSet::new();
-        let contents = records.into_iter().map(|record| &record.content);
-        for content in contents.filter(|content| content.at >= self.began_at) {
-            let Content { at, event, .. } = content;
-            match event {
-                Event::VerdictChanged { to: Verdict::Down, .. } if times.judged_at.is_none() => {
-                    times.failed_at = content.first_probe(Timestamp(0));
-                    times.judged_at = Some(*at);
-                }
-                Event::SelectionChanged { .. } if times.judged_at.is_some() => {
-                    times.answered_at = times.answered_at.or(Some(*at));
-                }
-                Event::AlertAcknowledged { withdrawn: false, .. } => {
-                    times.acknowledged_at = times.acknowledged_at.or(Some(*at));
-                }
-                Event::AlertBegan { key, .. } => {
-                    times.alerted_at = times.alerted_at.or(Some(*at));
-                    firing.insert(key);
-                    times.restored_at = None;
-                }
-                Event::AlertEnded { key } => {
-                    firing.remove(key);
-                    times.restored_at = Some(*at).filter(|_| firing.is_empty());
-                }
-                _ => {}
+/// Returns the measured times, from the records of the timeline in their order.
+pub fn measured<'a>(
+    incident: &Incident,
+    records: impl IntoIterator<Item = &'a Record>,
+) -> IncidentTimes {
+    let told_at = incident.told.values().min().copied();
+    let mut times = IncidentTimes { told_at, ..IncidentTimes::default() };
+    let mut firing: BTreeSet<&AlertKey> = BTreeSet::new();
+    let contents = records.into_iter().map(|record| &record.content);
+    for content in contents.filter(|content| content.at >= incident.began_at) {
+        let Content { at, event, .. } = content;
+        match event {
+            Event::VerdictChanged { to: Verdict::Down, .. } if times.judged_at.is_none() => {
+                times.failed_at = content.first_probe(Timestamp(0));
+                times.judged_at = Some(*at);
             }
+            Event::SelectionChanged { .. } if times.judged_at.is_some() => {
+                times.answered_at = times.answered_at.or(Some(*at));
+            }
+            Event::AlertAcknowledged { withdrawn: false, .. } => {
+                times.acknowledged_at = times.acknowledged_at.or(Some(*at));
+            }
+            Event::AlertBegan { key, .. } => {
+                times.alerted_at = times.alerted_at.or(Some(*at));
+                firing.insert(key);
+                times.restored_at = None;
+            }
+            Event::AlertEnded { key } => {
+                firing.remove(key);
+                times.restored_at = Some(*at).filter(|_| firing.is_empty());
+            }
+            _ => {}
         }
-        times
     }
+    times
 }
 
 #[cfg(test)]
@@ -181,7 +182,7 @@ mod tests {
         ] {
             let record = record(11, service, event);
             let event = &record.content.event;
-            assert_eq!(incident.concerns(IncidentId(7), &record.content), expected, "{event:?}");
+            assert_eq!(concerns(&incident, IncidentId(7), &record.content), expected, "{event:?}");
         }
     }
 
@@ -196,11 +197,11 @@ mod tests {
             record(20, Some("shop"), ended("shop:e1")),
             record(30, Some("shop"), ended("shop:e2")),
         ];
-        let times = incident(10).measured(&records);
+        let times = measured(&incident(10), &records);
         assert_eq!((times.judged_at, times.restored_at), (second(10), second(30)));
         assert_eq!(times.alerted_at, second(10));
         assert_eq!(times.acknowledged_at, None);
-        let times = incident(10).measured(&records[..5]);
+        let times = measured(&incident(10), &records[..5]);
         assert_eq!(times.restored_at, None, "e2 is still down");
     }
 }

@@ -22,27 +22,33 @@ use crate::spec::{SpecError, spec_error};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct DeclaredRoute {
-    /// Matchers of the alerts that take the route, such as `severity="critical"`; all if empty.
+    /// The alerts that take the route; they fulfil all matchers. Value: list of matchers, such as
+    /// `severity="critical"`. Default: `[]`: every alert.
     #[serde(deserialize_with = "matchers::of_route")]
     pub matchers: DeclaredMatchers,
-    /// Alerts that take the route also try the next ones beside it.
+    /// Only below `routes`: such an alert also tries the next routes in the list.
     #[serde(rename = "continue")]
     pub continues: bool,
-    /// Receiver of the alerts; that of the route above if absent, as with the settings below.
+    /// Who is told. Value: name of a receiver. Default: that of the route above.
     pub receiver: Option<ResourceName>,
-    /// Labels whose values alerts of a group have in common; `...` stands for all labels.
+    /// One notification has all alerts with the same values. Value: list of labels; `...` is all of them. Default: that
+    /// of the route above, else `[]`.
     pub group_by: Option<Vec<String>>,
-    /// Time for which a group waits for further alerts before its first notice.
+    /// How long the first notification waits for further alerts. Value: time, up to `1h`. Default: that of the route
+    /// above, else `30s`.
     pub group_wait: Option<Period>,
-    /// Shortest time between two notices of a group with different content.
+    /// How soon the next one tells what changed. Value: time, `1s` to `1d`. Default: that of the route above, else
+    /// `5m`.
     pub group_interval: Option<Period>,
-    /// Time after which a notice is repeated.
+    /// How soon the same is told again, unless somebody acknowledges it. Value: time, `1m` to `7d`, and no less than
+    /// `group_interval`. Default: that of the route above, else `4h`.
     pub repeat_interval: Option<Period>,
-    /// Maintenance windows in which the receivers of this route are told of no new alert.
+    /// The times in which the route tells of no new alert. Value: list of names of [maintenance windows](#maintenance).
+    /// Default: `[]`.
     pub quiet: Vec<ResourceName>,
     /// Further receivers, while nobody acknowledges an alert.
     pub escalation: Option<Vec<DeclaredEscalation>>,
-    /// Routes below this one, in the order in which alerts try them.
+    /// The routes below this one, with the same keys; alerts try them in order. Value: list of routes. Default: `[]`.
     pub routes: Vec<DeclaredRoute>,
 }
 
@@ -63,9 +69,9 @@ serialize_briefly! { DeclaredRoute {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeclaredEscalation {
-    /// Time since the first receiver was told.
+    /// How long after the first notification. Value: time, up to `1d`.
     pub after: Period,
-    /// Receiver that is told then.
+    /// Who is also told then, unless somebody acknowledges the alert. Value: name of a receiver.
     pub receiver: ResourceName,
 }
 
@@ -174,7 +180,7 @@ mod tests {
     use super::*;
     use crate::alert::{Labels, Way};
     use crate::resource::ResourceState;
-    use crate::resource::tests::{declare, spec};
+    use crate::resource::tests::spec;
 
     fn route(written: Value) -> DeclaredRoute {
         match spec(ResourceKind::AlertRoute, written) {
@@ -252,33 +258,6 @@ mod tests {
         let refused = spec(ResourceKind::AlertRoute, json!({ "matchers": null }));
         let refused = refused.expect_err("it has no value").to_string();
         assert!(refused.contains("write which alerts take the route"), "{refused}");
-    }
-
-    #[test]
-    fn every_receiver_of_a_route_must_exist() {
-        let teams = || json!({ "type": "teams", "url": "https://teams.example/workflow" });
-        let mut declared = Vec::new();
-        for (missing, field) in [("chat", "receiver"), ("pager", "routes"), ("boss", "routes")] {
-            let refused = declare(&declared, (ResourceKind::AlertRoute, "main", team()));
-            let expected = format!("{field}: there is no receiver {missing}; declare it first");
-            assert_eq!(refused.expect_err(missing), expected);
-            declared.push((ResourceKind::Receiver, missing, teams()));
-        }
-        assert_eq!(declare(&declared, (ResourceKind::AlertRoute, "main", team())), Ok(()));
-    }
-
-    #[test]
-    fn every_quiet_time_of_a_route_must_exist() {
-        let teams = json!({ "type": "teams", "url": "https://teams.example/workflow" });
-        let start = "2027-01-01T22:00 UTC";
-        let nights = json!({ "reason": "night", "start": start, "duration": "8h" });
-        let route = json!({ "receiver": "chat", "routes": [{ "quiet": ["nights"] }] });
-        let mut declared = Vec::from([(ResourceKind::Receiver, "chat", teams)]);
-        let refused = declare(&declared, (ResourceKind::AlertRoute, "main", route.clone()));
-        let expected = "quiet: there is no maintenance nights; declare it first";
-        assert_eq!(refused.expect_err("it is missing"), expected);
-        declared.push((ResourceKind::Maintenance, "nights", nights));
-        assert_eq!(declare(&declared, (ResourceKind::AlertRoute, "main", route)), Ok(()));
     }
 
     #[test]

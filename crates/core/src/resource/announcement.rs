@@ -18,9 +18,10 @@ const LONGEST_TEXT: usize = 2000;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Announcement {
-    /// Title for the public.
+    /// The title under which [status pages](guides/publish-a-status-page.md#announce-maintenance) announce the window;
+    /// without `public`, they do not show it.
     pub title: String,
-    /// Text for the public; a neutral sentence if empty.
+    /// The text below that title. Default: a neutral sentence.
     #[serde(default)]
     pub text: String,
 }

@@ -19,17 +19,15 @@ use crate::time::{Moment, Timestamp};
 pub struct RoleBinding {
     /// Name of the role.
     pub role: ResourceName,
-    /// Subjects with the role: `user:NAME`, `workload:NAME` or `group:NAME`; `*` matches every
-    /// name.
+    /// The holders of the role; `*` is every name. Value: list of `user:NAME`, `workload:NAME`, `group:NAME`.
     pub subjects: Vec<String>,
-    /// Places where the role allows changes, such as `service/eu/*` or `zone/example.test`;
-    /// everywhere if empty.
+    /// The declarations that they may change. Value: list of places, such as `service/eu/*`. Default: `[]`: everywhere.
     #[serde(default, deserialize_with = "places")]
     pub on: Vec<String>,
-    /// Time at which the binding expires, if it does.
+    /// When the binding ends by itself. Value: date and time, such as `2027-01-31T18:00:00Z`.
     #[serde(default)]
     pub until: Option<Moment>,
-    /// `true` if `on` limits reads too.
+    /// `on` also [limits what they read](guides/teams.md#limit-reads).
     #[serde(default)]
     pub limit_reads: bool,
 }

@@ -1,6 +1,6 @@
 //! Drills (`kind: Drill`): rehearsals of a recovery, by a plan, by a fault, or by both.
 //!
-//! This is only the declaration. [`DrillRun`](crate::drill::DrillRun) is one rehearsal. The leader
+//! This is only the declaration. A `DrillRun` is one rehearsal. The leader
 //! writes into the log when a scheduled drill is due, as for maintenance windows.
 
 use alloc::collections::BTreeSet;
@@ -24,19 +24,19 @@ use crate::spec::{Service, SpecError, spec_error};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DrillFault {
-    /// Region whose endpoints count as down.
+    /// A region whose endpoints count as down. Value: name of a region.
     #[serde(default)]
     pub region: Option<RegionName>,
-    /// Pool whose endpoints count as down.
+    /// A pool whose endpoints count as down. Value: name of a pool.
     #[serde(default)]
     pub pool: Option<PoolName>,
-    /// Further endpoints that count as down.
+    /// Further endpoints that count as down. Value: list of endpoints.
     #[serde(default, deserialize_with = "listed")]
     pub endpoints: Vec<EndpointName>,
-    /// Agent that is cut off from the other agents.
+    /// An agent that is cut off from the other agents. Value: name of an agent.
     #[serde(default)]
     pub agent: Option<AgentName>,
-    /// `true` if the agent that leads at the start stops abruptly, except for its DNS.
+    /// Whether the leading agent is killed, except for its DNS.
     #[serde(default)]
     pub leader: bool,
 }
@@ -96,37 +96,40 @@ impl DrillFault {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Drill {
-    /// Longest time until the drill reverts.
+    /// The longest time until the drill reverts. Value: time, `1s` to `1d`. Default: `10m`.
     #[serde(default = "usual_duration")]
     pub duration: Period,
-    /// Services that the fault hits; if empty, those of the plan, or else of the fault's region.
+    /// The services that the fault hits; those of the plan always count. Value: list of services. Default: those of the
+    /// plan, else those in the fault's region.
     #[serde(default, deserialize_with = "listed")]
     pub services: Vec<ServiceId>,
-    /// Plan that the drill runs.
+    /// The plan that the drill runs. Value: name of a plan.
     #[serde(default)]
     pub plan: Option<ResourceName>,
-    /// Plan that leads back after `plan` has succeeded; without it, the run is rolled back.
+    /// The plan that leads back; without it, the run is rolled back. An exclusive service needs it. Value: name of a
+    /// plan.
     #[serde(default)]
     pub back: Option<ResourceName>,
     /// What the drill breaks.
     #[serde(default)]
     pub fault: DrillFault,
-    /// Time for which clients stay on the other side after the recovery.
+    /// How long clients stay on the other side after the recovery.
     #[serde(default)]
     pub hold: Option<Period>,
-    /// Target of the recovery time; if absent, that of the plan, or else the least of the services.
+    /// The target of the recovery time. Default: that of the plan, else the least of the services.
     #[serde(default)]
     pub rto: Option<Period>,
-    /// Local time and time zone of the first start; if absent, only people start the drill.
+    /// The first scheduled start; without it, only people start the drill. Value: local time and zone, as for
+    /// [maintenance](#maintenance).
     #[serde(default)]
     pub start: Option<String>,
-    /// Rule by which the drill repeats, as an RRULE.
+    /// How the start repeats. Value: RRULE, as for maintenance.
     #[serde(default)]
     pub repeat: Option<String>,
-    /// Dates on which the drill does not start by itself.
+    /// Dates without a scheduled start. Value: list of dates.
     #[serde(default, deserialize_with = "listed")]
     pub except: Vec<String>,
-    /// Alerts that forbid a start, and interrupt the drill; each text has matchers of its own.
+    /// Alerts that forbid a start, and interrupt the drill. One item must fit, with all matchers in it.
     #[serde(default, deserialize_with = "listed")]
     pub blocked_by: DeclaredMatchers,
     /// Alerts that forbid a start, and make the drill fail; likewise.

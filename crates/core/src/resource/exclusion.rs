@@ -21,20 +21,20 @@ const EXCLUDED: (&str, &[&str]) = ("objectives", &["namespace", "service", "tier
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Exclusion {
-    /// Why the time is excluded.
+    /// Why the time does not count.
     #[serde(rename = "type")]
     pub kind: ExclusionType,
-    /// Matchers of the objectives, such as `service="shop"`.
+    /// The objectives, by `namespace`, `service`, `tier`, `owner` and `slo`.
     pub matchers: DeclaredMatchers,
-    /// Begin of the excluded time.
+    /// When the time begins. Value: date and time, such as `2027-03-01T10:00:00Z`.
     pub from: Moment,
-    /// End of the excluded time.
+    /// When it ends. Value: date and time, such as `2027-03-01T10:00:00Z`.
     pub until: Moment,
     /// What happened.
     pub reason: String,
-    /// Name of the person who declares the exclusion.
+    /// Who declares or changes the exclusion.
     pub author: String,
-    /// Name of the person who approves the exclusion; it does not count without one.
+    /// Who approves it, with the right `approve`; it does not count without approval.
     #[serde(default)]
     pub approved_by: Option<String>,
 }

@@ -1,7 +1,7 @@
 //! Freezes (`kind: Freeze`): times in which declared changes of services and zones are refused.
 //!
 //! Orders of operators, automatic failover and endpoints that register themselves are never frozen.
-//! The leader writes into the log when each freeze takes place ([`Plan`](crate::plan::Plan)).
+//! The leader writes into the log when each freeze takes place.
 
 use alloc::format;
 use alloc::string::String;
@@ -48,24 +48,26 @@ impl Risk {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Freeze {
-    /// Matchers of the frozen services and zones, such as `namespace="shop"`; all if empty.
+    /// What is frozen, by `namespace`, `service`, `tier`, `owner` or `zone`. Value: list of matchers, such as
+    /// `namespace="shop"`. Default: `[]`: everything.
     #[serde(default, deserialize_with = "matchers::of_freeze")]
     pub matchers: DeclaredMatchers,
-    /// Least risk of the refused changes.
+    /// The least refused risk: `low` is something new, `medium` a change, `high` a deletion. Default: `low`.
     #[serde(default)]
     pub risk: Risk,
     /// Reason for the freeze.
     pub reason: String,
-    /// People who can waive the freeze.
+    /// Who can waive the freeze.
     pub ask: String,
-    /// Local time and time zone of the first start.
+    /// When it first begins, as for a [maintenance window](#maintenance). Value: local time and time zone, such as
+    /// `2027-12-15T00:00 Europe/Paris`.
     pub start: String,
-    /// Duration of the freeze.
+    /// How long it lasts each time. Value: time, up to `366d`.
     pub duration: Period,
-    /// Rule by which the freeze repeats, as an RRULE.
+    /// When it begins again. Value: a rule, such as `FREQ=WEEKLY;BYDAY=FR`. Default: none: it takes place once.
     #[serde(default)]
     pub repeat: Option<String>,
-    /// Dates on which the freeze does not take place.
+    /// Up to 100 dates on which it does not begin. Value: list of dates, such as `2027-12-24`. Default: `[]`.
     #[serde(default)]
     pub except: Vec<String>,
     /// Exceptions that somebody has approved.
@@ -77,11 +79,11 @@ pub struct Freeze {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Waiver {
-    /// Name of the person who approves the exception, and applies it.
+    /// Who approves an exception: the person who applies it. It does not hold for this person.
     pub approved_by: String,
-    /// Time at which the exception ends.
+    /// When the exception ends. Value: date and time, such as `2027-12-16T18:00:00Z`.
     pub until: Moment,
-    /// Matchers of the services and zones that may change; all if empty.
+    /// What may change. Value: list of matchers, such as `service="cart"`. Default: `[]`: everything.
     #[serde(default, deserialize_with = "matchers::of_freeze")]
     pub matchers: DeclaredMatchers,
 }

@@ -63,57 +63,58 @@ pub enum HookSide {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hook {
-    /// Type of the hook, which decides the other fields.
+    /// How agents call the hook.
     pub r#type: HookType,
-    /// URL of the webhook, of the gRPC server, or of Prometheus without `/api/v1`.
+    /// webhook, grpc, prometheus: the server; needed. For Prometheus, it ends before `/api/v1`. Value: URL.
     #[serde(default)]
     pub url: String,
-    /// Secrets that sign each request of a webhook; while one replaces another, both sign.
+    /// webhook: `whsec_` and the output of `openssl rand -base64 32`; needed. Each signs the request.
     #[serde(default)]
     pub secrets: Vec<String>,
-    /// Bearer token, which is a secret.
+    /// webhook, grpc, prometheus: a bearer token, which is a secret.
     #[serde(default)]
     pub token: String,
-    /// User at Prometheus; it excludes `token`.
+    /// prometheus: a user, in place of `token`.
     #[serde(default)]
     pub user: String,
-    /// Password of that user, which is a secret.
+    /// prometheus: the password of that user, which is a secret.
     #[serde(default)]
     pub password: String,
-    /// Value of the header `X-Scope-OrgID` for Prometheus.
+    /// prometheus: the value of the header `X-Scope-OrgID`.
     #[serde(default)]
     pub tenant: String,
-    /// Query that gives one number.
+    /// prometheus: a query that gives one number; needed.
     #[serde(default)]
     pub query: String,
-    /// Trusted certificate authorities in PEM; those of the agent's machine if absent.
+    /// webhook, grpc, prometheus: trusted authorities in PEM, if not those of the machine.
     #[serde(default)]
     pub ca_pem: String,
-    /// Name of a command in the configuration of agents.
+    /// command: a name from `hooks.commands` in the [configuration](configuration.md#hooks) of agents; needed.
     #[serde(default)]
     pub command: Option<ResourceName>,
-    /// Regions whose agents may run the command; all if empty.
+    /// command: the regions whose agents may run it. Value: list of regions. Default: `[]`: all.
     #[serde(default)]
     pub regions: Vec<RegionName>,
-    /// Agents that may run the command; all if empty.
+    /// command: the agents that may run it. Value: list of agents. Default: `[]`: all.
     #[serde(default)]
     pub agents: Vec<AgentName>,
-    /// Side of a call in whose region the command must run.
+    /// command: it runs only in the region that clients leave, or to which they go.
     #[serde(default)]
     pub side: Option<HookSide>,
-    /// `true` if another agent may run the command while a silent one may still run it.
+    /// command: whether another agent repeats it as soon as its agent is silent, and not after the timeout.
     #[serde(default)]
     pub overlap: bool,
-    /// Time for one attempt; 30 s if absent.
+    /// The time for one attempt. Value: time, `100ms` to `1h`. Default: `30s`.
     #[serde(default)]
     pub timeout: Option<Period>,
-    /// Most attempts of a call; 3 if absent.
+    /// The most attempts of a call. Value: number, 1 to 10. Default: `3`.
     #[serde(default)]
     pub attempts: Option<u32>,
-    /// Parameters of every call, unless the call has its own of that name.
+    /// Texts that every call gets, such as `{port: "5432"}`; those of a step win. Default: `{}`.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
-    /// Those of [`Hook::QUESTIONS`] for which the program changes nothing, so that checks may send them.
+    /// command, webhook, grpc: those of `ping`, `lag` and `query` for which the program changes nothing. Checks and
+    /// tests send no others. Default: `[]`.
     #[serde(default)]
     pub answers: Vec<String>,
 }

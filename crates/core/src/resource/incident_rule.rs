@@ -16,12 +16,14 @@ use crate::spec::{SpecError, spec_error};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IncidentRule {
-    /// Matchers of the alerts, such as `severity="critical"`.
+    /// The alerts; one of the matchers must demand a value, as this one does. Value: list of matchers, such as
+    /// `severity="critical"`.
     pub matchers: DeclaredMatchers,
-    /// Time within which somebody must respond to the incident.
+    /// How soon somebody must respond to the incident ([deadlines](guides/handle-an-incident.md#set-deadlines)).
+    /// Value: time, `1m` to `30d`.
     #[serde(default)]
     pub respond_within: Option<Period>,
-    /// Time within which the incident must be closed.
+    /// How soon people must close the incident. Value: time, `1m` to `30d`.
     #[serde(default)]
     pub resolve_within: Option<Period>,
 }

@@ -29,18 +29,18 @@ pub enum AlertLevel {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Journey {
-    /// Services that users need together.
+    /// Services that users need together. Value: list of names of services.
     pub services: Vec<ServiceId>,
-    /// Number of services that must work.
+    /// How many of the services must work. Value: number, from 1.
     #[serde(default)]
     pub at_least: Option<u8>,
-    /// Percentage of the weights that the working services must have.
+    /// How much of all weights the working services must have; in place of `at_least`. Value: number, 1 to 100.
     #[serde(default)]
     pub percent: Option<u8>,
-    /// Weights of services for `percent`; 1 for the others.
+    /// The weights of services for `percent`, 1 to 1000, such as `{shop: 3}`. Default: `{}`: 1 each.
     #[serde(default)]
     pub weights: BTreeMap<ServiceId, u16>,
-    /// Level at which people are alerted.
+    /// Whose failures people hear of; with `journey`, alerts of the services are warnings at most. Default: `journey`.
     #[serde(default)]
     pub alerts: AlertLevel,
 }
@@ -142,7 +142,7 @@ mod tests {
 
     use super::*;
     use crate::outages::Outage;
-    use crate::resource::tests::{declare, spec};
+    use crate::resource::tests::spec;
     use crate::resource::{ResourceKind, ResourceSpec};
 
     fn journey(written: Value) -> Journey {
@@ -217,13 +217,5 @@ mod tests {
             let refused = journey(written).validate().expect_err(expected).to_string();
             assert!(refused.starts_with(expected), "{refused}");
         }
-    }
-
-    #[test]
-    fn a_named_service_must_exist() {
-        let written = json!({ "services": ["shop"] });
-        let refused = declare(&[], (ResourceKind::Journey, "checkout", written));
-        let refused = refused.expect_err("nobody declared it");
-        assert!(refused.starts_with("services: there is no service shop"), "{refused}");
     }
 }

@@ -1,7 +1,7 @@
 //! Maintenance (`kind: Maintenance`): planned times in which alerts, returns or clients are held
 //! back.
 //!
-//! The leader writes into the log when each window takes place ([`Plan`](crate::plan::Plan)). What
+//! The leader writes into the log when each window takes place. What
 //! a window covers follows from the [labels of endpoints](crate::alert::labels_of_endpoint), and
 //! for `mute` from the labels of alerts.
 
@@ -62,22 +62,24 @@ impl core::str::FromStr for Effect {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Maintenance {
-    /// Matchers of what the window covers, such as `service="shop"`.
+    /// What the window covers; one of the matchers must demand a value, as this one does. Effects other than `mute`
+    /// compare `namespace`, `service`, `tier`, `owner`, `pool`, `endpoint` and `region`. Value: list of matchers, such
+    /// as `service="shop"`. Default: needed for any effect.
     #[serde(default)]
     pub matchers: DeclaredMatchers,
-    /// Effects of the window; without any, it is only a quiet time that routes can name.
+    /// What the window does. Default: `[]`: only a quiet time for routes.
     #[serde(default)]
     pub effects: Vec<Effect>,
     /// Reason for the window.
     pub reason: String,
-    /// Local time and time zone of the first start.
+    /// When it first begins. Value: local time and time zone, such as `2027-03-28T02:30 Europe/Paris`.
     pub start: String,
-    /// Duration of the window.
+    /// How long it lasts each time. Value: time, up to `366d`.
     pub duration: Period,
-    /// Rule by which the window repeats, as an RRULE.
+    /// When it begins again. Value: a rule, such as `FREQ=WEEKLY;BYDAY=SU`. Default: none: it takes place once.
     #[serde(default)]
     pub repeat: Option<String>,
-    /// Dates on which the window does not take place.
+    /// Up to 100 dates on which it does not begin. Value: list of dates, such as `2027-12-26`. Default: `[]`.
     #[serde(default)]
     pub except: Vec<String>,
     /// Words with which status pages announce the window; without them, they do not show it.

@@ -19,8 +19,6 @@ mod brief;
 mod certificates;
 mod cost;
 mod declaration_key;
-#[cfg(test)]
-mod dependent;
 mod drill;
 mod exclusion;
 mod freeze;
@@ -38,7 +36,9 @@ mod receiver;
 mod recovery_plan;
 mod role;
 mod safety_rule;
+mod scope;
 mod sealed_text;
+pub mod secret_context;
 mod silence;
 mod slo;
 mod slo_window;
@@ -57,8 +57,6 @@ pub use alert_rules::{AlertRules, alert_rules};
 pub use announcement::Announcement;
 pub use binding::RoleBinding;
 pub use declaration_key::DeclarationKey;
-#[cfg(test)]
-pub use dependent::Dependent;
 pub use drill::{Drill, DrillFault, DrillSignals};
 pub use exclusion::Exclusion;
 pub use freeze::{Freeze, Risk, Waiver};
@@ -147,34 +145,34 @@ pub trait Plain {
 }
 
 macro_rules! kinds {
-    ($($(#[$doc:meta])* $noun:literal $kind:ident($type:ident) $(if $when:meta)?;)+) => {
+    ($($(#[$doc:meta])* $noun:literal $kind:ident($type:ident);)+) => {
         /// A plain kind of resource.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
         pub enum ResourceKind {
-            $($(#[$doc])* $(#[cfg($when)])? $kind,)+
+            $($(#[$doc])* $kind,)+
         }
 
         /// Declared content of a resource, by kind.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
         pub enum ResourceSpec {
-            $($(#[$doc])* $(#[cfg($when)])? $kind($type),)+
+            $($(#[$doc])* $kind($type),)+
         }
 
         impl ResourceKind {
             /// All kinds, in the order of listings.
-            pub const ALL: &'static [Self] = &[$($(#[cfg($when)])? Self::$kind),+];
+            pub const ALL: &'static [Self] = &[$(Self::$kind),+];
 
             /// Name of the kind in manifests.
             pub fn label(self) -> &'static str {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind => stringify!($kind),)+
+                    $(Self::$kind => stringify!($kind),)+
                 }
             }
 
             /// Name of the kind in sentences.
             pub fn noun(self) -> &'static str {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind => $noun,)+
+                    $(Self::$kind => $noun,)+
                 }
             }
         }
@@ -183,7 +181,7 @@ macro_rules! kinds {
             /// Returns the kind of this content.
             pub fn kind(&self) -> ResourceKind {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind(_) => ResourceKind::$kind,)+
+                    $(Self::$kind(_) => ResourceKind::$kind,)+
                 }
             }
 
@@ -198,7 +196,6 @@ macro_rules! kinds {
             fn read_erased(kind: ResourceKind, deserializer: Erased<'_>) -> Result<Self, ErasedError> {
                 match kind {
                     $(
-                        $(#[cfg($when)])?
                         ResourceKind::$kind => $type::deserialize(deserializer).map(Self::$kind),
                     )+
                 }
@@ -207,19 +204,19 @@ macro_rules! kinds {
             /// Writes the content without its kind.
             pub fn write<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind(spec) => spec.serialize(serializer),)+
+                    $(Self::$kind(spec) => spec.serialize(serializer),)+
                 }
             }
 
             fn plain(&self) -> &dyn Plain {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind(spec) => spec,)+
+                    $(Self::$kind(spec) => spec,)+
                 }
             }
 
             fn plain_mut(&mut self) -> &mut dyn Plain {
                 match self {
-                    $($(#[cfg($when)])? Self::$kind(spec) => spec,)+
+                    $(Self::$kind(spec) => spec,)+
                 }
             }
         }
@@ -265,8 +262,6 @@ kinds! {
     "drill" Drill(Drill);
     /// A quota, which limits a namespace. It is applied last, so an export above it still restores.
     "quota" Quota(Quota);
-    /// A kind of the tests, which refers to any declaration.
-    "dependent" Dependent(Dependent) if test;
 }
 
 impl ResourceSpec {

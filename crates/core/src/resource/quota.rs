@@ -15,23 +15,23 @@ const MILLION: u64 = 1_000_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Quota {
-    /// Most services.
+    /// The most services. Default: unlimited.
     pub services: Option<u32>,
-    /// Most endpoints of all services.
+    /// The most endpoints of all services. Default: unlimited.
     pub endpoints: Option<u32>,
-    /// Most scheduled probes a second from one observer.
+    /// The most scheduled probes a second from one observer. Default: unlimited.
     pub probes_per_second: Option<u32>,
-    /// Most silences.
+    /// The most silences. Default: unlimited.
     pub silences: Option<u32>,
-    /// Most maintenance windows.
+    /// The most maintenance windows. Default: unlimited.
     pub maintenance_windows: Option<u32>,
-    /// Most alert routes, without nested ones.
+    /// The most `AlertRoute` declarations; nested routes do not count. Default: unlimited.
     pub alert_routes: Option<u32>,
-    /// Most recovery plans.
+    /// The most recovery plans. Default: unlimited.
     pub plans: Option<u32>,
-    /// Most objectives.
+    /// The most objectives. Default: unlimited.
     pub slos: Option<u32>,
-    /// Most API changes a second through one agent.
+    /// The most API changes a second through one agent; at least 1. Default: unlimited.
     pub changes_per_second: Option<u32>,
 }
 
@@ -43,9 +43,6 @@ serialize_briefly!(Quota {
 });
 
 impl Quota {
-    /// Logic version from which quotas exist.
-    pub const SINCE: u32 = 18;
-
     /// Returns the quota of a namespace, if it has one.
     pub fn of<'a>(resources: &'a Resources, namespace: &str) -> Option<&'a Self> {
         let key =

@@ -51,61 +51,70 @@ pub struct Receiver {
     /// Type of the program, which decides the other fields.
     #[serde(rename = "type")]
     pub program: ReceiverType,
-    /// URL that gets the requests; of PagerDuty and Slack bots only if it is not the usual one.
+    /// slack: the incoming webhook. teams: the workflow. webhook: the program. pagerduty, slack_bot: another base URL,
+    /// such as `https://events.eu.pagerduty.com`. Value: URL. Default: needed for slack, teams and webhook.
     #[serde(default)]
     pub url: String,
-    /// Base URL of each instance of an Alertmanager.
+    /// alertmanager: every instance, and no load balancer; no agent of this cluster, which refuses its own alerts.
+    /// Value: list of URLs. Default: needed.
     #[serde(default)]
     pub urls: Vec<String>,
-    /// Integration key of PagerDuty.
+    /// pagerduty: the key of an integration of the type Events API v2. Default: needed.
     #[serde(default)]
     pub routing_key: String,
-    /// Token of a Slack bot.
+    /// slack_bot: the token with the scope `chat:write`. Default: needed.
     #[serde(default)]
     pub token: String,
-    /// Id of the channel that gets the messages of a Slack bot.
+    /// slack_bot: the id of the channel. Value: text, such as `C012AB3CD`. Default: needed.
     #[serde(default)]
     pub channel: String,
-    /// Secrets that sign each request of a webhook; while one replaces another, both sign.
+    /// webhook: each secret signs each request, so that you can replace one. Value: list of texts, each with `whsec_`
+    /// and 24 to 64 bytes in base64. Default: needed without `body`.
     #[serde(default)]
     pub secrets: Vec<String>,
-    /// Name of the mail server.
+    /// smtp: the mail server, always over TLS. Value: name. Default: needed.
     #[serde(default)]
     pub host: String,
-    /// Port of the mail server; 587 if absent. On port 465, TLS begins at once.
+    /// smtp: on port 465, TLS begins at once; on others after STARTTLS. Default: `587`.
     #[serde(default)]
     pub port: Option<u16>,
-    /// User at the mail server, if it wants one.
+    /// smtp: the user at the mail server.
     #[serde(default)]
     pub user: String,
-    /// Password of that user.
+    /// smtp: the password of that user.
     #[serde(default)]
     pub password: String,
-    /// Sender of the mail.
+    /// smtp: the sender. Value: mailbox, such as `Holdfast <ha@example.com>`. Default: needed.
     #[serde(default)]
     pub from: String,
-    /// Recipients of the mail.
+    /// smtp: the recipients; if only some accept a mail, it is tried again for the others, for about an hour.
+    /// Value: list of mailboxes. Default: needed.
     #[serde(default)]
     pub to: Vec<String>,
-    /// Value of the header `Authorization` for an Alertmanager.
+    /// alertmanager: the header `Authorization`. Value: text, such as `Bearer …`.
     #[serde(default)]
     pub authorization: String,
-    /// Trusted certificate authorities in PEM; those of the agent's machine if absent.
+    /// smtp, webhook, alertmanager: the trusted certificate authorities. All types use
+    /// [`outbound.ca`](guides/outbound-connections.md#trust-a-private-authority). Default: the authorities of the
+    /// agent's machine.
     #[serde(default)]
     pub ca_pem: String,
-    /// `true` if PagerDuty also gets change events, for routine moves and deployments.
+    /// pagerduty: shows [routine moves and deployments](guides/be-told.md#see-changes-beside-an-incident) beside
+    /// incidents, for which nobody is called.
     #[serde(default)]
     pub change_events: bool,
-    /// `true` if a webhook also gets an event when a follow-up is added, done or overdue.
+    /// webhook: also gets an event when a [follow-up](guides/handle-an-incident.md#keep-follow-ups-in-another-tool) is
+    /// added, done or overdue.
     #[serde(default)]
     pub follow_ups: bool,
-    /// Further headers of a webhook's requests. Their values are secrets.
+    /// webhook: up to 20 further headers, whose values are secrets.
     #[serde(default)]
     pub headers: BTreeMap<String, String>,
-    /// Media type of a webhook's body; that of CloudEvents, or JSON for a template, if absent.
+    /// webhook: the media type. Without `body`, `json` sends the event as `application/json`, for frameworks that parse
+    /// nothing else. Default: JSON with a body, else that of CloudEvents.
     #[serde(default)]
     pub content_type: Option<ContentType>,
-    /// Template of a webhook's body, in place of an event.
+    /// webhook: a [template](guides/webhook-templates.md) of the body. Default: a CloudEvent.
     #[serde(default)]
     pub body: String,
     /// Another request for an acknowledged alert.

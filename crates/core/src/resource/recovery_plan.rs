@@ -1,6 +1,6 @@
 //! Recovery plans (`kind: Plan`): the steps that move services from one place to another.
 //!
-//! A plan only declares. A [run](crate::run) copies it and carries it out. A place is the name of a
+//! A plan only declares. A run copies it and carries it out. A place is the name of a
 //! region. For a service without a pool in that region, it is the name of a pool.
 
 mod step;
@@ -79,28 +79,30 @@ impl Trigger {
 pub struct RecoveryPlan {
     /// Steps that each wave takes, in order.
     pub steps: Vec<PlanStep>,
-    /// Purpose of the plan.
+    /// The purpose; `rebuild` makes the place that was left a spare again. Default: `away`.
     #[serde(default)]
     pub direction: Direction,
-    /// Services that the plan moves.
+    /// The services that move. Value: list of names of services.
     #[serde(default)]
     pub services: Vec<ServiceId>,
-    /// Region whose services the plan moves, in place of `services`.
+    /// In place of `services`: every service with a pool there.
     #[serde(default)]
     pub region: Option<RegionName>,
-    /// Place that the services leave.
+    /// The place that the services leave. Default: the region, but not in a plan back; else the pool in charge.
     #[serde(default)]
     pub from: Option<ResourceName>,
-    /// Place that the services go to.
+    /// The place that they go to. Default: the region in a plan back; else the best other pool that is up.
     #[serde(default)]
     pub to: Option<ResourceName>,
-    /// Most services in one wave.
+    /// The most services in one wave; a service moves after those in its `depends_on`. Value: number, from 1.
+    /// Default: no limit.
     #[serde(default)]
     pub wave_size: Option<u16>,
-    /// What a verdict does that the place to leave is down, or that to return to is up again.
+    /// Whether a verdict starts a run: that `from` is down, or in a plan back that `to` is up again; with `ask`, the
+    /// run first waits for an approval. Default: `manual`.
     #[serde(default)]
     pub trigger: Trigger,
-    /// Time that a run should take at most.
+    /// How long a run should take at most. Default: the least of its services.
     #[serde(default)]
     pub rto: Option<Period>,
 }

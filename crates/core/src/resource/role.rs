@@ -83,7 +83,7 @@ impl FromStr for Verb {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Role {
-    /// Allowed verbs; all others are denied.
+    /// What is allowed; all else is not.
     pub allow: Vec<Verb>,
 }
 
@@ -101,7 +101,7 @@ const BUILT_IN: [(&str, &[Verb]); 8] = [
     ),
     (Role::ADMIN, &Verb::ALL),
 ];
-/// Roles that every cluster has from logic version [`Role::MORE`] on.
+/// Roles that every cluster has from logic version `BREAKGLASS_ROLES` on.
 ///
 /// A cluster that declared a role of this name before keeps its own.
 const BUILT_IN_LATER: [(&str, &[Verb]); 2] = [
@@ -123,8 +123,6 @@ impl Role {
     ///
     /// Each use is recorded and has an alert.
     pub const BREAKGLASS: &'static str = "breakglass";
-    /// Logic version from which every cluster has the roles approver and breakglass.
-    pub(crate) const MORE: u32 = 10;
 
     /// Returns the names of the roles that every cluster has.
     pub fn built_in_names() -> impl Iterator<Item = &'static str> {

@@ -1,7 +1,7 @@
 //! Safety rules (`kind: SafetyRule`) and their switches (`kind: Switch`).
 //!
 //! A rule binds automatic moves, orders, declarations, maintenance windows, plans and drills alike.
-//! [`safety`](crate::safety) decides what it refuses.
+//! The state machine decides what it refuses.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -25,16 +25,17 @@ const COVERED: (&str, &[&str]) = ("services", &["namespace", "service", "tier", 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SafetyRule {
-    /// Matchers of the covered services, such as `tier="0"`; all if empty.
+    /// The services, by `namespace`, `service`, `tier` and `owner`; all matchers must fit, so name two services as
+    /// `service=~"a|b"`. Default: all services.
     #[serde(default, deserialize_with = "matchers::of_safety_rule")]
     pub matchers: DeclaredMatchers,
-    /// Fewest regions of each service that a change must leave on.
+    /// How many regions of each service must stay on. Value: 1 to 32.
     #[serde(default)]
     pub min_regions: Option<u8>,
-    /// Switch that must be on for any change.
+    /// The switch that must be on. Value: name of a switch.
     #[serde(default)]
     pub switch: Option<ResourceName>,
-    /// Least time between two moves of a service.
+    /// The least time between two moves of a service. Value: `1s` to `1d`.
     #[serde(default)]
     pub wait: Option<Period>,
 }
@@ -99,9 +100,9 @@ fn check_agreement(covers: &Matchers) -> Result<(), SpecError> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SafetySwitch {
-    /// `true` if the switch is on, so its rules allow changes.
+    /// Whether the switch is on.
     pub enabled: bool,
-    /// Reason for the present position; may be empty.
+    /// Why it is in this position.
     #[serde(default)]
     pub reason: String,
 }

@@ -17,13 +17,14 @@ use crate::time::{Moment, Timestamp, spelled};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Silence {
-    /// Matchers of the muted alerts, such as `service="shop"`.
+    /// The muted alerts; one of the matchers must demand a value, as this one does. Value: list of matchers, such as
+    /// `service="shop"`.
     pub matchers: DeclaredMatchers,
     /// Reason for the silence.
     pub comment: String,
-    /// Time at which the silence ends.
+    /// When the silence ends, within 7 days of its start. Value: date and time, such as `2027-01-31T18:00:00Z`.
     pub until: Moment,
-    /// Time at which the silence begins; `None` if it begins when it is declared.
+    /// A later start than the declaration, within 90 days. Value: date and time, such as `2027-01-31T12:00:00Z`.
     #[serde(default)]
     pub from: Option<Moment>,
 }
@@ -88,7 +89,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::resource::tests::{declare, spec};
+    use crate::resource::tests::spec;
     use crate::resource::{ResourceKind, ResourceSpec};
 
     fn written() -> Value {
@@ -162,15 +163,6 @@ mod tests {
             let field = refused.as_ref().map(|refused| refused.field.as_str());
             assert_eq!(field, expected, "{from} {until}: {refused:?}");
         }
-    }
-
-    #[test]
-    fn a_silence_whose_end_is_past_is_not_stored() {
-        let mut over = written();
-        over["until"] = "2026-12-31T18:00:00Z".into();
-        let refused = declare(&[], (ResourceKind::Silence, "switch", over));
-        let refused = refused.expect_err("it is over");
-        assert!(refused.starts_with("until: 2026-12-31T18:00:00.000Z is past"), "{refused}");
     }
 
     #[test]

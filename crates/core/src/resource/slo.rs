@@ -40,57 +40,61 @@ const THRESHOLDS: (Duration, Duration) = (Duration::from_millis(1), Duration::fr
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Slo {
-    /// Service that the objective is about.
+    /// Service that the objective is about. Value: name of a service.
     pub service: ServiceId,
-    /// Team that answers for the objective; the owner of the service if absent.
+    /// The label `owner` of its alerts. Default: the service's team.
     #[serde(default)]
     pub owner: Option<String>,
     /// What the objective means to users.
     #[serde(default)]
     pub description: Option<String>,
-    /// Labels by which reports choose objectives, such as a vendor.
+    /// Labels by which reports choose objectives, such as `{vendor: acme}`. Default: `{}`.
     #[serde(default)]
     pub labels: BTreeMap<String, String>,
-    /// Share that has to be good; that of the service's tier if absent.
+    /// How much has to be good, with at most 4 decimals; needed without a tier and in tier 4. Value: percentage, below
+    /// 100. Default: by tier: 99.99, 99.9, 99.5, 99.
     #[serde(default)]
     pub target: Option<Percent>,
-    /// Windows over which the objective is judged; 28 days if empty.
+    /// Up to 8 of `1d` to `366d`, `week`, `month`, `quarter` and `year`; the last four take a time zone:
+    /// `month Europe/Paris`. Default: `["28d"]`.
     #[serde(default)]
     pub windows: Vec<SloWindow>,
-    /// What is measured.
+    /// What is measured. Default: `time`.
     #[serde(default)]
     pub indicator: Indicator,
-    /// How much a partial outage counts; proportionally if absent.
+    /// How much it counts when only some served endpoints fail. Default: `proportional`.
     #[serde(default)]
     pub partial: Option<Weighting>,
-    /// Shares of the traffic by pool or region; 1 for the other pools.
+    /// Shares of the traffic by pool or region, 1 to 1000, such as `{eu: 80, us: 20}`; 1 for other pools.
+    /// Default: `{}`: as in the answers.
     #[serde(default)]
     pub weights: BTreeMap<String, u16>,
-    /// How time without a verdict counts.
+    /// How time without a verdict counts. Default: `exclude`.
     #[serde(default)]
     pub unknown: UnknownTime,
-    /// Latency above which an endpoint counts as failing.
+    /// For `latency`: slower endpoints count as failing. Value: time, `1ms` to `1m`.
     #[serde(default)]
     pub threshold: Option<Period>,
     /// Server and queries that give the events.
     #[serde(default)]
     pub prometheus: Option<PrometheusSource>,
-    /// How events become an availability; by occurrences if absent.
+    /// How events become an availability. Default: `occurrences`.
     #[serde(default)]
     pub method: Option<BudgetMethod>,
-    /// Length of a slice.
+    /// The length of a slice: 1s to 1m for verdicts, 1s to 1h for `events`, 1m to 1h for `prometheus`. Value: time, in
+    /// whole seconds. Default: by tier: 5s, 10s, 30s, 1m; 10s without one; 1m for events.
     #[serde(default)]
     pub slice: Option<Period>,
-    /// Share of good events that makes a slice good, for the method `timeslices`.
+    /// For `timeslices`: the good events that make a slice good.
     #[serde(default)]
     pub slice_target: Option<Percent>,
-    /// How excluded time counts.
+    /// Whether excluded time counts as good, or not at all. Default: `neutral`.
     #[serde(default)]
     pub exclusions: ExclusionMode,
-    /// `false` if the objective raises no alerts.
+    /// Whether the objective raises alerts. Default: `true`.
     #[serde(default)]
     pub alerts: Option<bool>,
-    /// Fewest bad slices, or bad events, that raise an alert.
+    /// How much must be bad before an alert begins. Value: number, from 1. Default: 3 slices, or 5 events.
     #[serde(default)]
     pub min_bad: Option<u32>,
     /// Thresholds of the gate.
@@ -99,7 +103,7 @@ pub struct Slo {
     /// Exceptions from the gate that somebody has approved.
     #[serde(default)]
     pub waivers: Vec<GateWaiver>,
-    /// Address family whose clients count; all clients if absent.
+    /// The [address family](dns/addresses.md#monitoring) whose clients count. Default: both.
     #[serde(default)]
     pub family: Option<crate::spec::AddressFamily>,
 }
@@ -132,11 +136,11 @@ serialize_briefly! { Slo {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct GatePolicy {
-    /// Remaining budget at or below which the gate warns.
+    /// The remaining budget at or below which the gate warns. Default: `25`.
     pub warn_below: Percent,
-    /// Remaining budget at or below which the gate blocks.
+    /// The remaining budget at or below which the gate blocks. Default: `0`.
     pub block_below: Percent,
-    /// Least risk of the blocked changes.
+    /// The least risk of the blocked changes. Default: `medium`.
     pub risk: Risk,
 }
 
@@ -150,11 +154,11 @@ impl Default for GatePolicy {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GateWaiver {
-    /// Name of the person who approves the exception, and applies it.
+    /// Who approves the exception from the gate; this person applies it, and cannot use it.
     pub approved_by: String,
-    /// Reason for the exception.
+    /// Why changes may pass.
     pub reason: String,
-    /// Time at which the exception ends.
+    /// When the exception ends. Value: date and time, such as `2027-03-01T10:00:00Z`.
     pub until: Moment,
 }
 

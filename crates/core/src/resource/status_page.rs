@@ -27,17 +27,17 @@ const LONGEST_ZONE: usize = 64;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct StatusPage {
-    /// Title of the page.
+    /// The title of the page.
     pub title: String,
-    /// URL at which people read the page.
+    /// Where people read the page. Value: URL.
     pub url: String,
-    /// Name of the time zone in which the page shows times, such as `Europe/Paris`; UTC if empty.
+    /// The time zone of the times on the page. Value: text, such as `Europe/Paris`. Default: `Etc/UTC`.
     #[serde(default)]
     pub time_zone: String,
     /// Groups of components, in the order of the page.
     #[serde(default)]
     pub groups: Vec<PageGroup>,
-    /// Signed webhook to which the leader sends the files of the page.
+    /// The program to which the leader sends the files of the page. Value: name of a receiver of the type `webhook`.
     #[serde(default)]
     pub receiver: Option<ResourceName>,
 }
@@ -54,7 +54,7 @@ serialize_briefly! { StatusPage {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PageGroup {
-    /// Heading of the group.
+    /// The heading of a group of components.
     pub name: String,
     /// Components of the group, in the order of the page.
     pub components: Vec<PageComponent>,
@@ -65,18 +65,19 @@ pub struct PageGroup {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PageComponent {
-    /// Name of the component.
+    /// The component's name for the public, unique in the group.
     pub name: String,
-    /// Description of the component; may be empty.
+    /// What it is.
     #[serde(default)]
     pub description: String,
-    /// Service whose health the component shows.
+    /// The service that it stands for; without it, `journey` or `matchers` are needed. Value: name of a service.
     #[serde(default)]
     pub service: Option<ServiceId>,
-    /// Matchers of the services whose health it shows, such as `owner="team-shop"`.
+    /// Several services that it stands for. They compare `namespace`, `service`, `tier` and `owner`. Value: list of
+    /// matchers, such as `owner="team-pay"`. Default: `[]`.
     #[serde(default)]
     pub matchers: DeclaredMatchers,
-    /// Journey whose health it shows.
+    /// The [journey](#journey) that it stands for. Value: name of a journey.
     #[serde(default)]
     pub journey: Option<ResourceName>,
 }
@@ -255,7 +256,7 @@ mod tests {
     use super::*;
     use crate::alert::Labels;
     use crate::resource::ResourceSpec;
-    use crate::resource::tests::{declare, spec};
+    use crate::resource::tests::spec;
 
     fn page(written: Value) -> StatusPage {
         match spec(ResourceKind::StatusPage, written) {
@@ -321,21 +322,5 @@ mod tests {
             let refused = page(written).validate().expect_err(expected).to_string();
             assert!(refused.starts_with(expected), "{refused}");
         }
-    }
-
-    #[test]
-    fn a_named_journey_must_exist() {
-        let written = with(json!({ "name": "A", "journey": "checkout" }));
-        let refused = declare(&[], (ResourceKind::StatusPage, "public", written));
-        let refused = refused.expect_err("nobody declared it");
-        assert!(refused.starts_with("groups: there is no journey checkout"), "{refused}");
-    }
-
-    #[test]
-    fn a_named_service_must_exist() {
-        let written = with(json!({ "name": "A", "service": "shop" }));
-        let refused = declare(&[], (ResourceKind::StatusPage, "public", written));
-        let refused = refused.expect_err("nobody declared it");
-        assert!(refused.starts_with("groups: there is no service shop"), "{refused}");
     }
 }

@@ -22,9 +22,9 @@ const LONGEST: usize = 4096;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Watchdog {
-    /// URL that gets the calls.
+    /// The URL that gets a `GET` request. Value: URL.
     pub url: String,
-    /// Time between two calls; a minute if absent.
+    /// The time between two calls. Value: time, `30s` to `1h`. Default: `1m`.
     #[serde(default)]
     pub interval: Option<Period>,
 }

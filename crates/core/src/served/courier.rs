@@ -16,8 +16,8 @@ pub fn errands(global: &View, region: &View) -> Vec<(GroupId, Command)> {
     if !id.is_regional() {
         return Vec::new();
     }
-    let outward = steps(global, (region, id)).map(|step| (id, step));
-    let back = steps(region, (global, GroupId::GLOBAL)).map(|step| (GroupId::GLOBAL, step));
+    let outward = steps(global, region, id).map(|step| (id, step));
+    let back = steps(region, global, GroupId::GLOBAL).map(|step| (GroupId::GLOBAL, step));
     outward.chain(back).map(|(group, step)| (group, Command::MoveZone(step))).collect()
 }
 
@@ -37,7 +37,7 @@ pub fn voters_report(global: &View, region: &View) -> Option<Command> {
 }
 
 /// Returns what one group has committed and the other does not know.
-fn steps<'a>(from: &'a View, (to, id): (&'a View, GroupId)) -> impl Iterator<Item = ZoneMove> {
+fn steps<'a>(from: &'a View, to: &'a View, id: GroupId) -> impl Iterator<Item = ZoneMove> {
     let (ours, theirs) = (&from.ownership, &to.ownership);
     let waits = move |release: &&ZoneRelease| {
         let known = theirs.last_epoch(&release.proof.apex);

@@ -1,38 +1,32 @@
 //! The view: the published part of the state, immutable, and published once per batch.
 //!
-//! Probes, DNS, the API and effects get a [`View`] and nothing else. Unchanged parts are shared
-//! with the view before. So a publication costs only what changed, and so does finding the changes
-//! ([`SharedMap::differences`]). DNS serves the part [`Answers`]. An agent keeps it on disk, to
-//! answer after a restart without quorum.
+//! The API and the agent's tasks read a [`View`]; DNS and probes see it only as a [`FailoverView`].
+//! Unchanged parts are shared with the view before. So a publication costs only what changed, and
+//! so does finding the changes ([`SharedMap::differences`]).
 
-mod name_answers;
-mod sets;
+pub mod answers;
+pub mod input;
+pub mod status;
 
-pub use self::name_answers::{NameAnswers, NameTerms};
-pub use self::sets::RecordSets;
+pub use self::answers::{
+    Answers, NameAnswers, NameTerms, Pick, RecordSet, RecordSets, ZoneAnswers,
+};
+pub use self::status::{Agent, CheckStatus, EndpointStatus, ServiceStatus};
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::time::Duration;
-
-use serde::{Deserialize, Serialize};
 
 use crate::access::Rights;
 use crate::alert::{AlertGroups, Alerts, Outbox};
 use crate::audit::Head;
-use crate::authorization::{Authorization, Authorizations};
+use crate::authorization::Authorizations;
 use crate::call::HookCalls;
 use crate::copied::Copied;
-use crate::decision::{BlockReason, Selection, Step};
+use crate::decision::BlockReason;
 use crate::drill::Drills;
-use crate::guidance::Guidance;
-use crate::hosts::Hosts;
-use crate::id::{
-    AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, GroupId, OverrideId, RegionName,
-    RequestId, ResourceName, ServiceId,
-};
+use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
 use crate::incident::{Incidents, OutsideChanges};
 use crate::name::DnsName;
 use crate::objective::{Objective, Objectives};
@@ -40,264 +34,21 @@ use crate::outages::Outages;
 use crate::overrides::{Override, Pause};
 use crate::pauses::{PausedPart, Pauses, pauses_of};
 use crate::plan::Plans;
-use crate::propagation::Convergence;
-use crate::quorum::{Evidence, Tally, Verdict};
 use crate::readiness::PlanChecks;
-use crate::regions::{Ownership, RegionGroup, ZoneOwner};
-use crate::reroute::Rerouting;
+use crate::regions::{Ownership, RegionGroup};
 use crate::resource::{Resources, Slo};
 use crate::revision::{Pending, Revisions};
 use crate::run::{Headrooms, Runs};
 use crate::safety::{RuleBook, Shift, Situation};
-use crate::sample::EndpointRole;
-use crate::selection::Blocked;
 use crate::shared_map::SharedMap;
-use crate::sight::{RegionSight, sights};
-use crate::signing::Signing;
-use crate::spec::{AddressFamily, CheckKind, Record, RecordData, Service, Settings, Zone};
-use crate::steer::{RegionRoutes, Ring, Shares, Steering};
+use crate::spec::{Record, Settings, Zone};
 use crate::time::Timestamp;
-use crate::tsig::TsigKey;
-use crate::ttl::Ttl;
+use crate::view::input::{FailoverView, LatencyThresholds};
 
 /// Records that dynamic updates made in a zone, by name.
 ///
 /// The records of one name are sorted by type and data.
 pub type Dynamic = SharedMap<DnsName, Vec<Record>>;
-
-/// Zones and names that DNS serves, with the log index from which they come.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Answers {
-    /// Group that decided these answers.
-    pub group: GroupId,
-    /// [`Generation`](crate::Generation) of the group; a higher one outranks any index.
-    pub generation: u64,
-    /// Log index of the last entry that these answers include.
-    pub index: u64,
-    /// The group's time at that index.
-    pub at: Timestamp,
-    /// Logic version in force, which decides which parts are written; 0 after reading a file.
-    pub logic_version: u32,
-    /// TSIG keys by name.
-    pub tsig_keys: Arc<BTreeMap<DnsName, TsigKey>>,
-    /// Zones by apex.
-    pub zones: SharedMap<DnsName, Arc<ZoneAnswers>>,
-    /// Every name with data, in canonical order.
-    pub names: SharedMap<DnsName, Arc<NameAnswers>>,
-    /// What this group knows of the owner of each apex that has moved.
-    pub owners: Arc<BTreeMap<DnsName, ZoneOwner>>,
-}
-
-impl Answers {
-    /// Returns these answers with other data at names of services, as offline orders give it.
-    ///
-    /// A name keeps its data if it no longer belongs to that service, or if the service is
-    /// exclusive. No serial changes: only the group counts these.
-    pub fn overlaid(
-        &self,
-        names: &[(DnsName, NameAnswers)],
-        services: &SharedMap<ServiceId, Arc<ServiceStatus>>,
-    ) -> Self {
-        let mut answers = self.clone();
-        for (name, data) in names {
-            let status = data.service.as_ref().and_then(|id| services.get(id));
-            let fits = |at: &Arc<NameAnswers>| at.service == data.service && at.lease.is_none();
-            let is_exclusive = status.is_some_and(|status| status.spec.is_exclusive());
-            if self.names.get(name).is_some_and(fits) && !is_exclusive {
-                answers.names.insert(name.clone(), Arc::new(data.clone()));
-            }
-        }
-        answers
-    }
-}
-
-/// Data of a zone that its answers need.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ZoneAnswers {
-    /// Declaration of the zone, without its static records.
-    pub zone: Zone,
-    /// Serial in the SOA: the log index of the zone's last change, in 32 bits.
-    pub serial: u32,
-    /// TTL of negative answers.
-    ///
-    /// It is at most the declared one, and at most the smallest TTL of the zone's services.
-    pub negative_ttl: Duration,
-    /// Primary server in the SOA (MNAME).
-    pub mname: DnsName,
-    /// Keys that sign the zone.
-    pub signing: Signing,
-}
-
-impl ZoneAnswers {
-    /// Creates an unsigned zone whose services have no smaller TTL than itself.
-    pub fn new(zone: Zone, serial: u32) -> Self {
-        let (mname, negative_ttl) = (zone.mname().clone(), zone.soa.negative_ttl);
-        Self { zone, serial, negative_ttl, mname, signing: Signing::default() }
-    }
-}
-
-/// Method by which an answer is chosen from the records of a set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Pick {
-    /// All records in this order.
-    All,
-    /// Up to this many records, starting at a rotating place.
-    Rotate(u8),
-    /// One record, by weight.
-    Weighted(Shares),
-    /// One record, the same for each client network.
-    Sticky(Ring),
-    /// Records by the client's place or by measured latency.
-    Steered(Arc<Steering>),
-    /// Other records for the clients of regions that cannot reach the usual ones.
-    Rerouted(Arc<RegionRoutes>),
-}
-
-/// Records of one type at one name.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecordSet {
-    /// TTL of the records.
-    pub ttl: Duration,
-    /// Method by which an answer is chosen from the records.
-    pub pick: Pick,
-    /// Records with their weights; all of one type, at least one.
-    pub records: Vec<(RecordData, u32)>,
-}
-
-/// State of one check of an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CheckStatus {
-    /// Name of the check.
-    pub check: CheckName,
-    /// Mark that observers send with their opinions on this check.
-    pub fingerprint: u64,
-    /// Verdict under this check, which may be a held one.
-    pub verdict: Verdict,
-    /// Count of the opinions.
-    pub tally: Tally,
-    /// Opinions of the observers.
-    pub opinions: Vec<Evidence>,
-    /// Observers that have signed their opinion of down.
-    pub signed_by: Vec<AgentId>,
-}
-
-/// State of an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EndpointStatus {
-    /// Name of the endpoint.
-    pub endpoint: EndpointName,
-    /// Verdict over all checks.
-    pub verdict: Verdict,
-    /// `true` if too few opinions are fresh, so the last verdict is kept.
-    pub stale: bool,
-    /// `true` if some regions see the endpoint failing, but too few for a verdict.
-    pub partial: bool,
-    /// Time of the verdict's last change.
-    pub since: Timestamp,
-    /// State of each check.
-    pub checks: Vec<CheckStatus>,
-    /// Role on which the observers last agreed; only an endpoint that is up has one.
-    pub role: Option<EndpointRole>,
-    /// `true` if the endpoint was chosen for the read name.
-    pub serves_reads: bool,
-}
-
-/// State of a service, with the explanation of its last decision.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceStatus {
-    /// Shortest TTL of any answer, from the group's settings.
-    pub ttl_floor: Duration,
-    /// Declaration of the service.
-    pub spec: Arc<Service>,
-    /// Log index of the declaration's last change.
-    pub revision: u64,
-    /// Epoch of the service's answer.
-    pub epoch: Epoch,
-    /// Present selection.
-    pub selection: Selection,
-    /// Time of the selection's last change.
-    pub selected_at: Timestamp,
-    /// Explanation of the last decision.
-    pub steps: Vec<Step>,
-    /// Time of the last decision.
-    pub decided_at: Timestamp,
-    /// Writer of an exclusive service, if it has one.
-    pub authorization: Option<Arc<Authorization>>,
-    /// Writer of an exclusive service, with its switchover.
-    pub writer: Option<Arc<crate::writer::Writer>>,
-    /// Move that a brake blocks, if any.
-    pub blocked: Option<Blocked>,
-    /// Times of the automatic moves within the window.
-    pub moves: Vec<Timestamp>,
-    /// State of each endpoint.
-    pub endpoints: Vec<EndpointStatus>,
-    /// TTL of the answers.
-    pub ttl: Ttl,
-    /// Result of the last change that was followed at name servers and resolvers.
-    pub convergence: Option<Convergence>,
-    /// What plans, drills and safety rules keep of the service.
-    pub guidance: Guidance,
-    /// Blind spots of regions, and the routes around them.
-    pub rerouting: Rerouting,
-    /// Resolved addresses of the host-name endpoints.
-    pub hosts: Hosts,
-    /// `false` at a zone apex and with `dns.flatten`.
-    pub allows_cname: bool,
-}
-
-impl ServiceStatus {
-    /// Returns `true` if the endpoint is a standby, and the service's name is meant for primaries.
-    pub fn excludes_by_role(&self, endpoint: &EndpointStatus) -> bool {
-        endpoint.role.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
-    }
-
-    /// Returns `true` if the name is meant for primaries, and only standbys are up.
-    pub fn lacks_primary(&self) -> bool {
-        let best = self.endpoints.iter().filter_map(|one| one.role).min();
-        best.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
-    }
-
-    /// Returns `true` if the name gets SERVFAIL until the next writer is published.
-    pub fn is_between_writers(&self) -> bool {
-        self.authorization.as_ref().is_some_and(|grant| grant.active().is_none())
-            || self.writer.as_ref().is_some_and(|writer| !writer.published)
-    }
-
-    /// Returns the address family whose clients get no working address, unless all is down.
-    pub fn failing_family(&self) -> Option<AddressFamily> {
-        self.selection.failing_family(&self.spec, &self.hosts, |name| {
-            self.endpoints.iter().any(|one| {
-                one.endpoint == *name
-                    && (one.verdict == Verdict::Down || self.excludes_by_role(one))
-            })
-        })
-    }
-
-    /// Returns how each region sees an endpoint; nothing if it has only heartbeats.
-    pub fn sights(&self, endpoint: &EndpointStatus) -> Vec<RegionSight> {
-        let is_probed = |status: &&CheckStatus| {
-            let mut declared = self.spec.checks.iter().filter(|it| it.name == status.check);
-            declared.any(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
-        };
-        let probed = endpoint.checks.iter().filter(is_probed);
-        sights(probed.map(|check| (&check.tally, &check.opinions[..])))
-    }
-}
-
-/// An agent that the group has admitted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Agent {
-    /// Id of the agent.
-    pub id: AgentId,
-    /// Name of the agent.
-    pub name: AgentName,
-    /// Region of the agent.
-    pub region: RegionName,
-    /// `true` if the agent probes endpoints and counts in quorums.
-    pub observer: bool,
-    /// Boot that last sent a report; `None` while the agent is silent.
-    pub heard: Option<BootId>,
-}
 
 /// State of a zone that is copied from primaries.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -323,6 +74,8 @@ pub struct View {
     pub dynamic: SharedMap<DnsName, Dynamic>,
     /// Declared resources.
     pub resources: Resources,
+    /// Thresholds of the latency SLOs among the resources.
+    pub latency_thresholds: LatencyThresholds,
     /// Rights that follow from roles and bindings.
     pub rights: Arc<Rights>,
     /// Day on which each binding was last used, or changed before logic version 8.
@@ -367,6 +120,8 @@ pub struct View {
     pub term: Option<(u64, AgentId)>,
     /// End of the warm-up, before which no automatic move happens.
     pub warm_up_until: Timestamp,
+    /// Log index at which monitoring stopped after a panic; `None` while it runs.
+    pub monitoring_stopped: Option<u64>,
     /// Alerts that fire, and those that ended a short while ago.
     pub alerts: Alerts,
     /// Notices that the leader sends, and what each receiver knows.
@@ -407,6 +162,24 @@ pub struct View {
     pub region_groups: Arc<BTreeMap<RegionName, RegionGroup>>,
     /// Owners of zones, and the releases under way.
     pub ownership: Arc<Ownership>,
+}
+
+impl FailoverView for View {
+    fn answers(&self) -> &Arc<Answers> {
+        &self.answers
+    }
+
+    fn services(&self) -> &SharedMap<ServiceId, Arc<ServiceStatus>> {
+        &self.services
+    }
+
+    fn agents(&self) -> &BTreeMap<AgentId, Agent> {
+        &self.agents
+    }
+
+    fn latency_thresholds(&self) -> &LatencyThresholds {
+        &self.latency_thresholds
+    }
 }
 
 impl View {
@@ -481,7 +254,7 @@ impl View {
             guidance: &status.guidance,
             verdicts: status.endpoints.iter().map(|one| (&one.endpoint, one.verdict)).collect(),
             orders: orders.map(|order| &order.order).collect(),
-            rules: book.covering(&status.spec, (&self.resources, &self.owners)),
+            rules: book.covering(&status.spec, &self.resources, &self.owners),
             paused_until: self.pause_of(id).map(|(_, pause)| pause.expires_at),
             at: self.answers.at,
         })

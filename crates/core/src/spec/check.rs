@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::bounds::{self, LONGEST_TTL, within};
 use super::{DatabaseCheck, SpecError, spec_error};
 use crate::id::CheckName;
+use crate::logic_version::CONNECTION_REUSE;
 use crate::name::DnsName;
 use crate::sealed::Sealed;
 
@@ -213,6 +214,17 @@ pub struct TlsOptions {
 
 impl CheckKind {
     /// Returns the TLS options, if the check speaks TLS.
+    pub fn tls(&self) -> Option<&TlsOptions> {
+        match self {
+            Self::Http(http) => http.tls.as_ref(),
+            Self::Grpc(grpc) => grpc.tls.as_ref(),
+            Self::Database(database) => database.tls.as_ref(),
+            Self::Tls(tls) => Some(&tls.options),
+            Self::Tcp(_) | Self::Dns(_) | Self::Heartbeat(_) => None,
+        }
+    }
+
+    /// Like [`Self::tls`], but mutable.
     pub fn tls_mut(&mut self) -> Option<&mut TlsOptions> {
         match self {
             Self::Http(http) => http.tls.as_mut(),
@@ -315,9 +327,30 @@ pub struct HttpCheck {
     pub standby_status: Vec<StatusRange>,
 }
 
+impl Default for HttpCheck {
+    /// `GET /` over plain HTTP/1.1.
+    fn default() -> Self {
+        Self {
+            tls: None,
+            version: HttpVersion::Http11,
+            method: "GET".into(),
+            path: "/".into(),
+            host: None,
+            headers: Vec::new(),
+            port: None,
+            expect_status: Vec::new(),
+            expect_body: None,
+            max_latency: None,
+            follow_redirects: 0,
+            reuse_connection: false,
+            standby_status: Vec::new(),
+        }
+    }
+}
+
 impl HttpCheck {
     /// Logic version that brought `reuse_connection`.
-    pub const REUSE_FROM: u32 = 16;
+    pub const REUSE_FROM: u32 = CONNECTION_REUSE;
 
     fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
         bounds::token(field("method"), &self.method)?;
@@ -374,7 +407,7 @@ impl HttpCheck {
 }
 
 /// A TCP connection, with an optional short exchange.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TcpCheck {
     /// Port of the connection; the endpoint's port if absent.
     pub port: Option<u16>,
@@ -385,7 +418,7 @@ pub struct TcpCheck {
 }
 
 /// A call of `grpc.health.v1.Health/Check`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GrpcCheck {
     /// Port of the call; the endpoint's port if absent.
     pub port: Option<u16>,
@@ -408,6 +441,19 @@ pub struct DnsCheck {
     pub expect_rcode: String,
     /// Record data that must all be in the response, in presentation form.
     pub expect_data: Vec<String>,
+}
+
+impl Default for DnsCheck {
+    /// An `A` query for the root that expects `NOERROR`.
+    fn default() -> Self {
+        Self {
+            port: None,
+            name: DnsName::root(),
+            record_type: "A".into(),
+            expect_rcode: "NOERROR".into(),
+            expect_data: Vec::new(),
+        }
+    }
 }
 
 /// A TLS handshake, with a judgement of the certificate.

@@ -9,9 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::bounds::{self, LONGEST_TTL, within};
 use super::{Check, CheckKind, Service, SpecError, TlsOptions, spec_error};
 
-/// Logic version from which checks report roles, and a service may have a read name.
-pub const CHECK_ROLES: u32 = 18;
-
 /// Protocol of a database check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DatabaseEngine {

@@ -10,6 +10,8 @@ mod database;
 mod dnssec;
 mod endpoint;
 mod exclusive;
+#[doc(hidden)]
+pub mod fixtures;
 mod owners;
 pub(crate) mod place;
 mod policy;
@@ -30,12 +32,9 @@ mod update_rule;
 mod zone;
 
 pub use bounds::LONGEST_TTL;
-pub use check::{
-    BodyExpectation, Check, CheckKind, DnsCheck, GrpcCheck, HeartbeatCheck, HttpCheck, HttpVersion,
-    StatusRange, TcpCheck, TlsCheck, TlsOptions,
-};
+pub use check::*;
 pub use context::{Dependency, ServiceContext, ServiceOwner};
-pub use database::{CHECK_ROLES, DatabaseCheck, DatabaseEngine};
+pub use database::{DatabaseCheck, DatabaseEngine};
 pub use dnssec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
 pub(crate) use endpoint::mix_names_and_ips;
 pub use endpoint::{Address, AddressFamily, Endpoint, Pool, ProbeAddress};
@@ -53,7 +52,6 @@ pub use svcb::{Binding, SvcKey, SvcParams};
 pub use tier::{FLOOR, Tier, default_ttl, drill_cadence};
 pub use transfer::{NotifyTarget, Prefix, PrefixError, Transfer};
 pub use update_rule::{Registers, UpdateRule};
-pub(crate) use zone::SERIALS_GO_ON;
 pub use zone::{NameServer, Soa, Zone};
 
 use alloc::string::String;
@@ -68,9 +66,7 @@ pub struct SpecError {
     pub problem: String,
 }
 
+/// Creates a validation error about one field.
 pub(crate) fn spec_error(field: impl Into<String>, problem: impl Into<String>) -> SpecError {
     SpecError { field: field.into(), problem: problem.into() }
 }
-
-/// Logic version from which host names are resolved and flattened.
-pub const FLATTENS: u32 = 18;

@@ -66,7 +66,7 @@ impl<'a> Owners<'a> {
             self.validate_set_sizes(name, data)?;
             self.validate_single(name, data)?;
             match above.filter(|(cut, _)| name.is_within(cut)) {
-                Some((cut, kind)) => validate_below(name, data, (cut, kind))?,
+                Some((cut, kind)) => validate_below(name, data, cut, kind)?,
                 None => above = self.validate_cut(name, data)?.map(|kind| (*name, kind)),
             }
         }
@@ -166,7 +166,8 @@ impl<'a> Owners<'a> {
 fn validate_below(
     name: &DnsName,
     data: &[&RecordData],
-    (cut, kind): (&DnsName, Kind),
+    cut: &DnsName,
+    kind: Kind,
 ) -> Result<(), SpecError> {
     let glue = data.iter().all(|data| matches!(data.kind(), Kind::A | Kind::AAAA));
     if kind == Kind::NS && glue {

@@ -8,11 +8,11 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::FLATTENS;
 use super::bounds::within;
 use super::steered::validate_regions;
 use super::{ClientRegion, Policy, Service, SpecError, spec_error};
 use crate::id::PoolName;
+use crate::logic_version::CNAME_FLATTENING;
 
 /// Rules for the clients of a region whose observers alone cannot reach an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,7 +84,7 @@ impl Service {
                            such as [{region: eu, match: {cidr: [192.0.2.0/24]}}]";
             return Err(spec_error("failover.reroute.regions", problem));
         }
-        if version < FLATTENS && self.mixes_names_and_ips() {
+        if version < CNAME_FLATTENING && self.mixes_names_and_ips() {
             let problem = "needs endpoints with addresses, or with names, not both: \
                            an answer cannot hold a CNAME beside addresses";
             return Err(spec_error("failover.reroute", problem));

@@ -1,6 +1,6 @@
 //! What a service has to withstand: how soon it recovers, and how many endpoints it can spare.
 //!
-//! No failover looks at these. [`crate::recovery`] compares the recovery time with the declaration,
+//! No failover looks at these. The `recovery` module compares the recovery time with the declaration,
 //! and the redundancy decides when a service has the alert of lost redundancy.
 
 use alloc::collections::BTreeMap;

@@ -8,13 +8,13 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::FLATTENS;
 use super::bounds::{LONGEST_RULE, LONGEST_TTL, within};
 use super::{
     Address, AllDown, Check, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, RegionRule,
     ServiceBinding, ServiceContext, SpecError, Tier, spec_error,
 };
 use crate::id::{EndpointName, ServiceId};
+use crate::logic_version::CNAME_FLATTENING;
 use crate::name::DnsName;
 
 /// DNS settings of a service.
@@ -276,7 +276,7 @@ impl Service {
             Policy::Sticky => {}
             Policy::Steered(steered) => steered.validate(&self.pools)?,
         }
-        if version < FLATTENS && self.mixes_names_and_ips() {
+        if version < CNAME_FLATTENING && self.mixes_names_and_ips() {
             let problem = "a service that chooses by client has endpoints with addresses, or with names, not both: \
                            an answer cannot hold a CNAME beside addresses (RFC 1034, 3.6.2)";
             return Err(spec_error("endpoints", problem));

@@ -1,83 +1,14 @@
 //! What is possible and what is not, as tables: one field at a time is made impossible, and the message must name it.
 
+use super::fixtures::{SECOND, endpoint, http, name, pool, record};
+pub(crate) use super::fixtures::{service, zone};
 use super::*;
-use crate::id::{CheckName, EndpointName, PoolName, ServiceId};
-use crate::name::DnsName;
+use crate::id::PoolName;
 use alloc::string::ToString;
 use alloc::vec;
 use alloc::vec::Vec;
-use core::net::{IpAddr, Ipv4Addr};
+use core::net::IpAddr;
 use core::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
-
-fn name(text: &str) -> DnsName {
-    DnsName::new(text).expect("a name")
-}
-
-fn endpoint(label: &str, last: u8) -> Endpoint {
-    Endpoint {
-        name: EndpointName::new(label).expect("a label"),
-        address: Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, last))),
-        port: 80,
-        weight: 1,
-        probe: None,
-    }
-}
-
-fn pool(label: &str, endpoints: Vec<Endpoint>) -> Pool {
-    let name = PoolName::new(label).expect("a label");
-    Pool { name, region: None, priority: 10, weight: 1, min_up: 1, endpoints }
-}
-
-fn http() -> HttpCheck {
-    HttpCheck {
-        tls: None,
-        version: HttpVersion::Http11,
-        method: "GET".into(),
-        path: "/healthz".into(),
-        host: None,
-        headers: Vec::new(),
-        port: None,
-        expect_status: Vec::new(),
-        expect_body: None,
-        max_latency: None,
-        follow_redirects: 0,
-        reuse_connection: false,
-        standby_status: Vec::new(),
-    }
-}
-
-fn check(label: &str, kind: CheckKind) -> Check {
-    Check {
-        name: CheckName::new(label).expect("a label"),
-        kind,
-        interval: SECOND,
-        timeout: SECOND / 2,
-        rise: 2,
-        fall: 3,
-        confirm: SECOND / 10,
-    }
-}
-
-pub(crate) fn service() -> Service {
-    Service {
-        id: ServiceId::new("shop").expect("a label"),
-        dns: ServiceDns::new(name("shop.example.test"), 30 * SECOND),
-        policy: Policy::Failover,
-        pools: vec![pool("eu", vec![endpoint("e1", 1)]), pool("us", vec![endpoint("e2", 2)])],
-        checks: vec![check("web", CheckKind::Http(http()))],
-        quorum: Quorum::default(),
-        failover: FailoverRules {
-            hold_down: 300 * SECOND,
-            cooldown: 60 * SECOND,
-            max_moves: 4,
-            window: 600 * SECOND,
-            ..FailoverRules::default()
-        },
-        context: ServiceContext::default(),
-    }
-}
 
 /// Changes one thing about a possible service; the error must be about this field.
 fn refuses(field: &str, change: impl FnOnce(&mut Service)) {
@@ -199,21 +130,20 @@ fn http_checks() {
 
 #[test]
 fn other_checks() {
-    let tcp = |port, expect| CheckKind::Tcp(TcpCheck { port, send: Vec::new(), expect });
+    let tcp = |port, expect| CheckKind::Tcp(TcpCheck { port, expect, ..TcpCheck::default() });
     refuses_kind("port", tcp(Some(0), Vec::new()));
     refuses_kind("expect", tcp(None, vec![0; 4097]));
     let grpc = |port, service: &str| {
-        CheckKind::Grpc(GrpcCheck { port, service: service.into(), tls: None })
+        CheckKind::Grpc(GrpcCheck { port, service: service.into(), ..GrpcCheck::default() })
     };
     refuses_kind("port", grpc(Some(0), ""));
     refuses_kind("service", grpc(None, "a\nb"));
     let dns = |record_type: &str, expect_rcode: &str| {
         CheckKind::Dns(DnsCheck {
-            port: None,
             name: name("example.test"),
             record_type: record_type.into(),
             expect_rcode: expect_rcode.into(),
-            expect_data: Vec::new(),
+            ..DnsCheck::default()
         })
     };
     refuses_kind("record_type", dns("", "NOERROR"));
@@ -248,25 +178,6 @@ fn rules() {
     for max in [0, 33] {
         refuses("policy.max", |s| s.policy = Policy::Multivalue { max });
     }
-}
-
-pub(crate) fn zone() -> Zone {
-    Zone {
-        records: vec![record("www.example.test", RecordData::A(Ipv4Addr::new(192, 0, 2, 1)))],
-        ..Zone::new(
-            name("example.test"),
-            Soa { negative_ttl: 60 * SECOND, ..Soa::new(name("hostmaster.example.test")) },
-            vec![NameServer {
-                name: name("ns1.example.test"),
-                addresses: vec![IpAddr::V4(Ipv4Addr::new(192, 0, 2, 53))],
-            }],
-            3600 * SECOND,
-        )
-    }
-}
-
-fn record(owner: &str, data: RecordData) -> Record {
-    Record { name: name(owner), ttl: 60 * SECOND, data }
 }
 
 #[test]

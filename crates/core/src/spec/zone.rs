@@ -12,6 +12,7 @@ use super::owners::{Owners, validate_record};
 use super::{
     Dnssec, Primaries, PropagationDelays, Record, SpecError, Transfer, UpdateRule, spec_error,
 };
+use crate::logic_version::IMPORTED_SERIALS;
 use crate::name::DnsName;
 
 /// Fields of a zone's SOA record (RFC 1035, 3.3.13), except for its primary.
@@ -48,9 +49,6 @@ impl Soa {
         }
     }
 }
-
-/// Logic version from which a zone's serials continue from those that it had elsewhere.
-pub(crate) const SERIALS_GO_ON: u32 = 2;
 
 /// A name server of a zone with its addresses, which become glue if it is in the zone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -163,7 +161,7 @@ impl Zone {
     /// Removes what an older logic version does not know.
     #[must_use]
     pub fn known_to(mut self, logic_version: u32) -> Self {
-        if logic_version < SERIALS_GO_ON {
+        if logic_version < IMPORTED_SERIALS {
             self.soa.serial = 0;
         }
         self

@@ -13,18 +13,14 @@ use alloc::vec::Vec;
 
 use super::publish::zone_of;
 use super::{State, Work};
-use crate::access::{Ask, ROLES, Rights, TEAMS, is_use_news};
+use crate::access::{Ask, Rights, is_use_news};
 use crate::command::{Actor, Command, Rejection};
 use crate::id::ResourceName;
+use crate::logic_version::{PROVISIONAL_RIGHTS, RBAC, TEAM_OWNERSHIP};
 use crate::name::DnsName;
 use crate::resource::{Resource, ResourceSpec, ResourceState, Role, RoleBinding, Verb};
 use crate::revision::Declaration;
 use crate::spec::Service;
-
-/// Logic version from which a provisional change may take the author's own rights.
-///
-/// The group restores them, unless another administrator confirms the change.
-const LENDS_RIGHTS: u32 = 8;
 
 /// The binding that allows a request, if it needs one, or the denial.
 type Used<'a> = Result<Option<&'a ResourceName>, Rejection>;
@@ -66,7 +62,7 @@ impl State {
         actor: &Actor,
         command: &Command,
     ) -> Result<Option<ResourceName>, Rejection> {
-        if self.data.logic_version < ROLES {
+        if self.data.logic_version < RBAC {
             return Ok(None);
         }
         let service_of = |id| Some(self.data.overrides.get(&id)?.service.clone());
@@ -127,7 +123,7 @@ impl State {
         let mut next_step = String::from(
             "keep a binding to the role admin for yourself, or have another admin make this change",
         );
-        if self.data.logic_version >= LENDS_RIGHTS {
+        if self.data.logic_version >= PROVISIONAL_RIGHTS {
             next_step += ", or apply it with --confirm-within";
         }
         let problem = format!("after this, {} could not take it back", actor.name);
@@ -136,7 +132,7 @@ impl State {
 
     /// Checks a right, and words a denial as the logic version in force does.
     pub(super) fn check_right(&self, actor: &Actor, ask: &Ask) -> Used<'_> {
-        match self.data.logic_version < TEAMS {
+        match self.data.logic_version < TEAM_OWNERSHIP {
             true => self.index.rights.check(actor, ask),
             false => self.index.rights.require(actor, ask),
         }
@@ -149,9 +145,9 @@ impl State {
         ask: &Ask,
         new: Option<&ResourceSpec>,
     ) -> Used<'_> {
-        match self.data.logic_version < TEAMS {
+        match self.data.logic_version < TEAM_OWNERSHIP {
             true => self.index.rights.check(actor, ask),
-            false => self.index.rights.require_declared(actor, ask, (&self.data.resources, new)),
+            false => self.index.rights.require_declared(actor, ask, &self.data.resources, new),
         }
     }
 
@@ -182,7 +178,7 @@ impl State {
     /// Returns the right of a team that suffices in place of `cluster/alerts` or `cluster/hooks`.
     fn narrower_ask(&self, actor: &Actor, command: &Command) -> Option<Ask> {
         match command {
-            _ if self.data.logic_version < TEAMS => None,
+            _ if self.data.logic_version < TEAM_OWNERSHIP => None,
             Command::AcknowledgeAlert { key, .. } => {
                 let labels = &self.data.alerts.get(key)?.labels;
                 Ask::of_labels(Verb::Order, labels.get("namespace"), labels.get("service"))
@@ -204,7 +200,7 @@ impl State {
     /// Refuses a binding with a kind of place that the logic version in force does not have.
     pub(super) fn check_place_kinds(&self, resource: &Resource) -> Result<(), Rejection> {
         match &resource.spec {
-            ResourceSpec::Binding(binding) if self.data.logic_version < TEAMS => {
+            ResourceSpec::Binding(binding) if self.data.logic_version < TEAM_OWNERSHIP => {
                 binding.validate_among(&RoleBinding::PLACES).map_err(Rejection::InvalidSpec)
             }
             _ => Ok(()),
@@ -227,7 +223,7 @@ impl State {
     fn reverts(&self, command: &Command) -> bool {
         let is_provisional =
             matches!(command, Command::Noted { note, .. } if note.provisional.is_some());
-        is_provisional && self.data.logic_version >= LENDS_RIGHTS
+        is_provisional && self.data.logic_version >= PROVISIONAL_RIGHTS
     }
 
     /// Checks that the actor may use a zone's name for a service. Errors: it has a right neither to

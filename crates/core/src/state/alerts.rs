@@ -14,29 +14,20 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::index::weight;
-use super::{State, Work};
+use super::{Monitor, State, Work};
 use crate::alert::{Alert, AlertFamily, AlertKey, GroupKey, OutsideAlert, Severity};
 use crate::event::Event;
 use crate::id::{RegionName, ResourceName, ServiceId};
+use crate::logic_version::{ALERTING, OUTAGE_PAGES};
 use crate::name::DnsName;
 use crate::state::conditions::{
-    Condition, Conditions, near_end, of_group, of_service, of_zone, override_ends, reminded_at,
+    Condition, Conditions, conditions, near_end, of_group, of_service, of_zone, override_ends,
+    reminded_at,
 };
 use crate::state::journeys::alerts_above;
 use crate::state::objectives::of_objectives;
 use crate::state::regions::region_of;
 use crate::time::Timestamp;
-
-/// Logic version from which the state has alerts.
-pub(super) const ALERTS: u32 = 9;
-/// Logic version from which people hear of failed pools, of missed deadlines, of long pauses, and
-/// of silences that end soon; from which nobody uses an exception that they approved; from which a
-/// cause holds alerts back only from people whom it reaches; from which people hear of the end of
-/// an alert that flaps after the group interval; and from which a silent agent keeps its troubles.
-pub(super) const WARNS_EARLY: u32 = 10;
-/// Logic version from which each outage has its own page, each failover is sent as an event, and
-/// Holdfast's own alerts have reserved room.
-pub(super) const PAGES_OUTAGES: u32 = 18;
 
 /// What changed in the entry at hand, and is still to be checked.
 #[derive(Debug, Clone, Default)]
@@ -79,35 +70,19 @@ impl Unchecked {
     }
 }
 
-impl State {
-    /// Marks every service, every zone and every region that is down for a comparison.
-    pub(super) fn uncheck_all(&mut self) {
-        self.unchecked.services.extend(self.data.services.keys().cloned());
-        self.unchecked.zones.extend(self.data.zones.keys().cloned());
-        self.unchecked.silences = true;
-        self.uncheck_regions();
-    }
-
+impl Monitor<'_> {
     /// Begins and ends the alerts of everything that the entry changed.
-    pub(super) fn compare_alerts(&mut self, work: &mut Work<'_>) {
+    pub(super) fn evaluate_alerts(&mut self, work: &mut Work<'_>) {
         #[cfg(debug_assertions)]
-        if crate::failpoint::is_alerting_broken() {
-            use crate::decision::Cause::{Failed, Ordered};
-            for (_, it) in &work.happenings {
-                let moved =
-                    matches!(it.event, Event::SelectionChanged { cause: Failed | Ordered, .. });
-                assert!(!moved, "a panic injected into alerting");
-            }
-        }
-        if self.data.logic_version >= PAGES_OUTAGES {
+        crate::failpoint::ALERTING.panic_if(|| work.has_failover());
+        if self.data.logic_version >= OUTAGE_PAGES {
             // Expired alerts make room for dropped ones in the same entry.
             self.end_unrepeated(work);
         }
         self.forget_alerts();
-        let mut services = core::mem::take(&mut self.unchecked.services);
-        let zones = core::mem::take(&mut self.unchecked.zones);
-        self.turn_regions(&mut services);
-        if self.data.logic_version < ALERTS {
+        let mut services = core::mem::take(&mut self.data_mut().unchecked.services);
+        let zones = core::mem::take(&mut self.data_mut().unchecked.zones);
+        if self.data.logic_version < ALERTING {
             return;
         }
         self.end_unrepeated(work);
@@ -134,38 +109,23 @@ impl State {
         self.compare(work, "", holding);
         self.compare_hidden(work);
         // What made room since has changed the alerts of no region.
-        self.unchecked.regions.clear();
+        self.data_mut().unchecked.regions.clear();
     }
 
-    /// Returns the next time at which people are reminded of a pause.
-    pub(super) fn next_reminder(&self) -> Option<Timestamp> {
-        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
-        let reminded = pauses.filter_map(|pause| reminded_at(&self.data, pause));
-        reminded.filter(|reminded| *reminded > self.data.at).min()
-    }
-
-    /// Returns the next time at which an override or a pause gets near its end.
-    pub(super) fn next_warning(&self) -> Option<Timestamp> {
-        if self.data.logic_version < ALERTS {
-            return None;
+    /// Catches up after a stop: ends the alerts that no longer hold, whose subjects may be deleted,
+    /// and begins those of plans, which are otherwise compared only when a plan is checked.
+    pub(super) fn reconcile_alerts(&mut self, work: &mut Work<'_>) {
+        let (stored, holding) = (self.data.alerts.clone(), conditions(&self.data));
+        for (key, alert) in &stored {
+            if alert.is_firing() && !holding.contains_key(key) {
+                self.end_alert(work, key, alert);
+            }
         }
-        let at = self.data.at;
-        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
-        let pauses = pauses.filter_map(|pause| near_end(pause.set_at, pause.expires_at));
-        let order = self.index.orders.next_near_end(at);
-        order.into_iter().chain(pauses.filter(|near| *near > at)).min()
-    }
-
-    /// Returns the services whose overrides are near their end, unless an alert says so already.
-    ///
-    /// Alerts begin in the order in which overrides get there. So the first one that is told ends
-    /// the search, however many there are.
-    fn near_their_end(&self) -> Vec<ServiceId> {
-        let near = self.index.orders.near_end(self.data.at);
-        let near = near.filter_map(|id| self.data.overrides.get(&id));
-        let is_told = |key: &AlertKey| self.data.alerts.get(key).is_some_and(|one| one.is_firing());
-        let untold = near.take_while(|order| !is_told(&override_ends(order)));
-        untold.map(|order| order.service.clone()).collect()
+        for (key, condition) in holding {
+            if key.family() == Some(AlertFamily::PlanNotReady) {
+                self.compare(work, &key.about(), Conditions::from([(key, condition)]));
+            }
+        }
     }
 
     /// Removes the alerts that ended too long ago to be the same if they return.
@@ -177,13 +137,13 @@ impl State {
             let key = key.clone();
             self.remove_alert(&key);
         }
-        let has_room = if self.data.logic_version >= PAGES_OUTAGES {
+        let has_room = if self.data.logic_version >= OUTAGE_PAGES {
             self.data.alerts.len() - self.index.alerts.ended_count() <= Alert::MOST / 10 * 9
         } else {
             self.data.alerts.len() <= Alert::MOST / 2
         };
         if self.data.alerts_dropped > 0 && has_room {
-            *self.data.unindexed().alerts_dropped = 0;
+            *self.data_mut().alerts_dropped = 0;
             // What was dropped may still fire.
             self.uncheck_all();
         }
@@ -239,7 +199,7 @@ impl State {
         }
         let mut alert = Alert { severity, labels, causes, outside, ..Alert::clone(stored) };
         alert.resume(self.data.at);
-        let pages = self.data.logic_version >= PAGES_OUTAGES;
+        let pages = self.data.logic_version >= OUTAGE_PAGES;
         let is_urgent = pages && severity == Severity::Critical;
         if severity > stored.severity && (is_urgent || region_of(key).is_some()) {
             // It is worse than before, or hides a worse alert, so it is sent again.
@@ -255,12 +215,6 @@ impl State {
             let event = Event::AlertBegan { key: key.clone(), severity };
             work.say_of_itself(key.service().as_ref(), event);
         }
-    }
-
-    /// Returns `true` if everybody who hears of an ended alert believes that it is over.
-    fn was_told_as_over(&self, key: &AlertKey) -> bool {
-        let mut groups = self.index.groups.of(key).peekable();
-        groups.peek().is_some() && !groups.any(|group| self.has_notified(group, key))
     }
 
     pub(super) fn end_alert(&mut self, work: &mut Work<'_>, key: &AlertKey, stored: &Arc<Alert>) {
@@ -303,18 +257,65 @@ impl State {
         }
         let (index, is_own) = (&self.index.alerts, !key.is_external());
         // Within their reserve, Holdfast's own alerts outweigh all external ones.
-        let reserves = self.data.logic_version >= PAGES_OUTAGES
+        let reserves = self.data.logic_version >= OUTAGE_PAGES
             && index.ended_count() == 0
             && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
         let lightest = if reserves { index.lightest_external() } else { index.lightest() };
         let lightest =
             lightest.filter(|it| reserves && is_own || **it < weight(key, alert)).cloned();
         if lightest.as_ref().is_none_or(|(is_firing, ..)| *is_firing) {
-            *self.data.unindexed().alerts_dropped += 1;
+            *self.data_mut().alerts_dropped += 1;
         }
         let Some((.., lightest)) = lightest else { return false };
         self.remove_alert(&lightest);
         true
+    }
+}
+
+impl State {
+    /// Marks every service, every zone and every region that is down for a comparison.
+    pub(super) fn uncheck_all(&mut self) {
+        self.unchecked.services.extend(self.data.services.keys().cloned());
+        self.unchecked.zones.extend(self.data.zones.keys().cloned());
+        self.unchecked.silences = true;
+        self.uncheck_regions();
+    }
+
+    /// Returns the next time at which people are reminded of a pause.
+    pub(super) fn next_reminder(&self) -> Option<Timestamp> {
+        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
+        let reminded = pauses.filter_map(|pause| reminded_at(&self.data, pause));
+        reminded.filter(|reminded| *reminded > self.data.at).min()
+    }
+
+    /// Returns the next time at which an override or a pause gets near its end.
+    pub(super) fn next_warning(&self) -> Option<Timestamp> {
+        if self.data.logic_version < ALERTING {
+            return None;
+        }
+        let at = self.data.at;
+        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
+        let pauses = pauses.filter_map(|pause| near_end(pause.set_at, pause.expires_at));
+        let order = self.index.orders.next_near_end(at);
+        order.into_iter().chain(pauses.filter(|near| *near > at)).min()
+    }
+
+    /// Returns the services whose overrides are near their end, unless an alert says so already.
+    ///
+    /// Alerts begin in the order in which overrides get there. So the first one that is told ends
+    /// the search, however many there are.
+    fn near_their_end(&self) -> Vec<ServiceId> {
+        let near = self.index.orders.near_end(self.data.at);
+        let near = near.filter_map(|id| self.data.overrides.get(&id));
+        let is_told = |key: &AlertKey| self.data.alerts.get(key).is_some_and(|one| one.is_firing());
+        let untold = near.take_while(|order| !is_told(&override_ends(order)));
+        untold.map(|order| order.service.clone()).collect()
+    }
+
+    /// Returns `true` if everybody who hears of an ended alert believes that it is over.
+    fn was_told_as_over(&self, key: &AlertKey) -> bool {
+        let mut groups = self.index.groups.of(key).peekable();
+        groups.peek().is_some() && !groups.any(|group| self.has_notified(group, key))
     }
 }
 
@@ -364,7 +365,7 @@ mod tests {
     fn a_full_state_drops_what_is_over_before_what_fires() {
         let mut state = full();
         state.put_alert(&key(7), Alert { ended_at: Some(Timestamp(1)), ..alert(Severity::Error) });
-        assert!(state.make_room(&key(Alert::MOST), &alert(Severity::Info)));
+        assert!(Monitor::new(&mut state).make_room(&key(Alert::MOST), &alert(Severity::Info)));
         assert!(!state.data.alerts.contains_key(&key(7)));
         assert_eq!(state.data.alerts_dropped, 0, "nobody misses it");
     }
@@ -391,9 +392,12 @@ mod tests {
     fn a_full_state_drops_the_mildest_alert_and_says_so() {
         let mut state = full();
         let next = key(Alert::MOST);
-        assert!(!state.make_room(&next, &alert(Severity::Info)), "all others are heavier");
+        assert!(
+            !Monitor::new(&mut state).make_room(&next, &alert(Severity::Info)),
+            "all others are heavier"
+        );
         assert_eq!(state.data.alerts.len(), Alert::MOST);
-        assert!(state.make_room(&next, &alert(Severity::Error)));
+        assert!(Monitor::new(&mut state).make_room(&next, &alert(Severity::Error)));
         assert_eq!(state.data.alerts.len(), Alert::MOST - 1);
         assert_eq!(state.data.alerts_dropped, 2);
         apply(&mut state, Command::AdvanceTime);
@@ -411,9 +415,11 @@ mod tests {
         for number in 0..Alert::MOST {
             state.put_alert(&external(number), alert(Severity::Error));
         }
-        assert!(state.make_room(&key(1), &alert(Severity::Info)));
+        assert!(Monitor::new(&mut state).make_room(&key(1), &alert(Severity::Info)));
         state.put_alert(&key(1), alert(Severity::Info));
-        assert!(state.make_room(&external(Alert::MOST), &alert(Severity::Critical)));
+        assert!(
+            Monitor::new(&mut state).make_room(&external(Alert::MOST), &alert(Severity::Critical))
+        );
         assert!(state.data.alerts.contains_key(&key(1)));
         apply(&mut state, Command::AdvanceTime);
         assert_eq!(state.data.alerts_dropped, 2);

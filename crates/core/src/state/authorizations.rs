@@ -25,7 +25,7 @@ use crate::id::{AgentId, CallId, EndpointName, Epoch, ResourceName, ServiceId};
 use crate::resource::{Hook, HookType};
 use crate::selection::serve;
 use crate::spec::{Exclusive, Service};
-use crate::writer::{FAILED_FENCE, WriterState};
+use crate::writer::WriterState;
 
 impl ServiceState {
     /// Returns the endpoint that should write; `None` while nothing is up.
@@ -92,15 +92,8 @@ impl State {
         let Some((holder, rules)) = holder.zip(service.spec.failover.exclusive.as_ref()) else {
             return;
         };
-        let mut grant = Authorization {
-            epoch: Epoch(self.entry_number()),
-            holder: holder.clone(),
-            since: self.data.at,
-            lease: rules.lease,
-            guarded: rules.guarded,
-            withdrawal: None,
-            generation: service.writer.as_ref().map_or(0, |writer| writer.generation),
-        };
+        let generation = service.writer.as_ref().map_or(0, |writer| writer.generation);
+        let mut grant = self.new_grant(holder.clone(), rules, generation);
         if unknown.is_some() {
             self.withdraw_grant(work, id, &mut grant);
             grant.withdrawal.iter_mut().for_each(|open| open.restored = true);
@@ -122,15 +115,14 @@ impl State {
         let writer = service.writer.as_ref().filter(|it| !it.stopped && !it.unknown)?;
         rules.fence.as_ref().or(writer.fence.as_ref())?;
         service.wanted_writer().filter(|next| !is_same(next, &writer.endpoint))?;
-        Some(Authorization {
-            epoch: Epoch(self.entry_number()),
-            holder: writer.endpoint.clone(),
-            since: self.data.at,
-            lease: rules.lease,
-            guarded: false,
-            withdrawal: None,
-            generation: writer.generation,
-        })
+        Some(self.new_grant(writer.endpoint.clone(), rules, writer.generation))
+    }
+
+    /// Returns a grant that begins with the current entry.
+    fn new_grant(&self, holder: Served, rules: &Exclusive, generation: u64) -> Authorization {
+        let (epoch, since) = (Epoch(self.entry_number()), self.data.at);
+        let Exclusive { lease, guarded, .. } = *rules;
+        Authorization { epoch, holder, since, lease, guarded, withdrawal: None, generation }
     }
 
     fn withdraw_grant(&self, work: &mut Work<'_>, id: &ServiceId, grant: &mut Authorization) {
@@ -179,7 +171,7 @@ impl State {
             && open.fence.is_none()
             && !stays
         {
-            open.fence = self.call_fence(work, &service.spec, hook.clone(), (*epoch, holder), next);
+            open.fence = self.call_fence(work, &service.spec, hook.clone(), *epoch, holder, next);
             // Even a fence that fails may have stopped its writes.
             if writer.is_some_and(|it| it.state == WriterState::Writable) {
                 self.change_writer(&service.spec.id, |writer| writer.state = WriterState::Demoted);
@@ -194,7 +186,8 @@ impl State {
         work: &mut Work<'_>,
         spec: &Service,
         hook: ResourceName,
-        (epoch, former): (Epoch, &Served),
+        epoch: Epoch,
+        former: &Served,
         next: &Served,
     ) -> Option<CallId> {
         // It may have been changed into a query, which succeeds and stops nobody.
@@ -220,13 +213,13 @@ impl State {
             if !ended.result.succeeded() {
                 let is_awaited = self.withdrawal(id).is_some_and(|it| it.fence == Some(ended.id));
                 if is_awaited && self.writer_of(id).is_some() {
-                    let problem = format!("{FAILED_FENCE} {} {}", ended.hook, ended.result);
-                    self.change_writer(id, |writer| writer.refusal = problem);
+                    let problem = format!("fence of hook {} {}", ended.hook, ended.result);
+                    self.change_writer(id, |writer| writer.fence_error = Some(problem));
                     work.touch(id, Touch::Observed);
                 }
                 continue;
             }
-            let fenced = self.change_withdrawal(work, (id, ended.epoch), |_, open| {
+            let fenced = self.change_withdrawal(work, id, ended.epoch, |_, open| {
                 core::mem::take(&mut open.endpoint).then_some(AuthorizationStep::Fenced)
             });
             fenced.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
@@ -245,7 +238,7 @@ impl State {
             if self.withdrawal(id).is_none_or(|open| !open.agents.contains(&agent)) {
                 continue;
             }
-            self.change_withdrawal(work, (id, *epoch), |_, open| {
+            self.change_withdrawal(work, id, *epoch, |_, open| {
                 open.agents.remove(&agent);
                 None
             });
@@ -256,7 +249,7 @@ impl State {
     /// `ExpireLeases`: ends the wait for all who hold a lease, and repeats a fence that has failed.
     pub(super) fn expire_leases(&mut self, work: &mut Work<'_>, grants: &[GrantKey]) -> Reply {
         for (id, epoch) in grants {
-            let expired = self.change_withdrawal(work, (id, *epoch), |guarded, open| {
+            let expired = self.change_withdrawal(work, id, *epoch, |guarded, open| {
                 let agents = !core::mem::take(&mut open.agents).is_empty();
                 let endpoint = guarded && core::mem::take(&mut open.endpoint);
                 open.overdue = open.endpoint || open.restored;
@@ -265,7 +258,7 @@ impl State {
             expired.into_iter().for_each(|event| work.say_of_itself(Some(id), event));
             let last = self.withdrawal(id).and_then(|open| open.fence);
             if last.is_some_and(|call| !self.data.calls.open.contains_key(&call)) {
-                self.change_withdrawal(work, (id, *epoch), |_, open| {
+                self.change_withdrawal(work, id, *epoch, |_, open| {
                     open.fence = None;
                     None
                 });
@@ -278,7 +271,8 @@ impl State {
     pub(super) fn release_authorization(
         &mut self,
         work: &mut Work<'_>,
-        (id, epoch): (&ServiceId, Epoch),
+        id: &ServiceId,
+        epoch: Epoch,
         endpoint: &EndpointName,
     ) -> Result<Reply, Rejection> {
         let grant = self.data.authorizations.get(id).filter(|grant| grant.epoch == epoch);
@@ -306,7 +300,7 @@ impl State {
         }
         let was_restored = grant.withdrawal.as_ref().is_some_and(|open| open.restored);
         let is_person = work.entry.actor.kind == ActorKind::Person;
-        let released = self.change_withdrawal(work, (id, epoch), |_, open| {
+        let released = self.change_withdrawal(work, id, epoch, |_, open| {
             let confirms = is_person && core::mem::take(&mut open.restored);
             (core::mem::take(&mut open.endpoint) || confirms).then_some(AuthorizationStep::Released)
         });
@@ -351,23 +345,12 @@ impl State {
     /// Members acknowledge only a lease after their start, so the lost group's leases end too.
     pub(super) fn doubt_writers(&mut self, work: &mut Work<'_>) {
         let mut grants = self.data.authorizations.clone();
-        let (epoch, since) = (Epoch(self.entry_number()), self.data.at);
         for (id, service) in &self.data.services {
             let Some(rules) = &service.spec.failover.exclusive else { continue };
             let first = || service.spec.endpoints().next().map(serve);
             let holder = service.selection.served.first().cloned().or_else(first);
             if let Some(holder) = holder.filter(|_| !grants.contains_key(id)) {
-                let (lease, guarded) = (rules.lease, rules.guarded);
-                let none = Authorization {
-                    epoch,
-                    holder,
-                    since,
-                    lease,
-                    guarded,
-                    withdrawal: None,
-                    generation: 0,
-                };
-                grants.insert(id.clone(), Arc::new(none));
+                grants.insert(id.clone(), Arc::new(self.new_grant(holder, rules, 0)));
             }
         }
         for (id, grant) in &grants {
@@ -389,7 +372,8 @@ impl State {
     fn change_withdrawal(
         &mut self,
         work: &mut Work<'_>,
-        (id, epoch): (&ServiceId, Epoch),
+        id: &ServiceId,
+        epoch: Epoch,
         change: impl FnOnce(bool, &mut Withdrawal) -> Option<AuthorizationStep>,
     ) -> Option<Event> {
         let grant = self.data.authorizations.get(id).filter(|grant| grant.epoch == epoch)?;

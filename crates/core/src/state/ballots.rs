@@ -10,8 +10,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{CheckState, State, Work};
-use crate::ballot::{SIGNED_VOTES, SignedVote, SignedVotes};
+use crate::ballot::{SignedVote, SignedVotes};
 use crate::event::Event;
+use crate::logic_version::SIGNED_VOTES;
 use crate::observation::Report;
 use crate::quorum::Evidence;
 

@@ -11,22 +11,21 @@ use core::ops::Bound;
 use core::time::Duration;
 
 use super::conditions::Condition;
-use super::{Snapshot, State, Work};
+use super::{Monitor, Snapshot, State, Work};
 use crate::access::Ask;
 use crate::alert::{Alert, AlertFamily, AlertKey, Labels};
 use crate::command::{Actor, Command};
 use crate::event::Event;
 use crate::id::ResourceName;
+use crate::logic_version::{BREAKGLASS_ALERT_EVICTION, BREAKGLASS_ROLES};
 use crate::pauses::PausedPart;
-use crate::resource::{Role, Verb};
+use crate::resource::Verb;
 use crate::time::Timestamp;
 
 /// Time after which the alert about a use ends.
 const ALERTED_FOR: Duration = Duration::from_secs(3600);
 /// Most uses that have an alert at a time; the audit log has all others, too.
 const MOST_ALERTS: usize = 100;
-/// First logic version in which an acknowledged alert ends, so that a further use has one.
-const MAKES_ROOM: u32 = 11;
 
 /// Returns the firing alerts about uses.
 fn firing(data: &Snapshot) -> impl Iterator<Item = (&AlertKey, &Arc<Alert>)> {
@@ -51,12 +50,37 @@ pub(super) fn next_end(data: &Snapshot) -> Option<Timestamp> {
     firing(data).map(|(_, alert)| alert.since + ALERTED_FOR).min()
 }
 
+impl Monitor<'_> {
+    /// Begins the alert about a use of the role, or of an offline key.
+    pub(super) fn alert_of_use(
+        &mut self,
+        work: &mut Work<'_>,
+        subject: &str,
+        labels: [(&str, &str); 3],
+    ) {
+        if firing(&self.data).count() >= MOST_ALERTS {
+            // The user can acknowledge these alerts, so acknowledged ones must not hide a new use.
+            let answered = firing(&self.data).filter(|(_, alert)| alert.acknowledged.is_some());
+            let oldest = answered.min_by_key(|(_, alert)| alert.decision);
+            let oldest = oldest.filter(|_| self.data.logic_version >= BREAKGLASS_ALERT_EVICTION);
+            let Some((key, alert)) = oldest.map(|(key, alert)| (key.clone(), alert.clone())) else {
+                return;
+            };
+            self.end_alert(work, &key, &alert);
+        }
+        let family = AlertFamily::BreakglassUsed;
+        let condition = Condition::new(family, family.severity(None), labels);
+        let key = AlertKey::new(family.label(), subject);
+        self.begin_alert(work, &key, condition);
+    }
+}
+
 impl State {
     /// Returns the binding by which an actor recovers the group by force, if it needs one.
     ///
     /// The agent that carries out the recovery has checked the right.
     pub(super) fn binding_to_recover(&self, actor: &Actor) -> Option<ResourceName> {
-        if self.data.logic_version < Role::MORE {
+        if self.data.logic_version < BREAKGLASS_ROLES {
             return None;
         }
         self.index.rights.check_recovery(actor).ok().flatten().cloned()
@@ -78,30 +102,7 @@ impl State {
         let user = entry.actor.name.as_str();
         let labels = [("user", user), ("binding", binding.as_str()), ("command", command.as_str())];
         let subject = work.index.to_string();
-        self.alert_of_use(work, &subject, labels);
-    }
-
-    /// Begins the alert about a use of the role, or of an offline key.
-    pub(super) fn alert_of_use(
-        &mut self,
-        work: &mut Work<'_>,
-        subject: &str,
-        labels: [(&str, &str); 3],
-    ) {
-        if firing(&self.data).count() >= MOST_ALERTS {
-            // The user can acknowledge these alerts, so acknowledged ones must not hide a new use.
-            let answered = firing(&self.data).filter(|(_, alert)| alert.acknowledged.is_some());
-            let oldest = answered.min_by_key(|(_, alert)| alert.decision);
-            let oldest = oldest.filter(|_| self.data.logic_version >= MAKES_ROOM);
-            let Some((key, alert)) = oldest.map(|(key, alert)| (key.clone(), alert.clone())) else {
-                return;
-            };
-            self.end_alert(work, &key, &alert);
-        }
-        let family = AlertFamily::BreakglassUsed;
-        let condition = Condition::new(family, family.severity(None), labels);
-        let key = AlertKey::new(family.label(), subject);
-        self.begin_alert(work, &key, condition);
+        self.monitor(|monitor| monitor.alert_of_use(work, &subject, labels));
     }
 
     /// Names a command with its object, such as `apply_resource silence/night`.

@@ -7,21 +7,21 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::alerts::ALERTS;
-use super::{State, Work};
+use super::{Monitor, Work};
 use crate::alert::{ChangeNotice, Destination};
 use crate::decision::{Cause, Selection};
 use crate::event::{Event, Happening};
 use crate::id::{ResourceName, ServiceId};
+use crate::logic_version::ALERTING;
 use crate::resource::{ResourceKind, ResourceSpec};
 
 /// Most services that a notice names.
 const MOST_NAMED: usize = 3;
 
-impl State {
+impl Monitor<'_> {
     /// Writes one notice about all changes of an entry to each receiver that wants it.
-    pub(super) fn tell_changes(&mut self, work: &mut Work<'_>) {
-        if self.data.logic_version < ALERTS {
+    pub(super) fn queue_change_notifications(&mut self, work: &mut Work<'_>) {
+        if self.data.logic_version < ALERTING {
             return;
         }
         let happenings = work.happenings.iter().map(|(_, happening)| happening);
@@ -35,7 +35,7 @@ impl State {
         let receivers = receivers.filter(|(_, stored)| wants(&stored.spec));
         let receivers: Vec<ResourceName> = receivers.map(|(key, _)| key.name.clone()).collect();
         for receiver in receivers {
-            let outbox = Arc::make_mut(self.data.unindexed().outbox);
+            let outbox = Arc::make_mut(self.data_mut().outbox);
             if let Some(dropped) = outbox.write_change(&receiver, &notice) {
                 let Destination { receiver, group } = dropped;
                 let dropped = Event::NoticeDropped { receiver, group: group.to_string() };
@@ -121,6 +121,7 @@ mod tests {
     use crate::incident::{ChangeDetails, ChangeReport};
     use crate::resource::{Resource, ResourceKind};
     use crate::spec::Address;
+    use crate::state::State;
     use crate::time::Timestamp;
 
     fn selection(pool: &str, endpoints: &[&str]) -> Selection {

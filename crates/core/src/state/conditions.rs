@@ -10,7 +10,6 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::alerts::WARNS_EARLY;
 use super::causes::{outer_causes, own_causes};
 use super::index::{JourneyIndex, RegionIndex};
 use super::journeys::{alerts_above, journey_of, of_journey};
@@ -26,6 +25,7 @@ use crate::copied::Problem;
 use crate::decision::{Basis, BlockReason};
 use crate::id::{AgentId, EndpointName, IncidentId, RegionName, ResourceName, RunId, ServiceId};
 use crate::incident::Incident;
+use crate::logic_version::{EARLY_WARNINGS, REDUNDANCY_BY_LOCATION};
 use crate::outages::Outage;
 use crate::overrides::{Order, Override, Pause};
 use crate::pauses::PausedPart;
@@ -34,8 +34,6 @@ use crate::resource::alert_rules;
 use crate::spec::{AddressFamily, Pool, Service};
 use crate::time::Timestamp;
 
-/// Logic version from which a service has lost its redundancy if all that is up is in one place.
-const PLACES_COUNT: u32 = 12;
 /// Time before the end of an order at which people are warned.
 const WARNED_BEFORE: Duration = Duration::from_secs(3600);
 /// Time after the begin of a pause at which people are reminded of it.
@@ -98,7 +96,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
         let holding = journey.map(|journey| of_journey(data, &regions, name, journey));
         all.extend(holding.unwrap_or_default());
     }
-    for region in regions.troubled().filter(|_| data.logic_version >= WARNS_EARLY) {
+    for region in regions.troubled().filter(|_| data.logic_version >= EARLY_WARNINGS) {
         let key = region_down(region.as_str());
         let below = all.values().filter(|condition| condition.causes.contains(&key));
         let worst = below.map(|condition| condition.severity).max().unwrap_or_default();
@@ -131,7 +129,7 @@ pub(crate) fn near_end(set_at: Timestamp, expires_at: Timestamp) -> Option<Times
 /// Returns the time from which people are reminded of a pause, if it lasts for so long.
 pub(super) fn reminded_at(data: &Snapshot, pause: &Pause) -> Option<Timestamp> {
     let at = pause.set_at + REMINDED_AFTER;
-    (data.logic_version >= WARNS_EARLY && at < pause.expires_at).then_some(at)
+    (data.logic_version >= EARLY_WARNINGS && at < pause.expires_at).then_some(at)
 }
 
 /// Returns the key of the alert that an override ends soon.
@@ -219,7 +217,7 @@ pub(super) fn of_service<'a>(
         about.holds(AlertFamily::DrillOverdue, "", &[]);
     }
     about.judge_endpoints();
-    if data.logic_version >= WARNS_EARLY {
+    if data.logic_version >= EARLY_WARNINGS {
         about.judge_pools(&orders);
     }
     for check in &service.unjudged {
@@ -259,8 +257,8 @@ impl OfService<'_> {
             return;
         }
         let redundancy = &service.spec.context.redundancy;
-        let is_in_one_place =
-            self.data.logic_version >= PLACES_COUNT && redundancy.common_place(&up).is_some();
+        let is_in_one_place = self.data.logic_version >= REDUNDANCY_BY_LOCATION
+            && redundancy.common_place(&up).is_some();
         if (1..redundancy.wanted()).contains(&up.len()) || is_in_one_place {
             self.holds(AlertFamily::RedundancyLost, "", &[]);
         }
@@ -357,7 +355,7 @@ impl OfService<'_> {
         }
         let labels = labels.into_iter().chain(more.iter().copied());
         let mut condition = Condition::new(family, severity, labels);
-        let warns_early = self.data.logic_version >= WARNS_EARLY;
+        let warns_early = self.data.logic_version >= EARLY_WARNINGS;
         condition.causes = own_causes(self.service, family, &condition.labels, warns_early);
         if matches!(
             family,
@@ -408,7 +406,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
             let (key, condition) = of_agent(state, family, family.severity(None));
             holding.insert(key, condition);
             // By older rules, its silence ends its troubles.
-            if data.logic_version < WARNS_EARLY {
+            if data.logic_version < EARLY_WARNINGS {
                 continue;
             }
         }

@@ -69,7 +69,7 @@ impl State {
         match change {
             DrillChange::Start { drill, .. } => {
                 let by = work.entry.actor.clone();
-                let revision = self.start_drill(work, drill, (&by, text))?;
+                let revision = self.start_drill(work, drill, &by, text)?;
                 Ok(Reply::Stored { revision, changed: true })
             }
             DrillChange::Abort { run, .. } => self.abort_drill(work, *run, text),
@@ -164,7 +164,7 @@ impl State {
         let due: Vec<ResourceName> =
             self.schedules().filter(is_due).map(|(name, _)| name.clone()).collect();
         for drill in due {
-            let started = self.start_drill(work, &drill, (&Actor::system(), "it is scheduled"));
+            let started = self.start_drill(work, &drill, &Actor::system(), "it is scheduled");
             let skipped = started.err().map(|why| why.to_string());
             if let Some(why) = skipped.clone() {
                 work.say_of_itself(None, Event::DrillSkipped { drill: drill.clone(), why });

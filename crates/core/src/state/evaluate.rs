@@ -5,24 +5,22 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
-use super::guidance::GUIDES;
 use super::reroutes::Surroundings;
 use super::writers::Proposal;
 use super::{EndpointState, OpinionState, ServiceState, State, Touch, Work};
 use crate::decision::{Basis, BlockReason, Cause, Footing, Selection};
 use crate::event::Event;
 use crate::id::{EndpointName, Epoch, OverrideId, PoolName, ServiceId};
+use crate::logic_version::{
+    BUDGET_ON_RECOVERY, DRAINED_BEFORE_DOWN, DUAL_STACK, JOINT_READMISSION, POOL_MOVES_ONLY,
+    RECOVERY_PLANS,
+};
 use crate::observation::ObserverState;
 use crate::overrides::{Order, Override};
 use crate::quorum::Verdict;
-use crate::selection::{
-    Admission, Blocked, Brakes, Decision, Families, Guide, Inputs, PER_FAMILY, decide,
-};
+use crate::selection::{Admission, Blocked, Brakes, Decision, Families, Guide, Inputs, decide};
 use crate::spec::{AddressFamily, AllDown, Service, Settings};
 use crate::time::Timestamp;
-
-/// Logic version from which only a change of pool counts as a move.
-pub(crate) const MOVES_CHANGE_POOLS: u32 = 2;
 
 /// Returns the all-down policy that chose the answer, if nothing is up.
 ///
@@ -63,12 +61,12 @@ impl State {
     ) {
         let at = self.data.at;
         let group_full_until = self.group_full_until();
-        let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
+        let pools_only = self.data.logic_version >= POOL_MOVES_ONLY;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
         let mut covered = self.covered(id);
         covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
         let mut recheck = None;
-        if self.data.logic_version >= GUIDES {
+        if self.data.logic_version >= RECOVERY_PLANS {
             recheck = self.admit_window_drains(work, id, &mut covered.drained);
             self.end_yielding_fault(work, id);
         }
@@ -107,10 +105,10 @@ impl State {
                 current: &service.selection,
                 last_good: service.last_good.as_ref(),
                 departures: pools_only.then_some(&service.departures),
-                version_8: version >= 8,
-                version_9: version >= 9,
-                version_15: version >= 15,
-                families: (version >= PER_FAMILY)
+                version_8: version >= DRAINED_BEFORE_DOWN,
+                version_9: version >= JOINT_READMISSION,
+                version_15: version >= BUDGET_ON_RECOVERY,
+                families: (version >= DUAL_STACK)
                     .then_some(Families { hosts: &service.hosts, allows_cname }),
                 brakes: Brakes {
                     at,
@@ -136,7 +134,7 @@ impl State {
     /// events.
     fn take(&mut self, work: &mut Work<'_>, id: &ServiceId, touch: Touch, decision: Decision) {
         let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
-        let pools_only = self.data.logic_version >= MOVES_CHANGE_POOLS;
+        let pools_only = self.data.logic_version >= POOL_MOVES_ONLY;
         let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } =
             decision;
         self.count_removals(removed);
@@ -176,7 +174,7 @@ impl State {
             service.selected_at = at;
             let counts = !pools_only || from.changes_pool(&service.selection);
             let shifts = cause == Cause::Ordered || cause.is_automatic() && counts;
-            if shifts && *data.logic_version >= GUIDES {
+            if shifts && *data.logic_version >= RECOVERY_PLANS {
                 service.guidance.shifted_at = Some(at);
             }
             let event = Event::SelectionChanged {

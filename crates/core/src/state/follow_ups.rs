@@ -4,12 +4,12 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::alerts::WARNS_EARLY;
-use super::{State, Work};
+use super::{Monitor, State, Work};
 use crate::alert::{Destination, FollowUpEvent, FollowUpNotice};
 use crate::event::Event;
 use crate::id::{IncidentId, ResourceName};
 use crate::incident::{FollowUp, Incident, IncidentChange};
+use crate::logic_version::EARLY_WARNINGS;
 use crate::resource::{ResourceKind, ResourceSpec};
 use crate::time::Timestamp;
 
@@ -30,13 +30,14 @@ pub(super) fn happened(
     find(after).filter(|_| is_news).map(|task| (event, task))
 }
 
-impl State {
+impl Monitor<'_> {
     /// Writes a notice about a follow-up to each receiver that wants it.
-    pub(super) fn tell_follow_up(
+    pub(super) fn queue_follow_up(
         &mut self,
         work: &mut Work<'_>,
         incident: IncidentId,
-        (event, task): (FollowUpEvent, FollowUp),
+        event: FollowUpEvent,
+        task: FollowUp,
     ) {
         let notice = FollowUpNotice {
             event,
@@ -57,7 +58,7 @@ impl State {
         let receivers: Vec<ResourceName> = receivers.map(|(key, _)| key.name.clone()).collect();
         for receiver in receivers {
             let to = Destination::of_follow_up(&receiver, &notice);
-            let outbox = Arc::make_mut(self.data.unindexed().outbox);
+            let outbox = Arc::make_mut(self.data_mut().outbox);
             if let Some(Destination { receiver, group }) = outbox.write_news(&to, notice.number) {
                 let dropped = Event::NoticeDropped { receiver, group: group.to_string() };
                 work.say_of_itself(None, dropped);
@@ -66,7 +67,7 @@ impl State {
     }
 
     /// Tells of the follow-ups whose day has ended since people were last warned.
-    pub(super) fn tell_overdue(&mut self, work: &mut Work<'_>) {
+    pub(super) fn queue_overdue_follow_ups(&mut self, work: &mut Work<'_>) {
         let (warned_at, at) = (self.data.warned_at, self.data.at);
         let is_new = |task: &&FollowUp| {
             task.overdue_from().is_some_and(|late| late > warned_at && late <= at)
@@ -76,16 +77,18 @@ impl State {
             late.map(move |task| (*id, task.clone()))
         });
         for (incident, task) in late.collect::<Vec<_>>() {
-            self.tell_follow_up(work, incident, (FollowUpEvent::Overdue, task));
+            self.queue_follow_up(work, incident, FollowUpEvent::Overdue, task);
         }
     }
+}
 
+impl State {
     /// Returns the next time at which a follow-up is overdue.
     pub(super) fn next_overdue(&self) -> Option<Timestamp> {
         let tasks = self.data.incidents.values().flat_map(|incident| &incident.follow_ups);
         let days = tasks.filter_map(FollowUp::overdue_from);
         let next = days.filter(|late| *late > self.data.warned_at).min();
-        next.filter(|_| self.data.logic_version >= WARNS_EARLY)
+        next.filter(|_| self.data.logic_version >= EARLY_WARNINGS)
     }
 }
 

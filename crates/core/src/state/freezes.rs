@@ -8,11 +8,11 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::State;
-use super::alerts::WARNS_EARLY;
 use crate::access::Ask;
 use crate::alert::{Labels, labels_of_service, labels_of_zone};
 use crate::command::{Actor, ActorKind, Command, Rejection};
 use crate::id::{ResourceName, ServiceId};
+use crate::logic_version::{EARLY_WARNINGS, FROZEN_MOVES};
 use crate::name::DnsName;
 use crate::plan::under_way;
 use crate::regions::ZoneMove;
@@ -21,10 +21,6 @@ use crate::resource::{
 };
 use crate::revision::DeclarationKey;
 use crate::time::Timestamp;
-
-/// Logic version from which freezes also cover moves to another manifest set or group, and from
-/// which a refusal suggests a waiver for one namespace only.
-pub(super) const FREEZES_MOVES: u32 = 18;
 
 impl State {
     /// Checks that no freeze refuses a declared change. Errors: the freeze, its end and whom to ask.
@@ -42,13 +38,13 @@ impl State {
         if freezes.is_empty() {
             return Ok(());
         }
-        let Some(change) = self.risk_of(&key, command) else { return Ok(()) };
-        self.check_against(&freezes, actor, &key, change)
+        let Some((risk, labels)) = self.risk_of(&key, command) else { return Ok(()) };
+        self.check_against(&freezes, actor, &key, risk, labels)
     }
 
     /// Checks a zone's move against the region's own freezes, for which the move is a deletion.
     fn check_leaving(&self, actor: &Actor, apex: &DnsName) -> Result<(), Rejection> {
-        if self.data.logic_version < FREEZES_MOVES || !self.data.group.is_regional() {
+        if self.data.logic_version < FROZEN_MOVES || !self.data.group.is_regional() {
             return Ok(());
         }
         let is_own = |name: &ResourceName| {
@@ -58,7 +54,7 @@ impl State {
         let own: Vec<_> = self.freezes().filter(|(name, ..)| is_own(name)).collect();
         for key in self.declarations_within(apex) {
             let Some(labels) = self.stored_labels(&key) else { continue };
-            self.check_against(&own, actor, &key, (Risk::High, labels))?;
+            self.check_against(&own, actor, &key, Risk::High, labels)?;
         }
         Ok(())
     }
@@ -68,10 +64,11 @@ impl State {
         freezes: &[(&ResourceName, &Freeze, Timestamp)],
         actor: &Actor,
         key: &DeclarationKey,
-        (risk, labels): (Risk, Labels),
+        risk: Risk,
+        labels: Labels,
     ) -> Result<(), Rejection> {
         let version = self.data.logic_version;
-        let needs_others = version >= WARNS_EARLY;
+        let needs_others = version >= EARLY_WARNINGS;
         let by = if needs_others { actor.name.as_str() } else { "" };
         let refuses = |freeze: &Freeze| freeze.refuses(&labels, risk, self.data.at, by);
         let refusing = freezes.iter().copied().find(|(_, freeze, _)| refuses(freeze));
@@ -91,7 +88,7 @@ impl State {
     /// So people can approve exceptions who may not change the freeze itself.
     pub(super) fn ask_to_waive(&self, command: &Command) -> Option<Ask> {
         let Command::ApplyResource { resource, .. } = command.change() else { return None };
-        if self.data.logic_version < WARNS_EARLY {
+        if self.data.logic_version < EARLY_WARNINGS {
             return None;
         }
         let without_waivers =
@@ -107,7 +104,7 @@ impl State {
     /// a waiver names another person.
     pub(super) fn may_waive(&self, actor: &Actor, resource: &Resource) -> Result<(), Rejection> {
         let mut waivers = self.new_waivers(resource).peekable();
-        let is_free = self.data.logic_version < WARNS_EARLY || actor.kind == ActorKind::System;
+        let is_free = self.data.logic_version < EARLY_WARNINGS || actor.kind == ActorKind::System;
         if is_free || waivers.peek().is_none() {
             return Ok(());
         }
@@ -195,7 +192,7 @@ impl State {
         let Command::Noted { note, .. } = command else { return None };
         let stored = self.data.owners.get(&key.to_string());
         let moves = stored.is_none_or(|set| note.takes_over && *set != note.owner);
-        let counts = self.data.logic_version >= FREEZES_MOVES && !note.owner.is_empty();
+        let counts = self.data.logic_version >= FROZEN_MOVES && !note.owner.is_empty();
         (counts && moves).then_some(&note.owner)
     }
 
@@ -216,7 +213,7 @@ impl State {
 /// Returns the command that lets others change one declaration, and no other.
 fn waive(freeze: &ResourceName, key: &DeclarationKey, version: u32) -> String {
     let matcher = match key {
-        DeclarationKey::Service(id) if version >= FREEZES_MOVES => {
+        DeclarationKey::Service(id) if version >= FROZEN_MOVES => {
             format!("namespace={} --match service={}", id.namespace(), id.name())
         }
         DeclarationKey::Service(id) => format!("service={}", id.name()),

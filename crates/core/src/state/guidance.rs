@@ -27,9 +27,6 @@ use crate::selection::{Admission, Guide};
 use crate::spec::{AddressFamily, Endpoint, Mode, Policy, Pool};
 use crate::time::Timestamp;
 
-/// Logic version that has placements, faults and safety rules.
-pub(super) const GUIDES: u32 = 13;
-
 impl State {
     /// Checks that a run may place a service. Errors: the reason for refusing it.
     pub(super) fn may_place(

@@ -5,20 +5,12 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::State;
-use super::alerts::WARNS_EARLY;
+use super::{Monitor, State};
 use crate::alert::{AlertFamily, AlertKey, cause_of};
 use crate::incident::Incident;
+use crate::logic_version::EARLY_WARNINGS;
 
-impl State {
-    /// Adds the alerts that explain those of an incident, with who was told of them.
-    pub(super) fn take_causes(&self, incident: &mut Incident) {
-        for cause in self.missing_causes(incident) {
-            incident.follow(&cause, self.data.at);
-            self.note_known(incident, &cause);
-        }
-    }
-
+impl Monitor<'_> {
     /// Adds causes to the open incidents that the new alerts may concern.
     pub(super) fn gather_causes(&mut self, new: &[AlertKey]) {
         // These often begin after the alerts that they explain.
@@ -36,12 +28,22 @@ impl State {
             self.put_incident(id, incident);
         }
     }
+}
+
+impl State {
+    /// Adds the alerts that explain those of an incident, with who was told of them.
+    pub(super) fn take_causes(&self, incident: &mut Incident) {
+        for cause in self.missing_causes(incident) {
+            incident.follow(&cause, self.data.at);
+            self.note_known(incident, &cause);
+        }
+    }
 
     /// Returns the alerts that people get in place of those of an incident, and that it lacks.
     fn missing_causes(&self, incident: &Incident) -> BTreeSet<AlertKey> {
         let alerts = &self.data.alerts;
         let has_room = incident.alerts.len() < Incident::MOST_NAMED;
-        if self.data.logic_version < WARNS_EARLY || !has_room {
+        if self.data.logic_version < EARLY_WARNINGS || !has_room {
             return BTreeSet::new();
         }
         let fires = |key: &&AlertKey| alerts.get(key).is_some_and(|alert| alert.is_firing());

@@ -13,32 +13,18 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::alerts::WARNS_EARLY;
-use super::{State, Work};
+use super::{Monitor, State, Work};
 use crate::alert::{Alert, AlertKey, Destination, cause_of};
 use crate::command::Actor;
 use crate::event::Event;
 use crate::id::{IncidentId, ResourceName};
 use crate::incident::{Incident, NewIncident, missed_deadline};
+use crate::logic_version::{EARLY_WARNINGS, INCIDENT_SERVICES};
 use crate::time::Timestamp;
 
-/// First logic version in which the record that opens an incident names its several services.
-const NAMES_SERVICES: u32 = 12;
-
-impl State {
-    /// Returns the first words of the record that opens an incident.
-    ///
-    /// A record has one service at most. So these words name several, which reports go by.
-    pub(super) fn opened(&self, incident: &Incident) -> String {
-        if incident.services.len() < 2 || self.data.logic_version < NAMES_SERVICES {
-            return "opened".into();
-        }
-        let services: Vec<String> = incident.services.iter().map(ToString::to_string).collect();
-        format!("opened ({})", services.join(", "))
-    }
-
+impl Monitor<'_> {
     /// Adds the alerts that began in this entry to incidents, and opens new ones by rule.
-    pub(super) fn gather_incidents(&mut self, work: &mut Work<'_>) {
+    pub(super) fn update_incidents(&mut self, work: &mut Work<'_>) {
         let rules = self.index.groups.rules.clone();
         if rules.incidents.is_empty() && self.data.incidents.is_empty() {
             return;
@@ -62,16 +48,9 @@ impl State {
                 continue;
             }
             let rule = rules.incidents.iter().find(|(_, rule)| rule.matches(&alert.labels));
-            self.gather(work, (key, &alert), rule.map(|(name, _)| name));
+            self.gather(work, key, &alert, rule.map(|(name, _)| name));
         }
         self.gather_causes(&new);
-    }
-
-    /// Returns the next time at which an open incident misses a deadline.
-    pub(super) fn next_missed_deadline(&self) -> Option<Timestamp> {
-        let incidents = self.data.incidents.values();
-        let deadlines = incidents.flat_map(|incident| incident.deadlines(&self.data.resources));
-        deadlines.map(|(_, due)| due).filter(|due| *due > self.data.at).min()
     }
 
     /// Notes at open incidents that somebody takes care of an alert of theirs.
@@ -89,27 +68,12 @@ impl State {
         }
     }
 
-    /// Returns the alerts that began, and those that fire when their silence or window ends.
-    fn new_alerts(&self, work: &Work<'_>) -> Vec<AlertKey> {
-        let began = work.happenings.iter().filter_map(|(_, happening)| match &happening.event {
-            Event::AlertBegan { key, .. } => Some(key),
-            _ => None,
-        });
-        let at = Some(self.data.at);
-        let is_freed = |alert: &Arc<Alert>| alert.is_firing() && alert.unmuted_at == at;
-        let changed = self.unchecked.alerts.iter();
-        let freed = changed.filter(|key| self.data.alerts.get(key).is_some_and(is_freed));
-        let mut found: Vec<AlertKey> = began.chain(freed).cloned().collect();
-        // The alert that explains the others gives the incident its title.
-        found.sort_by_key(|key| cause_of(&self.data.alerts, key).is_some());
-        found
-    }
-
     /// Adds an alert to the open incident that takes it, or opens one if a rule says so.
     fn gather(
         &mut self,
         work: &mut Work<'_>,
-        (key, alert): (&AlertKey, &Alert),
+        key: &AlertKey,
+        alert: &Alert,
         rule: Option<&ResourceName>,
     ) {
         let at = self.data.at;
@@ -148,20 +112,14 @@ impl State {
         self.put_incident(id, incident);
     }
 
-    /// Returns `true` if there is room for another open incident.
-    pub(super) fn has_room_for_incident(&self) -> bool {
-        let open = self.data.incidents.values().filter(|incident| incident.is_open());
-        open.count() < Incident::MOST_OPEN
-    }
-
     /// Stores an incident, and drops the ones that were closed first if there are too many.
     ///
     /// Those with open follow-ups go last, so that nobody forgets a task.
     pub(super) fn put_incident(&mut self, id: IncidentId, mut incident: Incident) {
-        if self.data.logic_version < WARNS_EARLY {
+        if self.data.logic_version < EARLY_WARNINGS {
             incident.forget_times();
         }
-        let incidents = self.data.unindexed().incidents;
+        let incidents = self.data_mut().incidents;
         let is_open = incident.is_open();
         incidents.insert(id, Arc::new(incident));
         if is_open {
@@ -176,6 +134,65 @@ impl State {
         for (_, _, id) in closed.into_iter().take(surplus) {
             incidents.remove(&id);
         }
+    }
+
+    /// Notes at open incidents that a receiver knows of their alerts.
+    pub(super) fn note_told(&mut self, to: &Destination) {
+        let Some(place) = self.data.outbox.places.get(to) else { return };
+        let is_news = |incident: &Incident| {
+            let mut keys = incident.alerts.keys();
+            incident.is_open()
+                && !incident.told.contains_key(&to.receiver)
+                && keys.any(|key| place.known.contains(key))
+        };
+        let news = self.data.incidents.iter().filter(|(_, incident)| is_news(incident));
+        let news: Vec<_> = news.map(|(id, incident)| (*id, Incident::clone(incident))).collect();
+        for (id, mut incident) in news {
+            incident.tell(&to.receiver, self.data.at);
+            self.put_incident(id, incident);
+        }
+    }
+}
+
+impl State {
+    /// Returns the first words of the record that opens an incident.
+    ///
+    /// A record has one service at most. So these words name several, which reports go by.
+    pub(super) fn opened(&self, incident: &Incident) -> String {
+        if incident.services.len() < 2 || self.data.logic_version < INCIDENT_SERVICES {
+            return "opened".into();
+        }
+        let services: Vec<String> = incident.services.iter().map(ToString::to_string).collect();
+        format!("opened ({})", services.join(", "))
+    }
+
+    /// Returns the next time at which an open incident misses a deadline.
+    pub(super) fn next_missed_deadline(&self) -> Option<Timestamp> {
+        let incidents = self.data.incidents.values();
+        let deadlines = incidents.flat_map(|incident| incident.deadlines(&self.data.resources));
+        deadlines.map(|(_, due)| due).filter(|due| *due > self.data.at).min()
+    }
+
+    /// Returns the alerts that began, and those that fire when their silence or window ends.
+    fn new_alerts(&self, work: &Work<'_>) -> Vec<AlertKey> {
+        let began = work.happenings.iter().filter_map(|(_, happening)| match &happening.event {
+            Event::AlertBegan { key, .. } => Some(key),
+            _ => None,
+        });
+        let at = Some(self.data.at);
+        let is_freed = |alert: &Arc<Alert>| alert.is_firing() && alert.unmuted_at == at;
+        let changed = self.unchecked.alerts.iter();
+        let freed = changed.filter(|key| self.data.alerts.get(key).is_some_and(is_freed));
+        let mut found: Vec<AlertKey> = began.chain(freed).cloned().collect();
+        // The alert that explains the others gives the incident its title.
+        found.sort_by_key(|key| cause_of(&self.data.alerts, key).is_some());
+        found
+    }
+
+    /// Returns `true` if there is room for another open incident.
+    pub(super) fn has_room_for_incident(&self) -> bool {
+        let open = self.data.incidents.values().filter(|incident| incident.is_open());
+        open.count() < Incident::MOST_OPEN
     }
 
     /// Adds the alerts of an incident's services that fire, with who was told of them.
@@ -207,23 +224,6 @@ impl State {
             if let Some(first) = told.firing.get(key).filter(|_| told.reached) {
                 incident.tell(receiver, *first);
             }
-        }
-    }
-
-    /// Notes at open incidents that a receiver knows of their alerts.
-    pub(super) fn note_told(&mut self, to: &Destination) {
-        let Some(place) = self.data.outbox.places.get(to) else { return };
-        let is_news = |incident: &Incident| {
-            let mut keys = incident.alerts.keys();
-            incident.is_open()
-                && !incident.told.contains_key(&to.receiver)
-                && keys.any(|key| place.known.contains(key))
-        };
-        let news = self.data.incidents.iter().filter(|(_, incident)| is_news(incident));
-        let news: Vec<_> = news.map(|(id, incident)| (*id, Incident::clone(incident))).collect();
-        for (id, mut incident) in news {
-            incident.tell(&to.receiver, self.data.at);
-            self.put_incident(id, incident);
         }
     }
 }
@@ -302,7 +302,7 @@ mod tests {
                 1 => [task(None)].into(),
                 _ => [task(Some(Timestamp(number)))].into(),
             };
-            state.put_incident(IncidentId(number), incident);
+            Monitor::new(&mut state).put_incident(IncidentId(number), incident);
         }
         let kept: Vec<u64> = state.data.incidents.keys().map(|id| id.0).take(2).collect();
         assert_eq!(kept, [1, 4], "2 and 3 had nothing left to do");

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use super::conditions::{Condition, Conditions, failures, needed, service_down};
 use super::index::RegionIndex;
 use super::regions::region_down;
-use super::{ServiceState, Snapshot, State, Work, outage_of};
+use super::{Monitor, ServiceState, Snapshot, State, Work, outage_of};
 use crate::alert::{AlertFamily, AlertKey, owner_of};
 use crate::id::{ResourceName, ServiceId};
 use crate::incident::Incident;
@@ -128,25 +128,10 @@ fn causes(
     region.map(|region| region_down(region.as_str())).into_iter().collect()
 }
 
-impl State {
-    /// Marks a declared journey and its services for a comparison.
-    pub(super) fn uncheck_journey(
-        &mut self,
-        key: &ResourceKey,
-        before: Option<&ResourceState>,
-        after: Option<&ResourceState>,
-    ) {
-        for state in before.into_iter().chain(after) {
-            if let ResourceSpec::Journey(journey) = &state.spec {
-                self.unchecked.journeys.insert(key.name.clone());
-                journey.services.iter().for_each(|id| self.unchecked.add_service(id));
-            }
-        }
-    }
-
+impl Monitor<'_> {
     /// Compares the alerts and outages of journeys with the services that the entry changed.
     pub(super) fn compare_journeys(&mut self, work: &mut Work<'_>, changed: &BTreeSet<ServiceId>) {
-        let mut journeys = core::mem::take(&mut self.unchecked.journeys);
+        let mut journeys = core::mem::take(&mut self.data_mut().unchecked.journeys);
         if self.index.journeys.names().next().is_some() {
             // A changed service can explain the failures of others.
             let alerts = changed.iter().map(service_down).collect();
@@ -172,7 +157,7 @@ impl State {
         };
         let present = journey_of(&self.data, name).and_then(|journey| journey.state(state));
         let at = self.data.at;
-        let journeys = self.data.unindexed().journeys;
+        let journeys = self.data_mut().journeys;
         match present {
             Some(present) => {
                 if let Some(next) = Outages::noted(journeys.get(name), present, at) {
@@ -180,6 +165,23 @@ impl State {
                 }
             }
             None => drop(journeys.remove(name)),
+        }
+    }
+}
+
+impl State {
+    /// Marks a declared journey and its services for a comparison.
+    pub(super) fn uncheck_journey(
+        &mut self,
+        key: &ResourceKey,
+        before: Option<&ResourceState>,
+        after: Option<&ResourceState>,
+    ) {
+        for state in before.into_iter().chain(after) {
+            if let ResourceSpec::Journey(journey) = &state.spec {
+                self.unchecked.journeys.insert(key.name.clone());
+                journey.services.iter().for_each(|id| self.unchecked.add_service(id));
+            }
         }
     }
 

@@ -11,17 +11,11 @@ use super::ballots::signed_votes;
 use super::{AgentState, CheckState, EndpointState, OpinionState, Snapshot, State, Work};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
+use crate::logic_version::{NEVER_UP_ENDPOINTS, QUORUM_OF_OPINIONS, VERDICT_PROBE_TIME};
 use crate::observation::{ObserverState, Target};
 use crate::quorum::{self, Evidence, LOOK_BACK, Tally, Verdict, Voice};
 use crate::spec::{CheckKind, Quorum, Service};
 use crate::time::Timestamp;
-
-/// Logic version from which only observers with an opinion are counted.
-pub(crate) const HEARD_DECIDE: u32 = 2;
-/// Logic version from which a verdict has the time of its first probe.
-const DATES_VERDICTS: u32 = 12;
-/// Logic version from which an endpoint whose first verdict is down is marked.
-const MARKS_NEVER_UP: u32 = 18;
 
 /// Observers that have a vote in verdicts, with the rule for counting them.
 #[derive(Clone, Copy)]
@@ -54,11 +48,11 @@ impl State {
                     continue;
                 }
                 endpoint.verdict = after;
-                endpoint.never_up = logic_version >= MARKS_NEVER_UP
+                endpoint.never_up = logic_version >= NEVER_UP_ENDPOINTS
                     && (before, after) == (Verdict::Unknown, Verdict::Down);
                 endpoint.since = *data.at;
                 let probed_at = probed_at(&service.spec, endpoint, logic_version);
-                let probed_at = probed_at.filter(|_| logic_version >= DATES_VERDICTS);
+                let probed_at = probed_at.filter(|_| logic_version >= VERDICT_PROBE_TIME);
                 endpoint.probed_at = probed_at;
                 let Some(check) = bench.decisive(after) else { continue };
                 let counted = &endpoint.checks[&check];
@@ -81,7 +75,7 @@ impl State {
         });
         for (endpoint, Ruling { check, was, verdict, .. }) in changed {
             let target = Target { service: id.clone(), endpoint, check };
-            self.note_opinion(&target, None, (was.into(), verdict.into()));
+            self.note_opinion(&target, None, was.into(), verdict.into());
         }
         stale
     }
@@ -178,7 +172,7 @@ impl<'a> Observers<'a> {
             votes: self.voters.is_empty() || self.voters.contains(&agent.id),
             state: opinion_of(&agent.id).unwrap_or_default(),
         });
-        if self.logic_version < HEARD_DECIDE {
+        if self.logic_version < QUORUM_OF_OPINIONS {
             return quorum::tally_of_configured(rule, voices);
         }
         let voters = if self.voters.is_empty() { observers().count() } else { self.voters.len() };
@@ -206,7 +200,7 @@ pub(super) fn probed_at(
         let all = check.opinions.values().filter(|one| one.state == state);
         let trusted = all
             .clone()
-            .filter(|one| logic_version < DATES_VERDICTS || one.since <= one.recorded_at);
+            .filter(|one| logic_version < VERDICT_PROBE_TIME || one.since <= one.recorded_at);
         quorum::first_probe(trusted.map(|one| one.since), round)
             .or_else(|| quorum::first_probe(all.map(|one| one.since), round))
     });
@@ -252,5 +246,8 @@ pub(super) fn evidence_of(
             abstention: opinion.abstention.clone(),
         })
     };
-    check.opinions.iter().filter_map(evidence).collect()
+    // `collect` would round the capacity up to 4, 8 or 16, and the watch feed retains many of these lists.
+    let mut all = Vec::with_capacity(check.opinions.len());
+    all.extend(check.opinions.iter().filter_map(evidence));
+    all
 }

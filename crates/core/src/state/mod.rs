@@ -1,7 +1,8 @@
 //! The replicated state, which changes only through `apply`.
 //!
 //! ```text
-//! apply(index, entry):  replayed? ─▶ what fell due ─▶ one command ─▶ decide for what it touched ─▶ alerts ─▶ audit records
+//! begin_apply:  repeated request? ─▶ deadlines ─▶ command ─▶ failover ─▶ recovery runs ─▶ DNS
+//! finish:       SLOs ─▶ alerts ─▶ region plans, drills ─▶ incidents ─▶ notifications ─▶ audit records
 //! ```
 //!
 //! `apply` is total: it returns an outcome for every entry, and a bad command leaves nothing but a
@@ -25,6 +26,7 @@ mod causes;
 mod change_notices;
 mod conditions;
 mod credentials;
+mod deadlines;
 mod drills;
 mod endpoint_roles;
 mod evaluate;
@@ -38,6 +40,7 @@ mod journeys;
 mod judge;
 mod keys;
 mod lockdown;
+mod monitor;
 mod notices;
 mod objectives;
 mod offline;
@@ -46,7 +49,7 @@ mod outages;
 mod ownership;
 mod preview;
 mod provisional;
-mod publish;
+pub(crate) mod publish;
 mod quotas;
 mod readiness;
 mod receivers;
@@ -72,6 +75,7 @@ mod zone_changes;
 
 pub use apply::Declared;
 pub use conditions::{Condition, Conditions, conditions};
+pub use deadlines::Deadline;
 pub use opinions::{
     ObserverPanel, OpinionChange, OpinionHistory, OpinionKey, OpinionLog, OpinionStep,
 };
@@ -92,18 +96,18 @@ use alloc::vec::Vec;
 use crate::audit::{Content, Hash, Head, Record};
 use crate::call::EndedCall;
 use crate::command::{Actor, ActorKind, Command, Entry, Outcome, Rejection, Reply};
+use crate::decision::Cause;
 use crate::event::{Event, Happening};
 use crate::id::{GroupId, ServiceId};
+use crate::logic_version::{EARLY_WARNINGS, MONITORING_ISOLATION};
 use crate::stored;
-use crate::time::Timestamp;
 use crate::view::View;
-use alerts::{Unchecked, WARNS_EARLY};
-pub(crate) use evaluate::MOVES_CHANGE_POOLS;
+use alerts::Unchecked;
+use deadlines::Timer;
 use index::{Guarded, Index, Owner, indexed, zone_records};
-pub(crate) use judge::HEARD_DECIDE;
+use monitor::Monitor;
 pub(crate) use outages::outage_of;
 use publish::Published;
-pub(crate) use publish::SetBuilder;
 
 /// Result of applying an entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -116,13 +120,44 @@ pub struct Applied {
     pub opinions: Vec<OpinionChange>,
 }
 
-/// The next time at which the state has something due.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Deadline {
-    /// Time of the deadline.
-    pub at: Timestamp,
-    /// Reason for the deadline.
-    pub reason: &'static str,
+/// An entry whose failover decisions are made, and whose monitoring stages have not run yet.
+#[must_use = "the entry is half applied until `finish` is called"]
+pub struct Decided<'a> {
+    state: &'a mut State,
+    /// `None` for a repeated entry or request.
+    work: Option<Work<'a>>,
+    outcome: Outcome,
+}
+
+impl Decided<'_> {
+    /// Returns a view for DNS if the entry moved traffic. Only its answers are final.
+    ///
+    /// There is none during a drill, which an alert can still revert in this entry. Declarations
+    /// come in bulk, so they wait for the view of their batch.
+    pub fn early_view(&mut self) -> Option<Arc<View>> {
+        let data = &self.state.data;
+        let is_final = self.work.as_ref()?.move_causes().any(|cause| cause != Cause::Declared)
+            && data.logic_version >= MONITORING_ISOLATION
+            && data.drills.running().is_none();
+        is_final.then(|| self.state.view())
+    }
+
+    /// Runs the remaining stages.
+    pub fn finish(self) -> Applied {
+        let Self { state, work, outcome } = self;
+        let applied = match work {
+            Some(work) => state.conclude(work, outcome.result),
+            None => Applied { outcome, records: Vec::new(), opinions: Vec::new() },
+        };
+        state.schedule_monitoring();
+        applied
+    }
+}
+
+impl core::fmt::Debug for Decided<'_> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Decided").field("outcome", &self.outcome).finish_non_exhaustive()
+    }
 }
 
 /// The replicated state of one group.
@@ -135,6 +170,10 @@ pub struct State {
     unchecked: Unchecked,
     /// Likewise.
     opinions: Vec<OpinionChange>,
+    /// `true` while monitoring runs, and after it has panicked.
+    in_monitoring: bool,
+    /// The next deadline of monitoring.
+    monitoring_due: Option<Timer>,
 }
 
 /// The entry in progress, with its results so far.
@@ -184,6 +223,19 @@ impl<'a> Work<'a> {
         self.happenings.push((By::Group, Happening { service: service.cloned(), event }));
     }
 
+    /// Returns the cause of each change of a selection so far.
+    fn move_causes(&self) -> impl Iterator<Item = Cause> {
+        self.happenings.iter().filter_map(|(_, happening)| match happening.event {
+            Event::SelectionChanged { cause, .. } => Some(cause),
+            _ => None,
+        })
+    }
+
+    #[cfg(debug_assertions)]
+    fn has_failover(&self) -> bool {
+        self.move_causes().any(|cause| matches!(cause, Cause::Failed | Cause::Ordered))
+    }
+
     fn touch(&mut self, service: &ServiceId, touch: Touch) {
         let entry = self.touched.entry(service.clone()).or_insert(touch);
         *entry = touch.max(*entry);
@@ -201,7 +253,17 @@ impl State {
         let (data, index) = indexed(snapshot);
         let mut published = Published::default();
         published.mark_all(&data);
-        Self { data, index, published, unchecked: Unchecked::default(), opinions: Vec::new() }
+        let mut state = Self {
+            data,
+            index,
+            published,
+            unchecked: Unchecked::default(),
+            opinions: Vec::new(),
+            in_monitoring: false,
+            monitoring_due: None,
+        };
+        state.schedule_monitoring();
+        state
     }
 
     /// Returns all replicated data.
@@ -224,72 +286,9 @@ impl State {
         self.data.audit
     }
 
-    /// Returns the next deadline, at which the leader proposes `AdvanceTime`.
-    pub fn next_deadline(&self) -> Option<Deadline> {
-        let service = self.index.due.iter().find(|(_, id)| !self.is_frozen(id));
-        let service =
-            service.map(|(at, _)| Deadline { at: *at, reason: "a held move or a TTL is due" });
-        let order = self.index.orders.first();
-        let order = order.map(|(at, _)| Deadline { at, reason: "an override expires" });
-        let key = self.index.key_dues.iter().find(|(_, apex)| !self.is_frozen_name(apex));
-        let key = key.map(|(at, _)| Deadline { at: *at, reason: "every cache knows a zone's key" });
-        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
-        let pause = pauses.map(|p| Deadline { at: p.expires_at, reason: "the pause expires" });
-        let end = self.index.ends.first();
-        let end = end.map(|(at, _)| Deadline { at: *at, reason: "a declaration ends" });
-        let call = self.index.call_dues.first();
-        let call = call.map(|(at, _)| Deadline { at: *at, reason: "a call of a hook is due" });
-        let end = end.into_iter().chain(call);
-        let lockdown = self.data.elevations.lockdown.as_ref().map(|one| one.expires_at);
-        let end = end.chain(lockdown.map(|at| Deadline { at, reason: "the lockdown ends" }));
-        let token = self.data.credentials.due;
-        let end = end.chain(token.map(|at| Deadline { at, reason: "a token or revocation ends" }));
-        let pending = self.first_pending();
-        let pending = pending.map(|at| Deadline { at, reason: "nobody has confirmed a change" });
-        let warning = self.next_warning();
-        let warning = warning.map(|at| Deadline { at, reason: "an order is near its end" });
-        let reminder = self.next_reminder();
-        let reminder = reminder.map(|at| Deadline { at, reason: "people are reminded of a pause" });
-        let notice = self.index.groups.dues().next();
-        let notice =
-            notice.map(|(at, _)| Deadline { at: *at, reason: "people are told of an alert" });
-        let window = self.index.windows.next_turn();
-        let window = window.map(|at| Deadline { at, reason: "a maintenance window turns" });
-        let outside = self.index.alerts.first_expiring();
-        let outside =
-            outside.map(|(at, _)| Deadline { at: *at, reason: "nobody repeats an alert" });
-        let failure = self.data.outbox.next_confirmation();
-        let failure = failure.map(|at| Deadline { at, reason: "a receiver accepts nothing" });
-        let late = self.next_missed_deadline();
-        let late = late.map(|at| Deadline { at, reason: "an incident misses a deadline" });
-        let silence = self.next_silence_warning();
-        let silence = silence.map(|at| Deadline { at, reason: "a silence is near its end" });
-        let overdue = self.next_overdue();
-        let overdue = overdue.map(|at| Deadline { at, reason: "a follow-up is overdue" });
-        let drill = self.next_drill_turn().map(|at| Deadline { at, reason: "a drill goes on" });
-        let late = late.into_iter().chain(overdue).chain(drill);
-        let backup = self.data.backups.overdue_at().filter(|at| *at > self.data.at);
-        let late = late.chain(backup.map(|at| Deadline { at, reason: "a backup is overdue" }));
-        let used = breakglass::next_end(&self.data);
-        let used = used.map(|at| Deadline { at, reason: "the use of a role was long ago" });
-        let orders = order.into_iter().chain(pause).chain(pending).chain(warning).chain(silence);
-        let burn = self.index.objectives.next_due();
-        let burn = burn.map(|at| Deadline { at, reason: "an objective is judged again" });
-        let run = self.next_run_due().into_iter().chain(self.next_trigger());
-        let orders = orders.chain(run.map(|at| Deadline { at, reason: "a run goes on" }));
-        let check = self.data.readiness.due.map(|at| Deadline { at, reason: "plans are checked" });
-        let lost = self.data.writers.incomplete.values();
-        let lost = lost.map(|at| Deadline { at: *at, reason: "a lost zone counts as complete" });
-        let orders = orders.chain(check).chain(lost);
-        let orders = orders.chain(used).chain(reminder).chain(burn);
-        let orders = orders.chain(notice).chain(window).chain(outside).chain(failure).chain(late);
-        service.into_iter().chain(orders).chain(key).chain(end).min_by_key(|deadline| deadline.at)
-    }
-
     /// Publishes the state as a view, which shares all unchanged parts with the one before.
     pub fn view(&mut self) -> Arc<View> {
-        let Index { names, records, rights, .. } = &*self.index;
-        self.published.refresh(&self.data, (names, records), rights)
+        self.published.refresh(&self.data, &self.index)
     }
 
     /// Applies the entry at `index`; a bad command gives a replicated rejection.
@@ -297,18 +296,23 @@ impl State {
     /// Time never goes back, and an entry at or before the last applied index changes nothing. A
     /// repeated request gets its first result.
     pub fn apply(&mut self, index: u64, entry: &Entry) -> Applied {
+        self.begin_apply(index, entry).finish()
+    }
+
+    /// Runs the stages of [`State::apply`] that decide DNS answers.
+    pub fn begin_apply<'a>(&'a mut self, index: u64, entry: &'a Entry) -> Decided<'a> {
         if index <= self.data.index {
             let text =
                 alloc::format!("entry {index} is past, entry {} is applied", self.data.index);
             let outcome = Outcome { index, result: Err(Rejection::Superseded(text)) };
-            return Applied { outcome, records: Vec::new(), opinions: Vec::new() };
+            return Decided { state: self, work: None, outcome };
         }
         let data = self.data.unindexed();
         *data.index = index;
         *data.at = entry.at.max(*data.at);
         self.forget_replies();
         if let Some(outcome) = self.replay(entry) {
-            return Applied { outcome, records: Vec::new(), opinions: Vec::new() };
+            return Decided { state: self, work: None, outcome };
         }
         let mut work = Work::new(index, entry);
         self.expire(&mut work);
@@ -318,43 +322,68 @@ impl State {
         {
             note_refusal(&mut work, rejection);
         }
-        self.conclude(work, result)
+        self.decide_failover(&mut work);
+        Decided { state: self, work: Some(work), outcome: Outcome { index, result } }
     }
 
-    /// Decides all that follows from the command of an entry, and records its events.
-    fn conclude(&mut self, mut work: Work<'_>, result: Result<Reply, Rejection>) -> Applied {
-        let (index, entry) = (work.index, work.entry);
-        self.settle_calls(&mut work);
-        self.take_fences(&mut work);
-        Self::touch_writers(&mut work);
-        self.evaluate_touched(&mut work);
+    /// Selects endpoints for the services that the entry touched, and advances recovery runs.
+    fn decide_failover(&mut self, work: &mut Work<'_>) {
+        self.settle_calls(work);
+        self.take_fences(work);
+        Self::touch_writers(work);
+        self.evaluate_touched(work);
         if self.published.take_zone_marked() {
-            self.touch_led_away(index);
+            self.touch_led_away(work.index);
             // Its own marks lead to no further zones.
             self.published.take_zone_marked();
         }
-        self.advance_runs(&mut work);
-        self.measure_objectives(&mut work);
-        self.check_plans(&mut work);
-        self.compare_alerts(&mut work);
+        self.advance_runs(work);
+        #[cfg(debug_assertions)]
+        crate::failpoint::FAILOVER.panic_if(|| work.has_failover());
+    }
+
+    /// Runs the stages after failover, and records the entry's events.
+    ///
+    /// Of these stages, only a running drill may change a DNS answer: see [`Decided::early_view`].
+    fn conclude(&mut self, mut work: Work<'_>, result: Result<Reply, Rejection>) -> Applied {
+        let (index, entry) = (work.index, work.entry);
+        if self.data.monitoring_stopped == Some(index) {
+            work.say_of_itself(
+                None,
+                Event::MonitoringChanged { running: false, reason: "it panicked".into() },
+            );
+        }
+        self.monitor(|monitor| monitor.measure_objectives(&mut work));
+        self.assess_health(&mut work);
         self.fire_for_regions(&mut work);
         if self.advance_drill(&mut work) {
-            self.check_plans(&mut work);
-            self.compare_alerts(&mut work);
+            self.assess_health(&mut work);
         }
-        self.gather_incidents(&mut work);
-        self.tell_people(&mut work);
-        self.tell_changes(&mut work);
-        self.tell_overdue(&mut work);
-        if self.data.logic_version >= WARNS_EARLY {
-            *self.data.unindexed().warned_at = self.data.at;
-        }
+        self.monitor(|monitor| {
+            monitor.update_incidents(&mut work);
+            monitor.queue_alert_notifications(&mut work);
+            monitor.queue_change_notifications(&mut work);
+            monitor.queue_overdue_follow_ups(&mut work);
+            if monitor.data.logic_version >= EARLY_WARNINGS {
+                *monitor.data_mut().warned_at = monitor.data.at;
+            }
+        });
         let outcome = Outcome { index, result };
         self.remember(entry, &outcome);
         Applied {
             outcome,
             records: self.chain(work),
             opinions: core::mem::take(&mut self.opinions),
+        }
+    }
+
+    /// Updates the readiness of plans, the health of regions, and then the alerts.
+    fn assess_health(&mut self, work: &mut Work<'_>) {
+        self.check_plans(work);
+        self.update_region_health();
+        if self.monitor(|monitor| monitor.evaluate_alerts(work)).is_none() {
+            // Everything is evaluated again when monitoring resumes.
+            self.unchecked = Unchecked::default();
         }
     }
 
@@ -393,16 +422,16 @@ impl State {
                 self.delete_resource(work, key, *if_revision)
             }
             Command::ApplyTsigKey { name, key, replace } => {
-                self.apply_tsig_key(work, (name, key), *replace)
+                self.apply_tsig_key(work, name, key, *replace)
             }
             Command::RemoveTsigKey { name } => self.remove_tsig_key(work, name),
             Command::UpdateZone(update) => self.update_zone(work, update),
             Command::ChangeSigning { zone, change } => self.change_signing(work, zone, change),
             Command::RecordZoneCopy { term, zone, declared, fetched } => {
-                self.record_zone_copy(work, *term, (zone, *declared), fetched)
+                self.record_zone_copy(work, *term, zone, *declared, fetched)
             }
             Command::RecordZoneSource { term, zone, declared, problem } => {
-                self.record_zone_source(work, *term, (zone, *declared), problem.as_deref())
+                self.record_zone_source(work, *term, zone, *declared, problem.as_deref())
             }
             Command::ApplyService { service, if_revision } => {
                 self.apply_service(work, service, *if_revision)
@@ -423,29 +452,29 @@ impl State {
             }
             Command::ExpireLeases { grants } => Ok(self.expire_leases(work, grants)),
             Command::ReleaseAuthorization { service, endpoint, epoch } => {
-                self.release_authorization(work, (service, *epoch), endpoint)
+                self.release_authorization(work, service, *epoch, endpoint)
             }
             Command::RecordConvergence { term, service, convergence } => {
-                self.record_convergence(work, *term, (service, convergence))
+                self.record_convergence(work, *term, service, convergence)
             }
             Command::SilenceObserver { term, agent, boot } => {
                 self.silence_observer(work, *term, *agent, *boot)
             }
             Command::SetOverride { service, order, reason, lasting, ticket } => {
-                self.set_override(work, (service, order, &[]), (reason, ticket), *lasting)
+                self.set_override(work, service, order, &[], (reason, ticket), *lasting)
             }
             Command::Steer { service, request, reason, overriding } => {
-                self.steer(work, (service, request), reason, overriding)
+                self.steer(work, service, request, reason, overriding)
             }
             Command::ClearOverride { id, reason } => self.clear_override(work, *id, reason),
-            Command::Pause { reason, lasting } => self.pause(work, None, (reason, ""), *lasting),
+            Command::Pause { reason, lasting } => self.pause(work, None, reason, "", *lasting),
             Command::SetPause { part, reason, ticket, lasting } => {
-                self.pause(work, part.as_ref(), (reason, ticket), *lasting)
+                self.pause(work, part.as_ref(), reason, ticket, *lasting)
             }
             Command::EndPause { part, reason } => self.resume_part(work, part, reason),
             Command::Resume { reason } => self.resume(work, reason),
             Command::AdmitAgent { id, name, region, observer } => {
-                self.admit_agent(work, *id, (name, region), *observer)
+                self.admit_agent(work, *id, name, region, *observer)
             }
             Command::RemoveAgent { id } => self.remove_agent(work, *id),
             Command::RequestMembership(change) => self.request_membership(work, change),
@@ -453,35 +482,40 @@ impl State {
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
             Command::AdvanceTime => Ok(Reply::Done),
             Command::ReplaySpool(replay) => self.replay_spool(work, replay),
-            Command::KeepWatch => Ok(self.keep_watch()),
+            Command::KeepWatch => self.monitor_command(|monitor| Ok(monitor.keep_watch())),
+            Command::ResumeMonitoring { reason } => self.resume_monitoring(work, reason),
             Command::StartRun(request) => {
                 let by = work.entry.actor.clone();
                 let id = self.start_run(work, request, by, None)?;
                 Ok(Reply::Stored { revision: id.0, changed: true })
             }
             Command::ChangeRun { id, change, reason, override_rules } => {
-                self.order_run(work, (*id, *change), reason, override_rules)
+                self.order_run(work, *id, *change, reason, override_rules)
             }
             Command::ReportHeadroom { service, pool, percent } => {
-                self.report_headroom((service, pool), *percent)
+                self.report_headroom(service, pool, *percent)
             }
             Command::ReportBackup { agent, report } => self.report_backup(work, *agent, report),
             Command::RecordSeen { run, seen } => Ok(self.record_seen(*run, seen)),
             Command::ChangeCall { agent, id, change } => {
-                self.change_call(work, (*agent, *id), change)
+                self.change_call(work, *agent, *id, change)
             }
             Command::TestHook(test) => self.test_hook(work, test),
             Command::RaiseLogicVersion { version } => self.raise_logic_version(work, *version),
             Command::AcknowledgeAlert { key, comment, withdraw } => {
-                self.acknowledge_alert(work, key, (comment, *withdraw))
+                self.monitor_command(|monitor| {
+                    monitor.acknowledge_alert(work, key, comment, *withdraw)
+                })
             }
             Command::RecordAddresses { agent, lookups } => {
                 Ok(self.record_addresses(work, *agent, lookups))
             }
             Command::DeclareRoles { agent, roles } => self.declare_roles(work, *agent, *roles),
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
-            Command::ChangeOutbox { to, change } => self.change_outbox(work, to, change),
-            Command::RecordPlan { term, key, plan } => self.record_plan(work, *term, (key, plan)),
+            Command::ChangeOutbox { to, change } => {
+                self.monitor_command(|monitor| monitor.change_outbox(work, to, change))
+            }
+            Command::RecordPlan { term, key, plan } => self.record_plan(work, *term, key, plan),
             Command::ChangeRetention { change, reason } => {
                 self.change_retention(work, change, reason)
             }
@@ -494,12 +528,20 @@ impl State {
             Command::MoveZone(step) => self.move_zone(work, step),
             Command::Inherit(heritage) => self.inherit(work, heritage),
             Command::RecordDrillSight { run, sight } => self.record_drill_sight(*run, sight),
-            Command::OpenIncident(new) => self.open_incident(work, new),
-            Command::ChangeIncident { id, change } => self.change_incident(work, *id, change),
-            Command::ReportChange(report) => self.report_change(work, report),
-            Command::ReportAlerts { alerts } => self.report_alerts(work, alerts),
+            Command::OpenIncident(new) => {
+                self.monitor_command(|monitor| monitor.open_incident(work, new))
+            }
+            Command::ChangeIncident { id, change } => {
+                self.monitor_command(|monitor| monitor.change_incident(work, *id, change))
+            }
+            Command::ReportChange(report) => {
+                self.monitor_command(|monitor| monitor.report_change(work, report))
+            }
+            Command::ReportAlerts { alerts } => {
+                self.monitor_command(|monitor| monitor.report_alerts(work, alerts))
+            }
             Command::RecordEvents { slo, term, slices } => {
-                self.record_events(work, slo, *term, slices)
+                self.monitor_command(|monitor| monitor.record_events(work, slo, *term, slices))
             }
             Command::RecoverGroup { generation, survivor, left_out, reason } => {
                 self.recover_group(work, *generation, (*survivor, left_out), reason)

@@ -22,18 +22,16 @@ use alloc::vec::Vec;
 use core::slice;
 use core::time::Duration;
 
-use super::alerts::{ALERTS, PAGES_OUTAGES, WARNS_EARLY};
-use super::{State, Work};
+use super::{Monitor, State, Work};
 use crate::alert::{
     Alert, AlertGroup, AlertKey, Destination, Due, GroupKey, GroupState, LastNotice, Letter,
     Notice, Situation,
 };
 use crate::event::Event;
 use crate::id::ResourceName;
+use crate::logic_version::{ALERTING, EARLY_WARNINGS, OUTAGE_PAGES, TIMELY_INHIBITION};
 use crate::resource::{ReceiverType, ResourceKey, ResourceKind, ResourceSpec};
 
-/// First logic version in which a cause on a slow route holds no alert back.
-const HEEDS_WAITS: u32 = 11;
 /// Most times that an entry looks at one group; each receiver needs one, or two at most.
 const MOST_LOOKS: usize = 64;
 /// Most alerts of a group that an entry looks at for each change of one of them.
@@ -41,14 +39,14 @@ const SMALL: usize = 500;
 /// Time for which a larger group gathers changes before an entry looks at it.
 const GATHERS_FOR: Duration = Duration::from_secs(1);
 
-impl State {
+impl Monitor<'_> {
     /// Writes the notices that are due for the touched groups.
-    pub(super) fn tell_people(&mut self, work: &mut Work<'_>) {
-        let parts = core::mem::take(&mut self.unchecked.parts);
-        let mut changed = core::mem::take(&mut self.unchecked.alerts);
-        changed.extend(core::mem::take(&mut self.unchecked.muted));
-        let mut groups = core::mem::take(&mut self.unchecked.groups);
-        if self.data.logic_version < ALERTS {
+    pub(super) fn queue_alert_notifications(&mut self, work: &mut Work<'_>) {
+        let parts = core::mem::take(&mut self.data_mut().unchecked.parts);
+        let mut changed = core::mem::take(&mut self.data_mut().unchecked.alerts);
+        changed.extend(core::mem::take(&mut self.data_mut().unchecked.muted));
+        let mut groups = core::mem::take(&mut self.data_mut().unchecked.groups);
+        if self.data.logic_version < ALERTING {
             return;
         }
         // The end of an alert can free others about the same part of the state.
@@ -68,11 +66,11 @@ impl State {
             if group.is_some_and(|group| group.alerts.len() > SMALL) {
                 self.look_soon(key);
             } else {
-                self.tell_group(work, key);
+                self.evaluate_group(work, key);
             }
         }
         for key in &due {
-            self.tell_group(work, key);
+            self.evaluate_group(work, key);
         }
         self.announce_failovers(work);
     }
@@ -86,31 +84,6 @@ impl State {
         }
         let state = stored.map(|state| GroupState::clone(state)).unwrap_or_default();
         self.put_group(key, Some(GroupState { next: Some(soon), ..state }));
-    }
-
-    /// Marks every group, because routes or their quiet times changed.
-    pub(super) fn touch_groups(&mut self) {
-        let known = self.data.groups.keys().chain(self.index.groups.keys());
-        let known: Vec<GroupKey> = known.cloned().collect();
-        self.unchecked.groups.extend(known);
-    }
-
-    /// Marks the alerts that a declared silence mutes, because it can free those that they explain.
-    pub(super) fn uncheck_silenced(&mut self, name: &ResourceName) {
-        if self.data.logic_version >= WARNS_EARLY {
-            let hit = self.silenced_by(name);
-            self.unchecked.muted.extend(hit);
-        }
-    }
-
-    /// Returns the firing alerts that a silence mutes while it lasts.
-    fn silenced_by(&self, name: &ResourceName) -> Vec<AlertKey> {
-        let (index, alerts) = (&self.index.groups, &self.data.alerts);
-        let Some(silence) = index.rules.silences.get(name) else { return Vec::new() };
-        let is_hit = |key: &&AlertKey| {
-            alerts.get(key).is_some_and(|one| one.is_firing() && silence.mutes(alerts, key, one))
-        };
-        index.silenced.alerts_of(slice::from_ref(name)).filter(is_hit).cloned().collect()
     }
 
     /// Notes at each alert that a silence ends, so that people are told again if it still fires.
@@ -133,7 +106,7 @@ impl State {
     }
 
     /// Splits pages off a group, and writes the notices of all parts.
-    fn tell_group(&mut self, work: &mut Work<'_>, key: &GroupKey) {
+    fn evaluate_group(&mut self, work: &mut Work<'_>, key: &GroupKey) {
         for page in self.split_pages(key) {
             self.write_notices(work, &page);
         }
@@ -168,6 +141,54 @@ impl State {
         self.hold_what_is_over(key);
     }
 
+    /// Puts a notice into the outbox, where it replaces the one before.
+    fn write_letter(&mut self, work: &mut Work<'_>, group: &GroupKey, notice: &Notice) {
+        let to = Destination { receiver: notice.receiver.clone(), group: group.clone() };
+        let letter = Letter {
+            number: work.index,
+            severity: notice.severity,
+            firing: notice.firing.keys().cloned().collect(),
+            acknowledged: notice.acknowledged,
+        };
+        let reserves = self.data.logic_version >= OUTAGE_PAGES;
+        let outbox = Arc::make_mut(self.data_mut().outbox);
+        let dropped = if reserves {
+            outbox.write_with_reserve(&to, letter)
+        } else {
+            outbox.write(&to, letter)
+        };
+        if let Some(Destination { receiver, group }) = dropped {
+            work.say_of_itself(None, Event::NoticeDropped { receiver, group: group.to_string() });
+        }
+    }
+}
+
+impl State {
+    /// Marks every group, because routes or their quiet times changed.
+    pub(super) fn touch_groups(&mut self) {
+        let known = self.data.groups.keys().chain(self.index.groups.keys());
+        let known: Vec<GroupKey> = known.cloned().collect();
+        self.unchecked.groups.extend(known);
+    }
+
+    /// Marks the alerts that a declared silence mutes, because it can free those that they explain.
+    pub(super) fn uncheck_silenced(&mut self, name: &ResourceName) {
+        if self.data.logic_version >= EARLY_WARNINGS {
+            let hit = self.silenced_by(name);
+            self.unchecked.muted.extend(hit);
+        }
+    }
+
+    /// Returns the firing alerts that a silence mutes while it lasts.
+    fn silenced_by(&self, name: &ResourceName) -> Vec<AlertKey> {
+        let (index, alerts) = (&self.index.groups, &self.data.alerts);
+        let Some(silence) = index.rules.silences.get(name) else { return Vec::new() };
+        let is_hit = |key: &&AlertKey| {
+            alerts.get(key).is_some_and(|one| one.is_firing() && silence.mutes(alerts, key, one))
+        };
+        index.silenced.alerts_of(slice::from_ref(name)).filter(is_hit).cloned().collect()
+    }
+
     /// Returns `true` if a receiver gets its alerts again and again, and so no letters.
     fn gets_all_alerts(&self, receiver: &ResourceName) -> bool {
         let key = ResourceKey { kind: ResourceKind::Receiver, name: receiver.clone() };
@@ -192,41 +213,20 @@ impl State {
     }
 
     fn alert_situation(&self) -> Situation<'_> {
-        let by_receiver = self.data.logic_version >= WARNS_EARLY;
+        let by_receiver = self.data.logic_version >= EARLY_WARNINGS;
         Situation {
             alerts: &self.data.alerts,
             silences: &self.index.groups.rules.silences,
             silenced: &self.index.groups.silenced,
             sorted: by_receiver.then(|| self.index.groups.sorted()),
-            heeds_waits: self.data.logic_version >= HEEDS_WAITS,
+            heeds_waits: self.data.logic_version >= TIMELY_INHIBITION,
             calendars: &self.index.windows.calendars,
             mutes: &self.index.windows.mutes,
             failing: &self.data.outbox.failing,
-            mutes_pools: self.data.logic_version >= PAGES_OUTAGES,
+            mutes_pools: self.data.logic_version >= OUTAGE_PAGES,
             is_own_page: false,
             stand_in: None,
             at: self.data.at,
-        }
-    }
-
-    /// Puts a notice into the outbox, where it replaces the one before.
-    fn write_letter(&mut self, work: &mut Work<'_>, group: &GroupKey, notice: &Notice) {
-        let to = Destination { receiver: notice.receiver.clone(), group: group.clone() };
-        let letter = Letter {
-            number: work.index,
-            severity: notice.severity,
-            firing: notice.firing.keys().cloned().collect(),
-            acknowledged: notice.acknowledged,
-        };
-        let reserves = self.data.logic_version >= PAGES_OUTAGES;
-        let outbox = Arc::make_mut(self.data.unindexed().outbox);
-        let dropped = if reserves {
-            outbox.write_with_reserve(&to, letter)
-        } else {
-            outbox.write(&to, letter)
-        };
-        if let Some(Destination { receiver, group }) = dropped {
-            work.say_of_itself(None, Event::NoticeDropped { receiver, group: group.to_string() });
         }
     }
 }

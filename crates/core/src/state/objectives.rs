@@ -13,15 +13,13 @@ mod sights;
 mod tests;
 mod watch;
 
-pub(super) use exclusions::EXCLUDES_BY_ENDPOINT;
-
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
 use self::watch::Gap;
 use super::conditions::{Condition, Conditions};
-use super::{ServiceState, Snapshot, State, Work};
+use super::{Monitor, ServiceState, Snapshot, Work};
 use crate::alert::{AlertFamily, AlertKey, Labels, labels_of_service};
 use crate::decision::Basis;
 use crate::event::Event;
@@ -29,11 +27,11 @@ use crate::id::{ResourceName, ServiceId};
 use crate::objective::{LedgerEntry, LevelStep, Objective, SloTerms, Trails};
 use crate::resource::Slo;
 
-impl State {
+impl Monitor<'_> {
     /// Brings the objectives up to date that the entry changed, or that are due.
     pub(super) fn measure_objectives(&mut self, work: &mut Work<'_>) {
-        let mut names = core::mem::take(&mut self.unchecked.objectives);
-        let excludes_anew = core::mem::take(&mut self.unchecked.exclusions);
+        let mut names = core::mem::take(&mut self.data_mut().unchecked.objectives);
+        let excludes_anew = core::mem::take(&mut self.data_mut().unchecked.exclusions);
         if names.is_empty() && self.data.objectives.is_empty() {
             return;
         }
@@ -77,8 +75,8 @@ impl State {
         let kept = || Some(SloTerms::with_target(slo, tier, stored?.terms.target));
         let Some(terms) = SloTerms::of(slo, tier).or_else(kept) else { return false };
         let (at, id) = (self.data.at, terms.service.clone());
-        self.unchecked.add_service(&id);
-        let entry = match stored {
+        self.data_mut().unchecked.add_service(&id);
+        let entry = match self.data.objectives.get(name) {
             Some(stored) if stored.terms == terms => return false,
             Some(stored) if stored.terms.measures_as(&terms) => LedgerEntry::Changed(terms),
             _ => {
@@ -104,7 +102,7 @@ impl State {
         };
         let forgets = gap.is_some_and(|gap| gap.forgets);
         let mut trails = if forgets { Trails::from_now(at) } else { stored.trails.clone() };
-        let sights = sights::of_service(&self.data, service, (slo, &trails));
+        let sights = sights::of_service(&self.data, service, slo, &trails);
         let mut steps = trails.follow(slo, &sights, at);
         // A verdict that is dated back to before the gap tells what happened in it.
         if let Some(gap) = gap.filter(|gap| steps.iter().all(|step| gap.from < step.from)) {
@@ -114,7 +112,7 @@ impl State {
         let first = steps.first().map_or(at, |first| first.from);
         let mut windows = stored.partial_windows.clone();
         windows.follow(service.selection.basis == Basis::AllDown, at);
-        let mut entries = windows.entries((slo, &trails), &stored.excluded, first);
+        let mut entries = windows.entries(slo, &trails, &stored.excluded, first);
         if stored.ledger.steps_from(first) != steps {
             entries.insert(0, LedgerEntry::Levels(steps));
         }
@@ -167,7 +165,8 @@ impl State {
         let Some(stored) = self.data.objectives.get(name) else { return };
         let burning = stored.judged(self.data.at);
         if burning != stored.burning {
-            self.unchecked.add_service(&stored.terms.service);
+            let service = stored.terms.service.clone();
+            self.data_mut().unchecked.add_service(&service);
             self.change_objective(name, |objective| objective.burning = burning);
         }
     }

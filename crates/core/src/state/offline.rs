@@ -14,10 +14,9 @@ use super::{State, Work};
 use crate::command::{ActorKind, Rejection, Reply};
 use crate::event::Event;
 use crate::id::ServiceId;
+use crate::logic_version::OFFLINE_OVERRIDES;
 use crate::name::DnsName;
-use crate::offline::{
-    LONGEST_OFFLINE, OFFLINE, OfflineMark, OfflineOrder, SpoolMark, StandingOrder,
-};
+use crate::offline::{LONGEST_OFFLINE, OfflineMark, OfflineOrder, SpoolMark, StandingOrder};
 use crate::overrides::Order;
 use crate::spool::{Deed, SpoolReplay, SpooledEvent};
 use crate::state::AnswerChange;
@@ -47,7 +46,7 @@ impl State {
         if let Some(adopted) = self.offline_mark(id).adopted {
             data.overrides.remove(&adopted);
         }
-        let after = self.order_in(&mut Self::restore(data), (id, order), LONGEST_OFFLINE)?;
+        let after = self.order_in(&mut Self::restore(data), id, order, LONGEST_OFFLINE)?;
         let own = after.answers.names.get(&spec.dns.name);
         if own.is_none_or(|own| AnswerChange::ways(own).is_empty()) {
             return Err(Rejection::Unsafe {
@@ -93,7 +92,7 @@ impl State {
     /// Records that somebody set or cleared an ordinary override, which outranks earlier offline
     /// orders.
     pub(super) fn note_ordered(&mut self, id: &ServiceId) {
-        if self.data.logic_version >= OFFLINE {
+        if self.data.logic_version >= OFFLINE_OVERRIDES {
             self.set_offline_mark(
                 id,
                 OfflineMark { ordered_at: self.data.at, ..self.offline_mark(id) },
@@ -122,12 +121,12 @@ impl State {
         let agent = work.entry.actor.name.clone();
         work.say(event.deed.service(), Event::Spooled { agent, event: Box::new(event.clone()) });
         if let Deed::OrderTaken { order, key } = &event.deed {
-            self.learn_of(work, order, (&event.actor.name, key));
+            self.learn_of(work, order, &event.actor.name, key);
         }
     }
 
     /// Has an order replace all earlier offline orders on its service, and tells people of it once.
-    fn learn_of(&mut self, work: &mut Work<'_>, order: &OfflineOrder, (by, key): (&str, &str)) {
+    fn learn_of(&mut self, work: &mut Work<'_>, order: &OfflineOrder, by: &str, key: &str) {
         let (id, mark) = (&order.service, self.offline_mark(&order.service));
         if order.signed_at <= mark.signed_at || !self.data.services.contains_key(id) {
             return;
@@ -139,14 +138,16 @@ impl State {
         self.set_offline_mark(id, OfflineMark { signed_at, settled, adopted: None, ..mark });
         let command = format!("offline_order service/{id}");
         let labels = [("user", by), ("key", key), ("command", command.as_str())];
-        self.alert_of_use(work, &format!("offline-{}-{id}", signed_at.0), labels);
+        self.monitor(|monitor| {
+            monitor.alert_of_use(work, &format!("offline-{}-{id}", signed_at.0), labels)
+        });
     }
 
     /// Decides for all agents what becomes of an order. Returns `true` if it became an override.
     fn settle_standing(&mut self, work: &mut Work<'_>, standing: &StandingOrder) -> bool {
         let StandingOrder { order: signed, key, by, taken_at, left } = standing;
         let id = &signed.service;
-        self.learn_of(work, signed, (by, key));
+        self.learn_of(work, signed, by, key);
         let mark = self.offline_mark(id);
         let (Some(order), Some(service)) = (&signed.order, self.data.services.get(id)) else {
             return false;
@@ -164,7 +165,7 @@ impl State {
             let rules: Vec<_> = self.rules_of(id).into_iter().map(|rule| rule.name).collect();
             let said = (by.as_str(), signed.reason.as_str(), signed.ticket.as_str());
             if let Ok(Reply::Ordered { id, .. }) =
-                self.place_order(work, (id, order, &rules), said, left)
+                self.place_order(work, id, order, &rules, said, left)
             {
                 adopted = Some(id);
             }

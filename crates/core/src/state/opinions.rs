@@ -18,7 +18,6 @@ use super::judge::is_heartbeat;
 use super::{CheckState, ServiceState, Snapshot, State};
 use crate::id::{AgentId, CheckName, EndpointName, RegionName, ServiceId};
 use crate::observation::{ObserverState, Target};
-use crate::quorum::Verdict;
 use crate::time::Timestamp;
 
 /// An endpoint under one check, with an observer. Without one, it stands for the check's verdict.
@@ -93,23 +92,14 @@ impl Kept {
     }
 }
 
-impl From<Verdict> for ObserverState {
-    fn from(verdict: Verdict) -> Self {
-        match verdict {
-            Verdict::Unknown => Self::Unknown,
-            Verdict::Up => Self::Up,
-            Verdict::Down => Self::Down,
-        }
-    }
-}
-
 impl State {
     /// Notes an observer's opinion, or without one a check's verdict, if it has changed.
     pub(super) fn note_opinion(
         &mut self,
         target: &Target,
         observer: Option<AgentId>,
-        (from, to): (ObserverState, ObserverState),
+        from: ObserverState,
+        to: ObserverState,
     ) {
         if from != to {
             self.opinions.push(OpinionChange { target: target.clone(), observer, from, to });
@@ -128,7 +118,7 @@ impl State {
             let target =
                 Target { service: id.clone(), endpoint: endpoint.clone(), check: check.clone() };
             for (observer, state) in opinions_of(known) {
-                self.note_opinion(&target, observer, (state, ObserverState::Unknown));
+                self.note_opinion(&target, observer, state, ObserverState::Unknown);
             }
         }
     }

@@ -2,11 +2,11 @@
 
 use alloc::sync::Arc;
 
-use super::{ServiceState, Snapshot, State};
+use super::{Monitor, ServiceState, Snapshot};
 use crate::id::{EndpointName, ServiceId};
+use crate::logic_version::DUAL_STACK;
 use crate::outages::{Outage, Outages};
 use crate::quorum::Verdict;
-use crate::selection::PER_FAMILY;
 use crate::spec::{AddressFamily, Pool};
 
 impl ServiceState {
@@ -19,7 +19,7 @@ impl ServiceState {
         let failing = self.selection.failing_family(&self.spec, &self.hosts, |name| {
             self.is_down(name) || self.excludes_by_role(name)
         });
-        failing.filter(|_| data.logic_version >= PER_FAMILY)
+        failing.filter(|_| data.logic_version >= DUAL_STACK)
     }
 
     /// Returns `true` if a pool has IPv4 endpoints, and all of them are down.
@@ -48,12 +48,12 @@ pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
     }
 }
 
-impl State {
+impl Monitor<'_> {
     /// Records the outage of a service, if it changed.
     pub(super) fn note_outage(&mut self, id: &ServiceId) {
         let at = self.data.at;
         let present = self.data.services.get(id).map(|service| outage_of(&self.data, service));
-        let outages = self.data.unindexed().outages;
+        let outages = self.data_mut().outages;
         let Some(present) = present else {
             outages.remove(id);
             return;

@@ -25,6 +25,7 @@ use super::{ServiceState, State, Work};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::GroupId;
+use crate::logic_version::ZONE_MOVE_SERVICES;
 use crate::name::DnsName;
 use crate::quorum::Verdict;
 use crate::regions::{
@@ -50,7 +51,7 @@ impl State {
             ZoneMove::Release { apex, to } => self.release_zone(work, apex, *to),
             ZoneMove::Acquire { proof, parcel } => self.acquire_zone(work, proof, parcel),
             ZoneMove::Learn { apex, owner, epoch, declined } => {
-                self.learn_owner(work, apex, (*owner, *epoch), declined)
+                self.learn_owner(work, apex, *owner, *epoch, declined)
             }
             ZoneMove::Reclaim { apex } => self.reclaim_zone(work, apex),
         }
@@ -88,8 +89,10 @@ impl State {
     fn say_moved(
         &self,
         work: &mut Work<'_>,
-        (step, other): (OwnershipStep, GroupId),
-        (apex, number): (&DnsName, u64),
+        step: OwnershipStep,
+        other: GroupId,
+        apex: &DnsName,
+        number: u64,
         note: &str,
     ) {
         let (group, zone) = (self.data.ownership.name_of(other), apex.to_string());
@@ -101,10 +104,12 @@ impl State {
     fn say_of_services(
         &self,
         work: &mut Work<'_>,
-        (step, other): (OwnershipStep, GroupId),
-        (apex, number): (&DnsName, u64),
+        step: OwnershipStep,
+        other: GroupId,
+        apex: &DnsName,
+        number: u64,
     ) {
-        if self.data.logic_version < OwnershipStep::NAMES_SERVICES {
+        if self.data.logic_version < ZONE_MOVE_SERVICES {
             return;
         }
         let group = self.data.ownership.name_of(other);

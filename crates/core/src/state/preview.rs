@@ -87,7 +87,7 @@ impl State {
             }
             let mut alone = Self::restore(data);
             let before = alone.view();
-            let after = self.order_in(&mut alone, (service, order), lasting)?;
+            let after = self.order_in(&mut alone, service, order, lasting)?;
             Ok(AnswerChange::between(name, &before, &after, is_exclusive))
         };
         // The names of endpoints always lead to their own addresses.
@@ -102,7 +102,8 @@ impl State {
     pub(super) fn order_in(
         &self,
         alone: &mut Self,
-        (service, order): (&ServiceId, &Order),
+        service: &ServiceId,
+        order: &Order,
         lasting: Duration,
     ) -> Result<Arc<View>, Rejection> {
         // Whether a safety rule refuses the order is the caller's question.

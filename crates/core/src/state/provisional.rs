@@ -8,11 +8,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem::take;
 
-use super::apply::KEEPS_SERIALS;
 use super::{By, State, Work};
 use crate::command::{Actor, Command, Entry, Rejection, Reply};
 use crate::event::Event;
 use crate::id::{EndpointName, RequestId, ServiceId};
+use crate::logic_version::{
+    DELETED_ZONE_SERIALS, PROVISIONAL_CLOSE, PROVISIONAL_REVERT, PROVISIONAL_SETTLE,
+};
 use crate::quorum::Verdict;
 use crate::resource::Resource;
 use crate::revision::{Declaration, DeclarationKey, Note, Pending, Provisional, Revisions, Undo};
@@ -20,13 +22,6 @@ use crate::shared_map::SharedMap;
 use crate::spec::{Service, spec_error};
 use crate::time::Timestamp;
 use crate::view::View;
-
-/// Logic version from which a run is reverted as soon as a service that it changed is down.
-pub(super) const REVERTS_FAILURES: u32 = 8;
-/// Logic version from which a declaration that changes nothing settles its waiting changes.
-const SETTLES_UNCHANGED: u32 = 8;
-/// Logic version from which a run that was taken back takes no more changes.
-const CLOSES_RUNS: u32 = 8;
 
 impl State {
     /// Checks that a provisional change can be reverted. Errors: it cannot as a whole, or the run
@@ -57,7 +52,7 @@ impl State {
         }
         let lost = match change {
             Command::DeleteZone { name } => {
-                let forgets_serials = self.data.logic_version < KEEPS_SERIALS;
+                let forgets_serials = self.data.logic_version < DELETED_ZONE_SERIALS;
                 self.data.zones.get(name).and_then(|zone| match zone {
                     zone if !zone.dynamic.is_empty() => Some("records of updates"),
                     zone if forgets_serials && zone.serial_lead > 0 => {
@@ -128,7 +123,7 @@ impl State {
     /// The next entry reverts the runs, because an entry changes an answer at most once.
     pub(super) fn end_failed_runs<'a>(&mut self, touched: impl Iterator<Item = &'a ServiceId>) {
         let nothing_waits = self.data.pending.values().all(is_closed);
-        if self.data.logic_version < REVERTS_FAILURES || nothing_waits {
+        if self.data.logic_version < PROVISIONAL_REVERT || nothing_waits {
             return;
         }
         let down = touched.filter(|id| self.is_down(id));
@@ -222,7 +217,7 @@ impl State {
     /// waiting. With one, the sender's own runs wait at least so long.
     pub(super) fn settle_unchanged(&mut self, work: &mut Work<'_>, reply: &Reply) {
         let is_unchanged = matches!(reply, Reply::Stored { changed: false, .. });
-        if !is_unchanged || self.data.logic_version < SETTLES_UNCHANGED {
+        if !is_unchanged || self.data.logic_version < PROVISIONAL_SETTLE {
             return;
         }
         let Some(key) = work.entry.command.declaration() else { return };
@@ -318,7 +313,7 @@ impl State {
     ///
     /// The group forgets the oldest id above [`Pending::MOST_RUNS`].
     fn close_run(&mut self, id: RequestId, actor: Actor) {
-        if self.data.logic_version < CLOSES_RUNS {
+        if self.data.logic_version < PROVISIONAL_CLOSE {
             return;
         }
         // Clients may repeat the run's requests for as long.

@@ -3,7 +3,7 @@
 
 mod read_name;
 mod service_names;
-mod service_sets;
+pub(crate) mod service_sets;
 mod supposed;
 mod zone_names;
 
@@ -15,14 +15,12 @@ use core::time::Duration;
 
 pub(super) use self::service_names::records_of_service;
 use self::service_names::{answers_as, names_of_service};
-pub(super) use self::service_sets::HINTS_ONCE;
-pub(crate) use self::service_sets::SetBuilder;
 pub use self::supposed::dead_aliases;
 use self::zone_names::{answers_at, refuse_missing, static_names};
+use super::index::Index;
 use super::judge::{Observers, evidence_of, is_heartbeat};
 use super::zone_records::ZoneRecords;
 use super::{ServiceState, Snapshot, ZoneState};
-use crate::access::Rights;
 use crate::id::ServiceId;
 use crate::name::DnsName;
 use crate::quorum::Verdict;
@@ -155,20 +153,16 @@ impl Published {
     }
 
     #[expect(clippy::too_many_lines, reason = "one line for each part of the view")]
-    pub(super) fn refresh(
-        &mut self,
-        data: &Snapshot,
-        (owners, records): (&Names, &ZoneRecords),
-        rights: &Arc<Rights>,
-    ) -> Arc<View> {
+    pub(super) fn refresh(&mut self, data: &Snapshot, index: &Index) -> Arc<View> {
+        let Index { names: owners, records, rights, resources, .. } = index;
         let mut answers = self.view.answers.as_ref().clone();
         let mut renaming = Renaming::default();
         let services = self.refresh_services(data, &mut renaming);
         let copies = self.refresh_copies(data);
         let dynamic = self.refresh_dynamic(data);
         let zone_keys = self.refresh_zone_keys(data);
-        self.refresh_updated((data, records), &mut renaming);
-        let zones = self.refresh_zones((data, owners), &mut answers, &mut renaming);
+        self.refresh_updated(data, records, &mut renaming);
+        let zones = self.refresh_zones(data, owners, &mut answers, &mut renaming);
         renaming.carry_out(&mut answers);
         answers.group = data.group;
         answers.generation = data.generation;
@@ -190,6 +184,7 @@ impl Published {
             copies,
             dynamic,
             resources: data.resources.clone(),
+            latency_thresholds: resources.latency_thresholds.clone(),
             rights: rights.clone(),
             bindings_used: data.bindings_used.clone(),
             elevations: data.elevations.clone(),
@@ -212,6 +207,7 @@ impl Published {
             audit: Some(data.audit),
             term: data.term,
             warm_up_until: data.warm_up_until,
+            monitoring_stopped: data.monitoring_stopped,
             alerts: data.alerts.clone(),
             outbox: data.outbox.clone(),
             groups: data.groups.clone(),
@@ -283,7 +279,8 @@ impl Published {
 
     fn refresh_zones(
         &mut self,
-        (data, owners): (&Snapshot, &Names),
+        data: &Snapshot,
+        owners: &Names,
         answers: &mut Answers,
         renaming: &mut Renaming,
     ) -> Zones {
@@ -353,11 +350,7 @@ impl Published {
     /// Replaces the data of zones at names that updates changed.
     ///
     /// Zones that are rebuilt as a whole are left out.
-    fn refresh_updated(
-        &mut self,
-        (data, records): (&Snapshot, &ZoneRecords),
-        renaming: &mut Renaming,
-    ) {
+    fn refresh_updated(&mut self, data: &Snapshot, records: &ZoneRecords, renaming: &mut Renaming) {
         for (apex, names) in core::mem::take(&mut self.updated) {
             let state = data.zones.get(&apex).filter(|_| !self.records.contains(&apex));
             let Some(state) = state else { continue };

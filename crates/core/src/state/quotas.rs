@@ -11,6 +11,7 @@ use alloc::format;
 
 use super::State;
 use crate::command::Rejection;
+use crate::logic_version::NAMESPACE_QUOTAS;
 use crate::resource::{Quota, Resource};
 use crate::revision::Declaration;
 use crate::spec::Service;
@@ -81,7 +82,7 @@ impl State {
 
     fn quota(&self, namespace: &str) -> Option<&Quota> {
         Quota::of(&self.data.resources, namespace)
-            .filter(|_| self.data.logic_version >= Quota::SINCE)
+            .filter(|_| self.data.logic_version >= NAMESPACE_QUOTAS)
     }
 }
 

@@ -140,7 +140,7 @@ impl State {
         while looked_at < MOST_PER_ENTRY
             && let Some((name, plan)) = due.next()
         {
-            let check = self.check_plan(work, (name, plan), &moving);
+            let check = self.check_plan(work, name, plan, &moving);
             looked_at = looked_at.saturating_add(check.services.max(1));
             let was_ready = known.get(name).is_none_or(|before| before.findings.is_empty());
             let runs_it = |(_, other): (_, &RecoveryPlan)| other.children().contains(name);
@@ -163,7 +163,8 @@ impl State {
     fn check_plan(
         &mut self,
         work: &mut Work<'_>,
-        (name, plan): (&ResourceName, &RecoveryPlan),
+        name: &ResourceName,
+        plan: &RecoveryPlan,
         moving: &BTreeSet<ServiceId>,
     ) -> PlanCheck {
         let (index, at) = (work.index, self.data.at);
@@ -177,11 +178,11 @@ impl State {
             self.judge_start(&mut check, name);
             return check;
         }
-        let questions = questions::of_plan(&self.data, (name, plan), &moves);
+        let questions = questions::of_plan(&self.data, name, plan, &moves);
         let mut inquiries: Vec<HookInquiry> =
             questions.iter().map(|question| question.continuing(&before.inquiries)).collect();
         let answers: Vec<_> = questions.iter().zip(&inquiries).collect();
-        let mut check = self.judge_plan((name, plan), &moves, &answers);
+        let mut check = self.judge_plan(name, plan, &moves, &answers);
         check.index = index;
         for (question, inquiry) in questions.into_iter().zip(&mut inquiries) {
             check.due = check.due.min(self.inquire(work, question, inquiry));
@@ -247,6 +248,6 @@ impl State {
         for id in before.as_deref().map(calls).unwrap_or_default().difference(&kept) {
             self.cancel_call(work, *id);
         }
-        self.compare(work, &format!("plan/{name}"), holding);
+        self.monitor(|monitor| monitor.compare(work, &format!("plan/{name}"), holding));
     }
 }

@@ -6,12 +6,12 @@
 
 use alloc::sync::Arc;
 
-use super::State;
+use super::{Monitor, State};
 use crate::alert::{AttemptResult, Destination};
 use crate::id::ResourceName;
 use crate::resource::{ResourceKey, ResourceKind};
 
-impl State {
+impl Monitor<'_> {
     /// Notes whether a receiver accepts anything, as the end of an attempt shows.
     pub(super) fn note_answer(&mut self, to: &Destination, result: &AttemptResult) {
         // Nobody misses a notice about a change, and whoever tests a receiver sees its refusal.
@@ -27,7 +27,7 @@ impl State {
         let (at, receiver) = (self.data.at, &to.receiver);
         let key = ResourceKey { kind: ResourceKind::Receiver, name: receiver.clone() };
         let is_declared = self.data.resources.contains_key(&key);
-        let outbox = Arc::make_mut(self.data.unindexed().outbox);
+        let outbox = Arc::make_mut(self.data_mut().outbox);
         if accepts {
             outbox.note_accepted(receiver);
         } else if is_declared {
@@ -39,10 +39,12 @@ impl State {
     pub(super) fn confirm_failures(&mut self) {
         let at = self.data.at;
         if self.data.outbox.next_confirmation().is_some_and(|next| next <= at) {
-            Arc::make_mut(self.data.unindexed().outbox).confirm_failures(at);
+            Arc::make_mut(self.data_mut().outbox).confirm_failures(at);
         }
     }
+}
 
+impl State {
     /// Returns the first declared receiver that does not fail, in the order of their names.
     pub(super) fn first_working_receiver(&self) -> Option<&ResourceName> {
         let receivers = self.data.resources.keys().filter(|key| key.kind == ResourceKind::Receiver);

@@ -10,12 +10,12 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 
-use super::alerts::WARNS_EARLY;
 use super::conditions::{Condition, Conditions};
 use super::index::RegionIndex;
-use super::{State, Work};
+use super::{Monitor, State, Work};
 use crate::alert::{AlertFamily, AlertKey, AlertRoute, Severity, groups_of};
-use crate::id::{RegionName, ServiceId};
+use crate::id::RegionName;
+use crate::logic_version::EARLY_WARNINGS;
 
 /// Returns the key of the alert that a region is down.
 pub(super) fn region_down(region: &str) -> AlertKey {
@@ -56,33 +56,11 @@ pub(super) fn of_region(
     holding
 }
 
-impl State {
-    /// Marks every region that is down or evacuated for a comparison.
-    pub(super) fn uncheck_regions(&mut self) {
-        self.unchecked.regions.extend(self.index.regions.troubled().cloned());
-    }
-
-    /// Counts what changed services have in each region, and adds all services of regions that
-    /// fail or recover by it.
-    pub(super) fn turn_regions(&mut self, changed: &mut BTreeSet<ServiceId>) {
-        let mut turned = BTreeSet::new();
-        for id in changed.iter() {
-            turned.extend(self.count_regions(id));
-            self.count_endpoints(id);
-        }
-        if self.data.logic_version < WARNS_EARLY {
-            return;
-        }
-        for region in &turned {
-            changed.extend(self.index.regions.services(region).cloned());
-        }
-        self.unchecked.regions.extend(turned);
-    }
-
+impl Monitor<'_> {
     /// Compares the alerts of regions that turned, or that explain a changed alert.
     pub(super) fn compare_regions(&mut self, work: &mut Work<'_>) {
-        let regions = core::mem::take(&mut self.unchecked.regions);
-        if self.data.logic_version < WARNS_EARLY {
+        let regions = core::mem::take(&mut self.data_mut().unchecked.regions);
+        if self.data.logic_version < EARLY_WARNINGS {
             return;
         }
         for region in regions {
@@ -91,5 +69,32 @@ impl State {
             let holding = of_region(&self.index.regions, &region, worst, route);
             self.compare(work, &format!("region/{region}"), holding);
         }
+    }
+}
+
+impl State {
+    /// Marks every region that is down or evacuated for a comparison.
+    pub(super) fn uncheck_regions(&mut self) {
+        self.unchecked.regions.extend(self.index.regions.troubled().cloned());
+    }
+
+    /// Updates the health of regions, and marks the services of those that fail or recover.
+    ///
+    /// Recovery plans and the removal brakes read these counts, so they do not depend on monitoring.
+    pub(super) fn update_region_health(&mut self) {
+        let changed = core::mem::take(&mut self.unchecked.services);
+        let mut turned = BTreeSet::new();
+        for id in &changed {
+            turned.extend(self.count_regions(id));
+            self.count_endpoints(id);
+        }
+        self.unchecked.services = changed;
+        if self.data.logic_version < EARLY_WARNINGS {
+            return;
+        }
+        for region in &turned {
+            self.unchecked.services.extend(self.index.regions.services(region).cloned());
+        }
+        self.unchecked.regions.extend(turned);
     }
 }

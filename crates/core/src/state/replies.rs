@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::State;
 use crate::command::{Command, Entry, Outcome, Rejection, Reply};
 use crate::id::RequestId;
+use crate::logic_version::BOUND_REQUEST_IDS;
 use crate::shared_map::SharedMap;
 use crate::stored;
 use crate::time::Timestamp;
@@ -32,7 +33,7 @@ pub struct StoredReply {
     pub index: u64,
     /// Its result.
     pub result: Result<Reply, Rejection>,
-    /// Hash of its actor and content; absent before logic version [`Entry::BINDS_REQUESTS`].
+    /// Hash of its actor and content; absent before logic version `BOUND_REQUEST_IDS`.
     pub request: Option<u64>,
 }
 
@@ -46,7 +47,7 @@ impl StoredReply {
 /// Hashes who asks for what.
 fn identity(entry: &Entry) -> u64 {
     let parts = (entry.actor.kind, &entry.actor.name, entry.command.label(), entry.digest);
-    stored::hash(&parts, Entry::BINDS_REQUESTS).prefix()
+    stored::hash(&parts, BOUND_REQUEST_IDS).prefix()
 }
 
 impl State {
@@ -69,7 +70,7 @@ impl State {
             return;
         }
         let data = self.data.unindexed();
-        let request = (*data.logic_version >= Entry::BINDS_REQUESTS).then(|| identity(entry));
+        let request = (*data.logic_version >= BOUND_REQUEST_IDS).then(|| identity(entry));
         let Outcome { index, result } = outcome.clone();
         data.replies.insert(id, StoredReply { index, result, request });
         let order = match entry.command {
@@ -86,10 +87,14 @@ impl State {
     pub(super) fn forget_replies(&mut self) {
         let data = self.data.unindexed();
         let now = *data.at;
-        let people = (Entry::REPLAY_WINDOW, Entry::REPLAY_LIMIT);
-        forget(data.reply_order, data.replies, people, now);
-        let updates = (Entry::UPDATE_REPLAY_WINDOW, Entry::UPDATE_REPLAY_LIMIT);
-        forget(data.update_order, data.replies, updates, now);
+        forget(data.reply_order, data.replies, Entry::REPLAY_WINDOW, Entry::REPLAY_LIMIT, now);
+        forget(
+            data.update_order,
+            data.replies,
+            Entry::UPDATE_REPLAY_WINDOW,
+            Entry::UPDATE_REPLAY_LIMIT,
+            now,
+        );
     }
 }
 
@@ -102,7 +107,8 @@ pub(super) fn is_undecided(command: &Command, result: &Result<Reply, Rejection>)
 fn forget(
     order: &mut Order,
     replies: &mut Replies,
-    (window, limit): (Duration, usize),
+    window: Duration,
+    limit: usize,
     now: Timestamp,
 ) {
     while let Some(&(at, id)) = order.front()

@@ -153,7 +153,7 @@ impl<'a> Update<'a> {
                     it.is_some_and(|(phase, _)| phase != SpotPhase::Rising)
                 };
                 if counts(before) != counts(after) {
-                    let event = self.reach_changed(region, (name, endpoint), !counts(after));
+                    let event = self.reach_changed(region, name, endpoint, !counts(after));
                     self.events.extend(event);
                 }
                 let Some((phase, since)) = after else { continue };
@@ -168,7 +168,8 @@ impl<'a> Update<'a> {
     fn reach_changed(
         &self,
         region: &RegionName,
-        (name, endpoint): (&EndpointName, &EndpointState),
+        name: &EndpointName,
+        endpoint: &EndpointState,
         reachable: bool,
     ) -> Option<Event> {
         let probed = endpoint.checks.iter().filter(|(it, _)| !is_heartbeat(&self.service.spec, it));

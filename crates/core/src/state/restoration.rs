@@ -27,7 +27,6 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::alerts::PAGES_OUTAGES;
 use super::{Snapshot, State, Touch, Work};
 use crate::alert::{Alert, AlertKey};
 use crate::audit::Record;
@@ -35,6 +34,7 @@ use crate::call::CallOwner;
 use crate::command::{Command, Entry, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, CallId, Epoch, GroupId, RunId, ServiceId};
+use crate::logic_version::OUTAGE_PAGES;
 use crate::membership::{Former, Membership};
 use crate::name::DnsName;
 use crate::resource::ResourceKind;
@@ -133,18 +133,20 @@ impl State {
             && state.data.pause.as_ref().is_none_or(|pause| pause.expires_at < at + lasting)
         {
             // The API has checked the duration.
-            let _valid = state.pause(&mut work, None, (RESTORED, ""), lasting);
+            let _valid = state.pause(&mut work, None, RESTORED, "", lasting);
         }
         for id in state.data.services.keys() {
             work.touch(id, Touch::Observed);
         }
+        state.decide_failover(&mut work);
         let records = state.conclude(work, Ok(Reply::Done)).records;
+        state.schedule_monitoring();
         (state, records)
     }
 
     /// Sends open alerts again under their keys, as a withdrawn acknowledgement does.
     fn repeat_delivered_alerts(&mut self) {
-        if self.data.logic_version < PAGES_OUTAGES {
+        if self.data.logic_version < OUTAGE_PAGES {
             return;
         }
         let notices = self.data.groups.iter().flat_map(|(_, group)| group.told.values());

@@ -6,13 +6,12 @@ use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::freezes::FREEZES_MOVES;
-use super::provisional::REVERTS_FAILURES;
 use super::{State, Work};
 use crate::command::{Command, Rejection, Reply};
 use crate::event::Event;
+use crate::logic_version::{FROZEN_MOVES, PROVISIONAL_REVERT, REVISION_HISTORY};
 use crate::overrides::LONGEST_REASON;
-use crate::revision::{Declaration, DeclarationKey, KEEPS_REVISIONS, Note, Revision, Undo};
+use crate::revision::{Declaration, DeclarationKey, Note, Revision, Undo};
 use crate::spec::spec_error;
 use crate::stored;
 
@@ -68,7 +67,7 @@ impl State {
         if let Some(provisional) = &note.provisional {
             self.check_provisional(&work.entry.actor, provisional, change)?;
         }
-        let watches = note.provisional.is_some() && self.data.logic_version >= REVERTS_FAILURES;
+        let watches = note.provisional.is_some() && self.data.logic_version >= PROVISIONAL_REVERT;
         let was_up = watches && self.was_up(&key);
         let reply = self.perform(work, change)?;
         if was_up {
@@ -81,7 +80,7 @@ impl State {
         if may_move && !note.owner.is_empty() && self.stored_revision(&key).is_some() {
             let former = self.data.unindexed().owners.insert(name, note.owner.clone());
             let moved = former.as_ref().map_or(!changed, |former| *former != note.owner);
-            if moved && self.data.logic_version >= FREEZES_MOVES {
+            if moved && self.data.logic_version >= FROZEN_MOVES {
                 let from =
                     former.map_or(String::new(), |set| alloc::format!(" from the set {set}"));
                 let reason = alloc::format!("{key} moved{from} to the set {}", note.owner);
@@ -100,7 +99,7 @@ impl State {
         before: Option<(u64, Declaration)>,
     ) {
         let version = self.data.logic_version;
-        if version < KEEPS_REVISIONS {
+        if version < REVISION_HISTORY {
             return;
         }
         let (name, note) = (key.to_string(), work.note());

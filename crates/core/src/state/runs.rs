@@ -144,7 +144,7 @@ impl State {
             return false;
         }
         for (wave, step) in next {
-            self.begin_step(work, run, (wave, step));
+            self.begin_step(work, run, wave, step);
         }
         true
     }
@@ -172,7 +172,7 @@ impl State {
     }
 
     /// Begins a step in a wave; if the run turns back, begins to undo it.
-    fn begin_step(&mut self, work: &mut Work<'_>, run: &mut PlanRun, (wave, place): (u16, u16)) {
+    fn begin_step(&mut self, work: &mut Work<'_>, run: &mut PlanRun, wave: u16, place: u16) {
         let (at, spec, undo) = (self.data.at, run.spec.clone(), run.heading.is_some());
         let step = &spec.steps[usize::from(place)];
         let mut record = StepRecord {
@@ -259,13 +259,13 @@ impl State {
         let problem = problem_of(&tasks);
         record.tasks = tasks;
         if record.tasks.is_empty() {
-            self.end_step(work, run, place, (StepState::Done, String::new()));
+            self.end_step(work, run, place, StepState::Done, String::new());
         } else if has_failed {
-            self.fail_step(work, run, place, (problem, false));
+            self.fail_step(work, run, place, problem, false);
         } else if is_late {
             let late = format!("not done after {}", Period(step.timeout()));
             let problem = if problem.is_empty() { late } else { format!("{late}: {problem}") };
-            self.fail_step(work, run, place, (problem, true));
+            self.fail_step(work, run, place, problem, true);
         } else if record.state != StepState::Waiting {
             let is_held = record.tasks.iter().any(|task| !task.failed && !task.problem.is_empty());
             let state = if is_held { StepState::Blocked } else { StepState::Running };
@@ -282,7 +282,8 @@ impl State {
         work: &mut Work<'_>,
         run: &mut PlanRun,
         place: usize,
-        (problem, is_late): (String, bool),
+        problem: String,
+        is_late: bool,
     ) {
         let (spec, record) = (run.spec.clone(), &run.steps[place]);
         let step = &spec.steps[usize::from(record.step)];
@@ -316,7 +317,7 @@ impl State {
             run.note = format!("{} failed: {problem}", name_of(run, &run.steps[place]));
             (run.heading, run.paused) = (heading, false);
         }
-        self.end_step(work, run, place, (StepState::Failed, problem));
+        self.end_step(work, run, place, StepState::Failed, problem);
     }
 
     fn end_step(
@@ -324,7 +325,8 @@ impl State {
         work: &mut Work<'_>,
         run: &mut PlanRun,
         place: usize,
-        (state, note): (StepState, String),
+        state: StepState,
+        note: String,
     ) {
         self.let_go(work, run, place);
         let (at, record) = (self.data.at, &mut run.steps[place]);
@@ -361,7 +363,7 @@ impl State {
             let is_hook = run.declared(record).is_some_and(|step| step.r#type == StepType::Hook);
             let calls = record.tasks.iter().any(|task| task.call.is_some());
             if record.state.is_open() && (all || !(record.undo || is_hook && calls)) {
-                self.end_step(work, run, place, (StepState::Cancelled, String::new()));
+                self.end_step(work, run, place, StepState::Cancelled, String::new());
             }
         }
     }

@@ -89,7 +89,7 @@ impl State {
     /// Returns the safety rules that cover a service.
     pub(super) fn rules_of(&self, id: &ServiceId) -> Vec<Safeguard> {
         let Some(service) = self.data.services.get(id) else { return Vec::new() };
-        self.index.rules.covering(&service.spec, (&self.data.resources, &self.data.owners))
+        self.index.rules.covering(&service.spec, &self.data.resources, &self.data.owners)
     }
 
     /// Returns what rules look at; `None` if there is no such service.

@@ -15,11 +15,11 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use super::alerts::WARNS_EARLY;
 use super::conditions::{Condition, near_end};
-use super::{Snapshot, State, Work};
+use super::{Monitor, Snapshot, State, Work};
 use crate::alert::{AlertFamily, AlertKey, Labels, Silences, Span};
 use crate::id::ResourceName;
+use crate::logic_version::EARLY_WARNINGS;
 use crate::resource::{ResourceKey, ResourceKind};
 use crate::revision::DeclarationKey;
 use crate::time::Timestamp;
@@ -31,7 +31,7 @@ pub(super) fn of_hidden(
     key: &AlertKey,
 ) -> Option<(AlertKey, Condition)> {
     let alert = data.alerts.get(key).filter(|alert| alert.is_firing())?;
-    if data.logic_version < WARNS_EARLY {
+    if data.logic_version < EARLY_WARNINGS {
         return None;
     }
     if alert.acknowledged.is_some() || key.hidden().is_some() || key.is_never_muted() {
@@ -78,12 +78,27 @@ fn near_end_of(data: &Snapshot, name: &ResourceName, span: Span) -> Option<Times
     near_end(declared_at.max(span.from), span.until)
 }
 
+impl Monitor<'_> {
+    /// Begins and ends the warnings about alerts whose silence is near its end.
+    pub(super) fn compare_hidden(&mut self, work: &mut Work<'_>) {
+        let changed = core::mem::take(&mut self.data_mut().unchecked.silences);
+        for key in self.hidden_to_compare(changed) {
+            let index = &self.index.groups;
+            let named =
+                |name: &ResourceName| Some((name.clone(), index.rules.silences.get(name)?.clone()));
+            let silences = index.silenced.rules_of(&key).filter_map(named).collect();
+            let holding = of_hidden(&self.data, &silences, &key).into_iter().collect();
+            self.compare(work, &format!("alert/{key}"), holding);
+        }
+    }
+}
+
 impl State {
     /// Returns the next time at which a silence gets near its end.
     pub(super) fn next_silence_warning(&self) -> Option<Timestamp> {
         let later = self.near_ends().filter(|(near, _)| *near > self.data.warned_at);
         let mut warned = later.filter(|(_, name)| self.is_long(name)).map(|(near, _)| near);
-        warned.next().filter(|_| self.data.logic_version >= WARNS_EARLY)
+        warned.next().filter(|_| self.data.logic_version >= EARLY_WARNINGS)
     }
 
     /// Returns the silences in the order of their ends, each with the time for a warning.
@@ -96,19 +111,6 @@ impl State {
     fn is_long(&self, name: &ResourceName) -> bool {
         let silence = self.index.groups.rules.silences.get(name);
         silence.and_then(|silence| near_end_of(&self.data, name, silence.span)).is_some()
-    }
-
-    /// Begins and ends the warnings about alerts whose silence is near its end.
-    pub(super) fn compare_hidden(&mut self, work: &mut Work<'_>) {
-        let changed = core::mem::take(&mut self.unchecked.silences);
-        for key in self.hidden_to_compare(changed) {
-            let index = &self.index.groups;
-            let named =
-                |name: &ResourceName| Some((name.clone(), index.rules.silences.get(name)?.clone()));
-            let silences = index.silenced.rules_of(&key).filter_map(named).collect();
-            let holding = of_hidden(&self.data, &silences, &key).into_iter().collect();
-            self.compare(work, &format!("alert/{key}"), holding);
-        }
     }
 
     /// Returns the alerts whose warning may begin or end; `changed` says that a silence did.
@@ -159,7 +161,7 @@ mod tests {
 
     /// Silences what happens in a region, and returns the number of alerts in the preview.
     fn silence(state: &mut State, at: Timestamp, region: &str, lasting: Duration) -> usize {
-        declare(state, at, (region, region), (None, at + lasting))
+        declare(state, at, region, region, (None, at + lasting))
     }
 
     /// Declares a silence of a region with this name, and returns the number of alerts in the
@@ -167,7 +169,8 @@ mod tests {
     fn declare(
         state: &mut State,
         at: Timestamp,
-        (name, region): (&str, &str),
+        name: &str,
+        region: &str,
         (from, until): (Option<Timestamp>, Timestamp),
     ) -> usize {
         let written = json!({
@@ -250,7 +253,7 @@ mod tests {
     fn a_silence_mutes_only_from_its_start_on() {
         let mut state = with_route(Timestamp(1));
         let (start, from) = (Timestamp(1), Timestamp(1) + HOUR);
-        declare(&mut state, start, ("later", "eu"), (Some(from), from + HOUR));
+        declare(&mut state, start, "later", "eu", (Some(from), from + HOUR));
         report(&mut state, start, &[("A", "eu")]);
         assert_eq!(told(&state).len(), 1, "it has not begun");
         report(&mut state, from, &[("B", "eu")]);
@@ -264,7 +267,7 @@ mod tests {
     fn nobody_is_told_again_after_the_end_of_a_silence_that_never_began() {
         let mut state = with_route(Timestamp(1));
         let from = Timestamp(1) + HOUR;
-        declare(&mut state, Timestamp(1), ("later", "eu"), (Some(from), from + HOUR));
+        declare(&mut state, Timestamp(1), "later", "eu", (Some(from), from + HOUR));
         report(&mut state, Timestamp(1), &[("A", "eu")]);
         let key = "silence/later".parse().expect("a key");
         apply(&mut state, Timestamp(2), Command::DeleteResource { key, if_revision: None });
@@ -279,7 +282,7 @@ mod tests {
             let mut state = with_route(start);
             report(&mut state, start, &[("A", "eu")]);
             silence(&mut state, start, "eu", 5 * HOUR);
-            declare(&mut state, start, ("later", "eu"), (Some(end + gap), end + 5 * HOUR));
+            declare(&mut state, start, "later", "eu", (Some(end + gap), end + 5 * HOUR));
             apply(&mut state, start + 4 * HOUR, Command::AdvanceTime);
             let warnings = state.data.alerts.keys().filter(|key| key.hidden().is_some()).count();
             assert_eq!(warnings, expected, "{gap:?} apart");

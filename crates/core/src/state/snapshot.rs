@@ -180,6 +180,8 @@ pub struct Snapshot {
     pub removals: Removals,
     /// Last writers of deleted services, and the losses that may have erased others.
     pub writers: Arc<crate::writer::WriterHistory>,
+    /// Log index at which monitoring stopped after a panic; `None` while it runs.
+    pub monitoring_stopped: Option<u64>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -472,6 +474,7 @@ impl Snapshot {
             retention: Arc::default(),
             drills: Arc::default(),
             writers: Arc::default(),
+            monitoring_stopped: None,
         }
     }
 }

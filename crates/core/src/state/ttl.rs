@@ -21,11 +21,8 @@ impl State {
     pub(super) fn settle_ttl(&mut self, work: &mut Work<'_>, id: &ServiceId) {
         let at = self.data.at;
         let Some(service) = self.data.services.get(id) else { return };
-        let facts = facts_of(
-            (service, self.data.settings.ttl_floor),
-            &self.data.agents,
-            self.orders_of(id),
-        );
+        let facts =
+            facts_of(service, self.data.settings.ttl_floor, &self.data.agents, self.orders_of(id));
         let after = service.ttl.settled(&facts, at);
         if after == service.ttl {
             return;
@@ -42,7 +39,8 @@ impl State {
 }
 
 fn facts_of<'a>(
-    (service, floor): (&ServiceState, Duration),
+    service: &ServiceState,
+    floor: Duration,
     agents: &BTreeMap<AgentId, AgentState>,
     orders: impl Iterator<Item = &'a Override>,
 ) -> Facts {

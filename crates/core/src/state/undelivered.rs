@@ -13,10 +13,10 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::State;
+use super::{Monitor, State};
 use crate::alert::{AlertKey, Destination, GroupKey, Letter};
 
-impl State {
+impl Monitor<'_> {
     /// Holds back the letters of a group whose alerts have all ended, and frees the others.
     pub(super) fn hold_what_is_over(&mut self, key: &GroupKey) {
         let Some(group) = self.data.groups.get(key) else { return };
@@ -34,7 +34,7 @@ impl State {
         if changes.is_empty() {
             return;
         }
-        let outbox = Arc::make_mut(self.data.unindexed().outbox);
+        let outbox = Arc::make_mut(self.data_mut().outbox);
         for (to, is_over) in changes {
             outbox.hold(&to, is_over);
         }
@@ -58,9 +58,11 @@ impl State {
         let alerts = firing.union(&place.known).filter_map(|key| self.data.alerts.get(key));
         let severity = alerts.map(|alert| alert.severity).max().unwrap_or_default();
         let letter = Letter { severity, firing, ..attempt.letter.clone() };
-        Arc::make_mut(self.data.unindexed().outbox).reword(to, letter);
+        Arc::make_mut(self.data_mut().outbox).reword(to, letter);
     }
+}
 
+impl State {
     fn fires(&self, key: &AlertKey) -> bool {
         self.data.alerts.get(key).is_some_and(|alert| alert.is_firing())
     }

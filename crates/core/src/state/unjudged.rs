@@ -11,22 +11,16 @@ use super::judge::Observers;
 use super::{AgentState, CheckState, OpinionState, ServiceState, Snapshot, State, Work};
 use crate::event::Event;
 use crate::id::{AgentId, BootId, CheckName, EndpointName, ServiceId};
+use crate::logic_version::{PARTIAL_ABSTENTIONS, UNJUDGED_CHECKS};
 use crate::observation::ObserverState;
 use crate::sample::Abstention;
 use crate::spec::Service;
 use crate::time::Timestamp;
 
-/// Logic version from which such checks are reported.
-const SAID: u32 = 2;
-/// Logic version from which some abstentions are enough for a report.
-///
-/// Before, all heard observers must abstain, and one opinion ends the report.
-const SOME_SUFFICE: u32 = 8;
-
 impl State {
     /// Records an event for each check of a service that became unjudged, or judged again.
     pub(super) fn note_unjudged(&mut self, work: &mut Work<'_>, id: &ServiceId) {
-        if self.data.logic_version < SAID {
+        if self.data.logic_version < UNJUDGED_CHECKS {
             return;
         }
         let Some(service) = self.data.services.get(id) else { return };
@@ -79,7 +73,7 @@ struct Rule<'a> {
 impl Rule<'_> {
     /// Returns `true` if the opinions on a check suffice to end a report.
     fn is_judged(&self, state: &CheckState) -> bool {
-        if self.data.logic_version < SOME_SUFFICE {
+        if self.data.logic_version < PARTIAL_ABSTENTIONS {
             return state.opinions.values().any(|one| one.state != ObserverState::Unknown);
         }
         self.suffices(state)
@@ -87,7 +81,7 @@ impl Rule<'_> {
 
     /// Returns the first abstention from a check, if the abstentions begin a report.
     fn abstention<'b>(&self, state: &'b CheckState) -> Option<&'b Abstention> {
-        if self.data.logic_version < SOME_SUFFICE {
+        if self.data.logic_version < PARTIAL_ABSTENTIONS {
             return nobody(state, &self.data.agents);
         }
         let first = state.opinions.values().find_map(|opinion| opinion.abstention.as_ref())?;

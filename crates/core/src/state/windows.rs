@@ -12,11 +12,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::slice;
 
-use super::alerts::WARNS_EARLY;
-use super::index::BOUNDS_MONITORING;
 use super::{State, Touch, Work};
 use crate::alert::{AlertKey, Labels, labels_of_endpoint};
 use crate::id::{EndpointName, PoolName, ResourceName, ServiceId};
+use crate::logic_version::{EARLY_WARNINGS, MONITORING_LIMITS};
 use crate::plan::under_way;
 use crate::resource::{ResourceKey, ResourceKind};
 use crate::spec::Service;
@@ -71,7 +70,7 @@ impl State {
         }
         self.unmute_covered(&key.name);
         // Routes can name the window as their quiet time.
-        if self.data.logic_version < BOUNDS_MONITORING {
+        if self.data.logic_version < MONITORING_LIMITS {
             self.touch_groups();
         } else {
             for alert in self.index.groups.quiet_in(slice::from_ref(&key.name)) {
@@ -106,7 +105,7 @@ impl State {
 
     /// Marks the alerts that these windows mute, because it can free those that they explain.
     fn uncheck_muted(&mut self, names: &[ResourceName]) {
-        if names.is_empty() || self.data.logic_version < WARNS_EARLY {
+        if names.is_empty() || self.data.logic_version < EARLY_WARNINGS {
             return;
         }
         let covered = self.index.windows.mutes.alerts_of(names);
@@ -121,7 +120,7 @@ impl State {
         let hit = self.index.windows.mutes.alerts_of(slice::from_ref(name));
         let hit = hit.filter(fires).filter(|key| !key.is_never_muted());
         let hit = hit.cloned().collect();
-        self.unmute(hit);
+        self.monitor(|monitor| monitor.unmute(hit));
     }
 
     /// Marks the services with endpoints that these windows cover, so that they are decided again.

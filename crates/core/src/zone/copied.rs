@@ -28,7 +28,7 @@ use crate::name::DnsName;
 use crate::spec::{Kind, LONGEST_TTL, NameServer, Record, RecordData, Soa, SpecError, Zone};
 use crate::time::Timestamp;
 
-pub use self::left_out::{LEAVES_OUT, LeftOut, Problem, may_lack};
+pub use self::left_out::{LeftOut, Problem, may_lack};
 
 /// Longest problem of a copy in bytes; a longer one is refused.
 pub const LONGEST_PROBLEM: usize = 500;
@@ -197,6 +197,3 @@ pub(crate) fn merged(
 fn is_signature(kind: Kind) -> bool {
     kind.is_made_by_signing() || kind == Kind(48)
 }
-
-#[cfg(test)]
-mod tests;

@@ -14,6 +14,7 @@ use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::logic_version::ZONE_PATCHES;
 use crate::spec::{Record, Zone};
 
 /// Most records that are compared one by one.
@@ -45,7 +46,7 @@ pub struct Splice {
 
 impl ZonePatch {
     /// Logic version from which a group accepts patches.
-    pub const LOGIC_VERSION: u32 = 2;
+    pub const LOGIC_VERSION: u32 = ZONE_PATCHES;
 
     /// Creates the patch from the stored zone at a revision to the declared one.
     pub fn between((stored, since): (&Zone, u64), declared: &Zone) -> Self {
@@ -120,7 +121,7 @@ fn edits(old: &[Record], new: &[Record]) -> Option<Vec<(DiffPoint, DiffPoint)>> 
         if last.len() > MAX_EDITS {
             return None;
         }
-        let round = (0..=last.len()).map(|come| Some(skip(step((old, new), last, come)?.1)));
+        let round = (0..=last.len()).map(|come| Some(skip(step(old, new, last, come)?.1)));
         let round = round.collect();
         rounds.push(round);
     }
@@ -128,7 +129,7 @@ fn edits(old: &[Record], new: &[Record]) -> Option<Vec<(DiffPoint, DiffPoint)>> 
     let mut come = rounds.pop()?.iter().position(|place| *place == end)?;
     let mut edits = Vec::with_capacity(rounds.len());
     for round in rounds.iter().rev() {
-        let (from, to) = step((old, new), round, come)?;
+        let (from, to) = step(old, new, round, come)?;
         come -= to.1 - from.1;
         edits.push((from, to));
     }
@@ -139,7 +140,8 @@ fn edits(old: &[Record], new: &[Record]) -> Option<Vec<(DiffPoint, DiffPoint)>> 
 /// Returns the last edit of a path on which `come` edits add a record, from the furthest point
 /// before it.
 fn step(
-    (old, new): (&[Record], &[Record]),
+    old: &[Record],
+    new: &[Record],
     before: &[Option<DiffPoint>],
     come: usize,
 ) -> Option<(DiffPoint, DiffPoint)> {

@@ -218,7 +218,8 @@ impl Signing {
     /// changed.
     pub(crate) fn note_parent(
         &mut self,
-        (records, ttl): (&[Ds], Duration),
+        records: &[Ds],
+        ttl: Duration,
         delays: PropagationDelays,
         now: Timestamp,
     ) -> bool {

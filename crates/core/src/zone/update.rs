@@ -32,6 +32,10 @@ pub struct ZoneUpdate {
 }
 
 impl ZoneUpdate {
+    /// Time for which the state remembers the request id of an update.
+    ///
+    /// This is longer than any agent accepts the same signature.
+    pub const REPLAY_WINDOW: Duration = Duration::from_secs(3600);
     /// Most prerequisites of an update.
     pub const MAX_PREREQUISITES: usize = 64;
     /// Most changes of an update.

@@ -383,7 +383,7 @@ fn check(number: u8) -> Check {
     let kind = if number == 1 {
         CheckKind::Heartbeat(HeartbeatCheck { ttl: Duration::from_secs(5) })
     } else {
-        CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() })
+        CheckKind::Tcp(TcpCheck::default())
     };
     Check {
         name: holdfast_core::CheckName::new(&format!("check-{number}")).expect("a label"),

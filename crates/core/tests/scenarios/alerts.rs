@@ -9,6 +9,7 @@ use holdfast_core::alert::{
     Labels, OutboxChange, OutboxPlace, OutsideAlert, OutsideReport, Severity,
 };
 use holdfast_core::failed_endpoints::failed_endpoints;
+use holdfast_core::logic_version::ALERTING;
 use holdfast_core::outages::Outages;
 use holdfast_core::state::conditions;
 use holdfast_core::view::View;
@@ -16,9 +17,6 @@ use holdfast_core::{AgentId, BootId, Command, State, Timestamp};
 
 use crate::scenarios::parse::{Words, parse};
 use crate::scenarios::trace::{moment, span};
-
-/// Logic version from which a state has alerts.
-const ALERTS: u32 = 9;
 
 /// `acknowledge KEY [comment=…]`, and `withdraw KEY`.
 pub(crate) fn acknowledge(words: &Words) -> Command {
@@ -148,7 +146,7 @@ pub(crate) fn attempts(state: &State, words: &Words, now: Timestamp) -> Vec<Comm
 /// Checks that exactly those alerts fire whose conditions hold, whatever the entry touched.
 pub(crate) fn check(state: &State) {
     let data = state.snapshot();
-    if data.logic_version >= ALERTS {
+    if data.logic_version >= ALERTING {
         let firing = data.alerts.iter().filter(|(_, alert)| alert.is_firing());
         let firing: Vec<&AlertKey> = firing.map(|(key, _)| key).collect();
         let holding = conditions(data);

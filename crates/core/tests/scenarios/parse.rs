@@ -244,7 +244,7 @@ fn check(text: &str) -> Check {
     let (name, kind) = match text.split_once(':') {
         Some((name, ttl)) => (name, CheckKind::Heartbeat(HeartbeatCheck { ttl: duration(ttl) })),
         None => {
-            let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+            let tcp = TcpCheck::default();
             (text, CheckKind::Tcp(tcp))
         }
     };

@@ -217,6 +217,7 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
         | Event::EndpointRegistered { .. }
         | Event::EndpointDeregistered { .. }
         | Event::AgentAdmitted { .. }
+        | Event::MonitoringChanged { .. }
         | Event::ObserverCertified { .. }
         | Event::SettingsChanged { .. }
         | Event::TtlChanged { .. }

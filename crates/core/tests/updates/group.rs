@@ -72,7 +72,7 @@ pub(crate) fn service(at: &str) -> Service {
         min_up: 1,
         endpoints: vec![endpoint],
     };
-    let tcp = CheckKind::Tcp(TcpCheck { port: None, send: vec![], expect: vec![] });
+    let tcp = CheckKind::Tcp(TcpCheck::default());
     let second = Duration::from_secs(1);
     let check = Check {
         name: "tcp".parse().expect("a label"),

@@ -30,8 +30,10 @@ pub(crate) fn is_asked(wire: &[u8], query: &Query) -> bool {
 /// `None` for any other question, and for records that the zone lacks. It has no CDS before its
 /// first key is ready.
 pub(crate) fn answer<'a>(
-    (signers, answers): (&Signers, &'a Answers),
-    (wire, query): (&[u8], &Query),
+    signers: &Signers,
+    answers: &'a Answers,
+    wire: &[u8],
+    query: &Query,
     out: &mut Vec<u8>,
 ) -> Option<&'a DnsName> {
     let kind = u16::from_be_bytes([wire[query.name_end], wire[query.name_end + 1]]);

@@ -101,7 +101,8 @@ impl Completer {
     /// Adds signatures and proofs to a reply without OPT.
     pub(crate) fn complete(
         &mut self,
-        (signers, answers): (&Signers, &Answers),
+        signers: &Signers,
+        answers: &Answers,
         asked: SigningRequest,
         out: &mut Vec<u8>,
     ) -> Completed {
@@ -328,7 +329,7 @@ impl<'a> Writer<'a> {
             set.iter().map(|record| self.parsed.data(record)).collect();
         let covered = wild.as_deref().unwrap_or(owner);
         let set = Set { covered, kind: first.kind, ttl: first.ttl, data: &mut data };
-        self.push_signatures(zone, set, (owner, first.section))?;
+        self.push_signatures(zone, set, owner, first.section)?;
         match encloser {
             Some(_) => {
                 let denied = Denied { name: owner, kind: None, expanded: true };
@@ -343,7 +344,8 @@ impl<'a> Writer<'a> {
         &mut self,
         zone: &Signed,
         set: Set<'_, '_>,
-        (owner, section): (&[u8], Section),
+        owner: &[u8],
+        section: Section,
     ) -> Written<()> {
         let reply = ReplyContext {
             answers: self.answers,
@@ -351,7 +353,7 @@ impl<'a> Writer<'a> {
             network: self.asked.network,
             now: self.asked.now,
         };
-        let count = self.maker.push_signatures(&zone.signer, set, (owner, reply), self.out);
+        let count = self.maker.push_signatures(&zone.signer, set, owner, reply, self.out);
         self.counts[section as usize] += count.ok_or(Completed::Exhausted)?;
         Ok(())
     }
@@ -381,7 +383,7 @@ impl<'a> Writer<'a> {
         }
         let mut data: Vec<&[u8]> = data.iter().map(Vec::as_slice).collect();
         let set = Set { covered: cut, kind: DS, ttl, data: &mut data };
-        self.push_signatures(zone, set, (cut, Section::Authority))?;
+        self.push_signatures(zone, set, cut, Section::Authority)?;
         Ok(Proofs::new())
     }
 
@@ -396,7 +398,7 @@ impl<'a> Writer<'a> {
             self.counts[section as usize] += 1;
         }
         let set = Set { covered: &proof.owner, kind: proof.kind, ttl, data: &mut [&proof.data] };
-        self.push_signatures(zone, set, (&proof.owner, section))
+        self.push_signatures(zone, set, &proof.owner, section)
     }
 
     /// The TTL of a zone's proofs in seconds, which is that of its negative answers (RFC 9077).

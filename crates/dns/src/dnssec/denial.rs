@@ -48,8 +48,8 @@ pub(super) fn prove(
     let name = core_name(denied.name);
     let existence = look(answers, &zone.name, &name);
     match chain {
-        None => Some(vec![compact(answers, zone, (&name, &existence), denied)]),
-        Some(chain) => hashed(answers, zone, chain, (&existence, denied)),
+        None => Some(vec![compact(answers, zone, &name, &existence, denied)]),
+        Some(chain) => hashed(answers, zone, chain, &existence, denied),
     }
 }
 
@@ -57,11 +57,12 @@ pub(super) fn prove(
 fn compact(
     answers: &Answers,
     zone: &ZoneSigner,
-    (name, existence): (&DnsName, &Existence<'_>),
+    name: &DnsName,
+    existence: &Existence<'_>,
     denied: Denied<'_>,
 ) -> Proof {
     let here = existence.here.map(|here| &**here);
-    let mut types = types_of(answers, &zone.name, (name, here), denied.kind);
+    let mut types = types_of(answers, &zone.name, name, here, denied.kind);
     types.extend([RRSIG, NSEC]);
     if !existence.exact && existence.here.is_none() {
         types.push(NXNAME);
@@ -102,11 +103,12 @@ fn hashed(
     answers: &Answers,
     zone: &ZoneSigner,
     chain: &Chain,
-    (existence, denied): (&Existence<'_>, Denied<'_>),
+    existence: &Existence<'_>,
+    denied: Denied<'_>,
 ) -> Option<Vec<Proof>> {
     let mut proofs: Vec<Proof> = Vec::new();
     let mut push = |name: &[u8], asked: Option<u16>| {
-        let proof = link(answers, zone, chain, (name, asked));
+        let proof = link(answers, zone, chain, name, asked);
         proofs.extend(proof.filter(|proof| !proofs.contains(proof)));
     };
     if existence.exact {
@@ -127,7 +129,8 @@ fn link(
     answers: &Answers,
     zone: &ZoneSigner,
     chain: &Chain,
-    (name, asked): (&[u8], Option<u16>),
+    name: &[u8],
+    asked: Option<u16>,
 ) -> Option<Proof> {
     let hash = hash_of(name);
     let link = chain.link(&hash)?;
@@ -135,7 +138,7 @@ fn link(
     let here = answers.names.get(&link.name).map(|here| &**here);
     // What is asked for matters where the record is about that name only.
     let asked = asked.filter(|_| link.hash == hash);
-    let mut types = types_of(answers, &zone.name, (&link.name, here), asked);
+    let mut types = types_of(answers, &zone.name, &link.name, here, asked);
     let delegation = !apex && types.contains(&NS);
     if !types.is_empty() && (!delegation || types.contains(&DS)) {
         types.push(RRSIG);

@@ -32,7 +32,7 @@ pub(super) fn exists(answers: &Answers, apex: &DnsName, name: &DnsName) -> bool 
 
 /// Whether a set's owner is there because somebody asks for it: of such names there is no end. The state of the server
 /// is made up too, since it is another at each question.
-pub(super) fn is_made_up(answers: &Answers, apex: &DnsName, (owner, kind): (&[u8], u16)) -> bool {
+pub(super) fn is_made_up(answers: &Answers, apex: &DnsName, owner: &[u8], kind: u16) -> bool {
     let name = core_name(owner);
     kind != NSEC3 && (is_status(&name, apex) || !exists(answers, apex, &name))
 }
@@ -56,7 +56,8 @@ pub(super) fn look<'a>(answers: &'a Answers, apex: &DnsName, name: &DnsName) -> 
 pub(super) fn types_of(
     answers: &Answers,
     apex: &DnsName,
-    (name, here): (&DnsName, Option<&NameAnswers>),
+    name: &DnsName,
+    here: Option<&NameAnswers>,
     asked: Option<u16>,
 ) -> Vec<u16> {
     let mut types: Vec<u16> = Vec::new();

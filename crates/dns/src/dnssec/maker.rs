@@ -99,16 +99,17 @@ impl Maker {
         &mut self,
         zone: &ZoneSigner,
         mut set: Set<'_, '_>,
-        (owner, reply): (&[u8], ReplyContext<'_>),
+        owner: &[u8],
+        reply: ReplyContext<'_>,
         out: &mut Vec<u8>,
     ) -> Option<u16> {
         let (validity, shift) = (zone.dnssec.validity, shift_of(set.covered));
         let slot = slot_at(reply.now, validity, shift);
-        self.push_slot(zone, &mut set, (owner, reply, &slot), out)?;
+        self.push_slot(zone, &mut set, owner, reply, &slot, out)?;
         let ends = Timestamp(slot.ends.saturating_mul(1000));
         if matches!(self.purpose, Purpose::Ahead { .. }) && ends <= reply.now + LEAD {
             let next = slot_at(ends, validity, shift);
-            self.push_slot(zone, &mut set, (owner, reply, &next), out)?;
+            self.push_slot(zone, &mut set, owner, reply, &next, out)?;
         }
         // A zone has one key, or two.
         Some(zone.keys.len() as u16)
@@ -118,7 +119,9 @@ impl Maker {
         &mut self,
         zone: &ZoneSigner,
         set: &mut Set<'_, '_>,
-        (owner, reply, slot): (&[u8], ReplyContext<'_>, &Slot),
+        owner: &[u8],
+        reply: ReplyContext<'_>,
+        slot: &Slot,
         out: &mut Vec<u8>,
     ) -> Option<()> {
         let covered = Covered {
@@ -132,7 +135,7 @@ impl Maker {
             push_rrsig_head(&covered, slot, (*algorithm, *tag), &mut self.covered);
             let head = self.covered.len();
             sorted_into(set.covered, set.kind, set.ttl, set.data, &mut self.covered);
-            let signature = self.signature((zone, place), (set.covered, set.kind), reply)?;
+            let signature = self.signature(zone, place, set.covered, set.kind, reply)?;
             push_owner(owner, reply.question, out);
             push_fixed(RRSIG, set.ttl, head + signature.len(), out);
             out.extend_from_slice(&self.covered[..head]);
@@ -144,8 +147,10 @@ impl Maker {
     /// Finds or makes the signature of the covered data by one key of the zone.
     fn signature(
         &mut self,
-        (zone, key): (&ZoneSigner, usize),
-        set: (&[u8], u16),
+        zone: &ZoneSigner,
+        key: usize,
+        owner: &[u8],
+        kind: u16,
         reply: ReplyContext<'_>,
     ) -> Option<Signature> {
         let digest = digest_of(&self.covered);
@@ -155,7 +160,7 @@ impl Maker {
                 if let Some(known) = known.or_else(|| own.find(&digest)) {
                     return Some(known);
                 }
-                let demand = match is_made_up(reply.answers, &zone.name, set) {
+                let demand = match is_made_up(reply.answers, &zone.name, owner, kind) {
                     true => Demand::MadeUp(reply.network),
                     false => Demand::Declared,
                 };

@@ -148,7 +148,7 @@ impl Signers {
             let known = before.and_then(|(_, signers)| signers.zones.get(&apex));
             let status = contained(|anew| {
                 let before = before.zip(known).filter(|_| !anew);
-                SigningStatus::of(context, before, (answers, zone))
+                SigningStatus::of(context, before, answers, zone)
             });
             (apex, status)
         });
@@ -199,7 +199,8 @@ impl SigningStatus {
     fn of(
         context: Option<&SigningContext>,
         before: Option<((&Answers, &Signers), &Self)>,
-        (answers, zone): (&Answers, &ZoneAnswers),
+        answers: &Answers,
+        zone: &ZoneAnswers,
     ) -> Self {
         match ready(context, before.map(|(_, known)| known), zone) {
             Ok(signer) => {

@@ -103,7 +103,8 @@ impl Memory {
     pub(crate) fn keep(
         &mut self,
         question: MemoryKey<'_>,
-        (answer, question_end): (&[u8], usize),
+        answer: &[u8],
+        question_end: usize,
         (answered, counters): ((ResponseCode, Class), Arc<Counters>),
     ) {
         let (Some(header), true) = (answer.first_chunk(), answer.len() <= usize::from(MAX_UDP))
@@ -152,7 +153,7 @@ mod tests {
 
     fn keep(memory: &mut Memory, limit: u16, answer: &[u8]) {
         let counters = Arc::clone(QueryCounters::without_view().at(None));
-        memory.keep(question(limit), (answer, 19), (ANSWERED, counters));
+        memory.keep(question(limit), answer, 19, (ANSWERED, counters));
     }
 
     fn recalls(memory: &Memory, question: MemoryKey<'_>) -> bool {
@@ -194,7 +195,7 @@ mod tests {
             let name = [&[4][..], &number.to_be_bytes(), &[0]].concat();
             let counters = Arc::clone(QueryCounters::without_view().at(None));
             let question = MemoryKey { name: &name, ..question(512) };
-            memory.keep(question, (ANSWER, 19), (ANSWERED, counters));
+            memory.keep(question, ANSWER, 19, (ANSWERED, counters));
         }
         assert_eq!(memory.places.len(), PLACES);
     }

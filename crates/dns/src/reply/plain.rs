@@ -54,8 +54,10 @@ pub(crate) struct Plain {
 /// The answer has at most `limit` bytes and no OPT. It takes exactly one turn. `holds` tells whether
 /// the agent has the lease of a name.
 pub(crate) fn answer(
-    (table, holds): (&Table, impl Fn(Option<Duration>) -> bool),
-    (wire, query): (&[u8], &Query),
+    table: &Table,
+    holds: impl Fn(Option<Duration>) -> bool,
+    wire: &[u8],
+    query: &Query,
     limit: u16,
     (asker, turn): (&Asker<'_>, impl FnOnce() -> u32),
     out: &mut Vec<u8>,
@@ -105,7 +107,7 @@ pub(crate) fn answer(
                     let client = asker.client(turn(), need);
                     let (count, scope) = records.push(&client, out);
                     let scope = asker.sent_scope(scope, need);
-                    finish(query, (Section::Answer, count), ResponseCode::NoError, limit, out);
+                    finish(query, Section::Answer, count, ResponseCode::NoError, limit, out);
                     let (zone, code) = (Some(node.zone), ResponseCode::NoError);
                     let labels = AnswerLabels { zone, code, class: Class::Positive };
                     let remarks = Remarks { scope, ..remarks };
@@ -117,7 +119,7 @@ pub(crate) fn answer(
     };
     turn();
     let negative = matches!(labels.code, ResponseCode::NoError | ResponseCode::NXDomain);
-    finish(query, (Section::Authority, usize::from(negative)), labels.code, limit, out);
+    finish(query, Section::Authority, usize::from(negative), labels.code, limit, out);
     Some(Plain { labels, remarks, name: hash })
 }
 
@@ -131,7 +133,8 @@ enum Section {
 /// Completes the header; a reply that is too long loses its records and says so (TC).
 fn finish(
     query: &Query,
-    (section, count): (Section, usize),
+    section: Section,
+    count: usize,
     code: ResponseCode,
     limit: u16,
     out: &mut Vec<u8>,

@@ -192,7 +192,7 @@ impl Responder {
             }
             Screened::Fault(fault) => self.write_fault(wire, &fault, peer, out),
             Screened::Ping(opt) => self.write_ping(wire, opt, peer, out),
-            Screened::Query(query) => self.write_reply((wire, 0), &query, peer, out),
+            Screened::Query(query) => self.write_reply(wire, 0, &query, peer, out),
         };
         if let Some(begun) = begun.filter(|_| answered) {
             metrics::histogram!(metric::QUERY_DURATION).record(begun.elapsed());
@@ -203,19 +203,21 @@ impl Responder {
     /// Writes the reply to a query, and leaves `room` bytes free. False if it gets none.
     fn write_reply(
         &mut self,
-        (wire, room): (&[u8], u16),
+        wire: &[u8],
+        room: u16,
         query: &Query,
         peer: Peer,
         out: &mut Vec<u8>,
     ) -> bool {
-        let asked = self.asked((wire, room), query, peer);
+        let asked = self.asked(wire, room, query, peer);
         let answered = self.write_answer(&asked, out);
         answered.map_or_else(|limited| self.write_limited(&asked, limited, out), |()| true)
     }
 
     fn asked<'a>(
         &self,
-        (wire, room): (&'a [u8], u16),
+        wire: &'a [u8],
+        room: u16,
         query: &'a Query,
         peer: Peer,
     ) -> PendingQuery<'a> {
@@ -317,7 +319,7 @@ impl Responder {
             }
             _ => found,
         };
-        let (code, mut remarks) = self.sign(asked, (&found, exists), out);
+        let (code, mut remarks) = self.sign(asked, &found, exists, out);
         self.count(found.counted, code, asked.peer.transport);
         if matches!(code, ResponseCode::NoError | ResponseCode::NXDomain) && self.is_stale(asked) {
             remarks.error.get_or_insert(ExtendedError::StaleAnswer);
@@ -377,11 +379,19 @@ impl Responder {
         if sign::is_of_signing(published.signers(), asked) || published.lacks(asked.name()) {
             return None;
         }
-        let view = (published.table()?, |lease| published.holds_at(asked.name(), lease));
+        let table = published.table()?;
+        let holds = |lease| published.holds_at(asked.name(), lease);
         let asker = self.handler.asker(asked.peer.address.ip(), asked.context.subnet);
         let turn = || self.handler.next_turn();
-        let question = (asked.wire, asked.query);
-        plain::answer(view, question, asked.context.limit, (&asker, turn), out)
+        plain::answer(
+            table,
+            holds,
+            asked.wire,
+            asked.query,
+            asked.context.limit,
+            (&asker, turn),
+            out,
+        )
     }
 
     /// Writes the handler's answer to a query.

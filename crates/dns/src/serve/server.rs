@@ -251,7 +251,7 @@ impl Start {
             let written = async move {
                 tokio::join!(writer.run(stop.clone()), lanes.run(stop));
             };
-            self.run_behind(("last-known-good", Precedence::Later), written, &mut threads)?;
+            self.run_behind("last-known-good", Precedence::Later, written, &mut threads)?;
         }
         if !self.settings.geo.is_empty() {
             let followed = self.settings.geo.clone().follow(self.shutdown.clone());
@@ -303,13 +303,14 @@ impl Start {
     fn sign_beforehand(&self, threads: &mut Vec<thread::JoinHandle<()>>) -> Result<(), DnsError> {
         let Some(presigner) = Presigner::new(self.source.clone()) else { return Ok(()) };
         let signing = presigner.run(self.shutdown.clone());
-        self.run_behind(("dns-presign", Precedence::Last), signing, threads)
+        self.run_behind("dns-presign", Precedence::Last, signing, threads)
     }
 
     /// Runs what answers wait for never on a thread of its own, or on the caller's runtime where DNS has no threads.
     fn run_behind(
         &self,
-        (name, precedence): (&'static str, Precedence),
+        name: &'static str,
+        precedence: Precedence,
         task: impl Future<Output = ()> + Send + 'static,
         threads: &mut Vec<thread::JoinHandle<()>>,
     ) -> Result<(), DnsError> {

@@ -126,7 +126,7 @@ impl UdpThread {
             let mut busy = false;
             for (socket, health) in sockets.iter().zip(&mut *health) {
                 if !health.rests() {
-                    busy |= serve(socket, (&mut *responder, &*later), work, health);
+                    busy |= serve(socket, &mut *responder, &*later, work, health);
                 }
             }
             busy
@@ -172,7 +172,8 @@ pub(crate) fn outlive<T>(step: impl FnOnce() -> T) -> Option<T> {
 /// Answers a batch of one socket; whether there was any.
 fn serve(
     socket: &UdpSocket,
-    (responder, later): (&mut Responder, &Later),
+    responder: &mut Responder,
+    later: &Later,
     work: &mut Work,
     health: &mut Health,
 ) -> bool {

@@ -191,7 +191,8 @@ impl<'a> Node<'a> {
     /// Makes the node of a name that exists in this view, and lends it to `keep`.
     pub(crate) fn compile<R>(
         answers: &Answers,
-        (name, zone): (&DnsName, usize),
+        name: &DnsName,
+        zone: usize,
         keep: impl FnOnce(Node<'_>) -> R,
     ) -> R {
         let here = answers.names.get(name);

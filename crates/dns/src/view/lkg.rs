@@ -19,9 +19,9 @@ use std::io::{self, Read, Seek as _, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use holdfast_core::GroupId;
 use holdfast_core::stored::{self, Encoded};
 use holdfast_core::view::Answers;
-use holdfast_core::{GroupId, State};
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use sha2::{Digest, Sha256};
 
@@ -29,7 +29,7 @@ const MAGIC: [u8; 8] = *b"HOLDFLKG";
 /// The oldest version that is read: 2 more than the logic version whose parts the body has.
 pub const OLDEST: u32 = 3;
 /// The newest version that is read.
-pub const NEWEST: u32 = OLDEST - 1 + State::LOGIC_VERSION;
+pub const NEWEST: u32 = OLDEST - 1 + stored::LOGIC_VERSION;
 /// The bytes before the body.
 const PREFIX: usize = 8 + 4 + 8 + 32;
 /// The largest file that is read: many times the largest state.

@@ -183,9 +183,9 @@ impl Presigner {
         if !is_signed(newest, apex) {
             return;
         }
-        let view = (newest.signers(), &**newest.answers());
-        self.asking.ask_apex(view, apex);
-        self.deny(newest, (newest.answers(), apex));
+        let answers = &**newest.answers();
+        self.asking.ask_apex(newest.signers(), answers, apex);
+        self.deny(newest, newest.answers(), apex);
     }
 
     fn sign_name(&mut self, newest: &Published, name: &DnsName) {
@@ -198,13 +198,13 @@ impl Presigner {
             self.note_alias(name, set);
             self.sign_set(newest, name, set);
         }
-        self.deny(newest, (answers, name));
+        self.deny(newest, answers, name);
         let mut above = name.parent();
         while let Some(empty) = above.filter(|above| is_signed(newest, above)) {
             if answers.names.contains_key(&empty) {
                 break;
             }
-            self.deny(newest, (answers, &empty));
+            self.deny(newest, answers, &empty);
             above = empty.parent();
         }
     }
@@ -221,40 +221,35 @@ impl Presigner {
     fn sign_set(&mut self, newest: &Published, name: &DnsName, set: &RecordSet) {
         let choices = steer::choices(set);
         if let [_] = &choices[..] {
-            self.sign_in((newest, newest.answers()), name, set);
+            self.sign_in(newest, newest.answers(), name, set);
             return;
         }
         for choice in choices {
             let chosen = chosen_from(set, &choice);
             let world = with_sets(newest.answers(), name, vec![chosen.clone()]);
-            self.sign_in((newest, &world), name, &chosen);
+            self.sign_in(newest, &world, name, &chosen);
         }
     }
 
     /// Signs what a set is answered with in a view, and what is answered in its stead where names lead to it.
-    fn sign_in(
-        &mut self,
-        (newest, world): (&Published, &Answers),
-        name: &DnsName,
-        set: &RecordSet,
-    ) {
+    fn sign_in(&mut self, newest: &Published, world: &Answers, name: &DnsName, set: &RecordSet) {
         let Some((data, _)) = set.records.first() else { return };
-        let view = (newest.signers(), world);
+        let signers = newest.signers();
         let kinds: &[Kind] = match data.kind() {
             Kind::ALIAS => &[Kind::A, Kind::AAAA],
             kind => &[kind],
         };
-        kinds.iter().for_each(|kind| self.asking.ask(view, name, *kind));
+        kinds.iter().for_each(|kind| self.asking.ask(signers, world, name, *kind));
         if !matches!(data.kind(), Kind::A | Kind::AAAA) {
             return;
         }
         for owner in self.aliases.get(name).into_iter().flatten() {
-            self.asking.ask(view, owner, data.kind());
+            self.asking.ask(signers, world, owner, data.kind());
         }
     }
 
     /// Signs the proof that a name has not what it has not, with each TTL that it may have.
-    fn deny(&mut self, newest: &Published, (answers, name): (&Answers, &DnsName)) {
+    fn deny(&mut self, newest: &Published, answers: &Answers, name: &DnsName) {
         let Some(zone) = zone_of(answers, name) else { return };
         let kinds = denied_kinds(answers, name);
         let mut ttls = self.negative.get(&zone.zone.name).cloned().unwrap_or_default();
@@ -265,8 +260,8 @@ impl Presigner {
             let zone = Arc::new(ZoneAnswers { negative_ttl, ..ZoneAnswers::clone(zone) });
             let mut world = answers.clone();
             world.zones.insert(zone.zone.name.clone(), zone);
-            let view = (newest.signers(), &world);
-            kinds.iter().for_each(|kind| self.asking.ask(view, name, *kind));
+            let signers = newest.signers();
+            kinds.iter().for_each(|kind| self.asking.ask(signers, &world, name, *kind));
         }
     }
 }

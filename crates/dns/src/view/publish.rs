@@ -30,8 +30,9 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use futures_util::future::BoxFuture;
 use holdfast_core::seam::Clock;
+use holdfast_core::view::input::FailoverView;
 use holdfast_core::view::{Answers, NameAnswers, ServiceStatus};
-use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap, View};
+use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -282,8 +283,8 @@ impl Publisher {
 
     /// Publishes a view of the group's state, and signs the answers that its services may give
     /// later.
-    pub fn publish_view(&self, view: &View) -> PublishOutcome {
-        self.shared.publish(&self.lanes, Arc::clone(&view.answers), view.services.clone(), true)
+    pub fn publish_view(&self, view: &dyn FailoverView) -> PublishOutcome {
+        self.shared.publish(&self.lanes, Arc::clone(view.answers()), view.services().clone(), true)
     }
 
     /// Has queries get this data at these names, in this view and all later ones.
@@ -337,9 +338,9 @@ impl Publisher {
     /// If views arrive faster than they can be published, only the newest is. Between them, it frees the
     /// replaced views of all lanes.
     #[inline(never)]
-    pub fn follow(
+    pub fn follow<V: FailoverView>(
         self,
-        views: watch::Receiver<Arc<View>>,
+        views: watch::Receiver<Arc<V>>,
         shutdown: CancellationToken,
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
@@ -358,22 +359,22 @@ impl Publisher {
         })
     }
 
-    async fn publish_each(
+    async fn publish_each<V: FailoverView>(
         &self,
-        mut views: watch::Receiver<Arc<View>>,
+        mut views: watch::Receiver<Arc<V>>,
         shutdown: &CancellationToken,
     ) {
         let mut published: Arc<Answers> = Arc::default();
         loop {
             let view = Arc::clone(&views.borrow_and_update());
             // A state that has applied nothing has nothing to say; what was restored from disk stays.
-            if view.answers.index > 0 {
+            if view.answers().index > 0 {
                 // For a few names, another thread would cost more than the work.
-                match large::takes_long(&published, &view.answers) {
+                match large::takes_long(&published, view.answers()) {
                     true => beside_other_tasks(|| self.publish_view(&view)),
                     false => self.publish_view(&view),
                 };
-                published = Arc::clone(&view.answers);
+                published = Arc::clone(view.answers());
             }
             tokio::select! {
                 () = shutdown.cancelled() => return,

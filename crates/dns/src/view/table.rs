@@ -204,13 +204,13 @@ impl Table {
         let Some(zone) = self.zone_number(answers, name) else { return };
         let wire = name.to_wire();
         self.depth = self.depth.max(labels(&wire).count());
-        self.set(answers, (name, &wire), zone);
+        self.set(answers, name, &wire, zone);
         let mut above = name.parent();
         while let Some(parent) = above {
             let Some(zone) = self.zone_number(answers, &parent) else { return };
             let wire = parent.to_wire();
             if self.node(&wire).is_none() {
-                self.set(answers, (&parent, &wire), zone);
+                self.set(answers, &parent, &wire, zone);
             }
             above = parent.parent();
         }
@@ -226,7 +226,7 @@ impl Table {
             if !below && !answers.zones.contains_key(&here) {
                 self.remove(&wire);
             } else if here == *name {
-                self.set(answers, (&here, &wire), zone);
+                self.set(answers, &here, &wire, zone);
             }
             if below {
                 return;
@@ -235,10 +235,10 @@ impl Table {
         }
     }
 
-    fn set(&mut self, answers: &Answers, (name, wire): (&DnsName, &[u8]), zone: usize) {
+    fn set(&mut self, answers: &Answers, name: &DnsName, wire: &[u8], zone: usize) {
         let hash = hash_of(wire);
         let shard = Arc::make_mut(&mut self.shards[shard_of(hash)]);
-        let is_new = Node::compile(answers, (name, zone), |node| shard.set(hash, wire, node));
+        let is_new = Node::compile(answers, name, zone, |node| shard.set(hash, wire, node));
         self.names += usize::from(is_new);
     }
 

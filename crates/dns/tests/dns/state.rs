@@ -128,7 +128,7 @@ impl Group {
         }
         for status in self.view().services.values() {
             let mut service = Service::clone(&status.spec);
-            let tcp = TcpCheck { port: None, send: Vec::new(), expect: Vec::new() };
+            let tcp = TcpCheck::default();
             service.checks[0].kind = CheckKind::Tcp(tcp);
             let matches = vec![Match::Network(clients.parse().expect("a network"))];
             let region = "ap".parse().expect("a label");

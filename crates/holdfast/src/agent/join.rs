@@ -51,7 +51,7 @@ pub(super) async fn run(args: &JoinArgs, session: &Session) -> Result<PathBuf, F
     check_place(args, is_repeated)?;
     let claim = claim(&claim_file)?;
     let _lock = Store(&args.dir).lock()?;
-    let grant = redeem(&addresses, (&token, &claim), session).await.inspect_err(|failure| {
+    let grant = redeem(&addresses, &token, &claim, session).await.inspect_err(|failure| {
         // Where an agent may have taken the claim, only this secret can finish the join.
         if !is_repeated && !failure.is_open() {
             let _ = std::fs::remove_file(&claim_file);
@@ -132,7 +132,8 @@ fn claim(file: &Path) -> Result<[u8; 32], Failure> {
 
 async fn redeem(
     addresses: &[SocketAddr],
-    (token, claim): (&JoinSecret, &[u8; 32]),
+    token: &JoinSecret,
+    claim: &[u8; 32],
     session: &Session,
 ) -> Result<JoinGrant, Failure> {
     let until = Instant::now() + session.options.patience();

@@ -13,8 +13,8 @@ use holdfast_core::overrides::Order;
 use holdfast_core::resource::ResourceKind;
 use holdfast_core::seam::Clock as _;
 use holdfast_core::spec::{
-    Address, Check, CheckKind, Endpoint, FailoverRules, HttpCheck, HttpVersion, NameServer, Policy,
-    Pool, Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
+    Address, Check, CheckKind, Endpoint, FailoverRules, HttpCheck, NameServer, Policy, Pool,
+    Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
 };
 use holdfast_core::{Epoch, ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
@@ -461,21 +461,7 @@ fn service(id: &ServiceId, eu: SocketAddr, us: SocketAddr) -> Result<Service> {
         let (name, endpoints) = (name.parse()?, vec![endpoint]);
         Ok(Pool { name, region: None, priority, weight: 1, min_up: 1, endpoints })
     };
-    let http = HttpCheck {
-        tls: None,
-        version: HttpVersion::Http11,
-        method: "GET".into(),
-        path: "/healthz".into(),
-        host: None,
-        headers: Vec::new(),
-        port: None,
-        expect_status: Vec::new(),
-        expect_body: None,
-        max_latency: None,
-        follow_redirects: 0,
-        reuse_connection: false,
-        standby_status: Vec::new(),
-    };
+    let http = HttpCheck { path: "/healthz".into(), ..HttpCheck::default() };
     Ok(Service {
         id: id.clone(),
         dns: ServiceDns::new(NAME.parse()?, Duration::from_secs(5)),

@@ -143,7 +143,7 @@ impl Database {
         let server = |side: &CallSide| self.server_at(side.addresses.first()?);
         let Some(to) = server(&call.to) else { return CallResult::new(CallStatus::Refused, "") };
         let (from, action) = (server(&call.from).unwrap_or(to), call.action.as_str());
-        let status = self.act(action, (from, to), call.epoch.0);
+        let status = self.act(action, from, to, call.epoch.0);
         let detail = format!("from {from} to {to} at epoch {}", call.epoch);
         if status != CallStatus::Succeeded {
             self.log.push(format!("hook {action} {detail}: {}", status.label()));
@@ -156,7 +156,7 @@ impl Database {
         CallResult::success((action == "lag").then(|| HookNumber::of_seconds(lag)))
     }
 
-    fn act(&mut self, action: &str, (from, to): (usize, usize), epoch: u64) -> CallStatus {
+    fn act(&mut self, action: &str, from: usize, to: usize, epoch: u64) -> CallStatus {
         let changed: &[usize] = match action {
             "fence" if self.servers[from].grant > epoch => return CallStatus::Refused,
             "fence" => {

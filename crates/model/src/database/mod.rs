@@ -108,7 +108,8 @@ impl Database {
     ///
     /// The service's zone must exist in the global group; the operator moves it among `groups`.
     pub fn new(
-        (seed, seconds): (u64, u64),
+        seed: u64,
+        seconds: u64,
         service: &Service,
         groups: Vec<GroupId>,
         sabotage: Option<ModelSabotage>,

@@ -15,9 +15,10 @@ const GROUPS: [usize; 2] = [0, 1];
 impl World {
     pub(crate) fn create_database(&mut self) {
         let Offer::Database { seconds } = self.swarm.offer else { return };
-        let (run, groups) = ((self.swarm.seed, seconds), GROUPS.map(group_id));
+        let (seed, groups) = (self.swarm.seed, GROUPS.map(group_id));
         let service = &self.catalogue.services[0].spec;
-        self.database = Some(Database::new(run, service, groups.into(), self.swarm.sabotage));
+        self.database =
+            Some(Database::new(seed, seconds, service, groups.into(), self.swarm.sabotage));
     }
 
     pub(crate) fn tend_database(&mut self) -> Step {

@@ -77,7 +77,7 @@ impl Told {
         // Programs of a group that has declarations may do as much as before there were roles.
         let version = State::LOGIC_VERSION;
         told.apply("13:00", ZOE, Command::RaiseLogicVersion { version });
-        told.declare("13:00", ("public", ResourceSpec::StatusPage(declared(checkout()))));
+        told.declare("13:00", "public", ResourceSpec::StatusPage(declared(checkout())));
         told
     }
 
@@ -91,13 +91,13 @@ impl Told {
         index
     }
 
-    fn declare(&mut self, clock: &str, (name, spec): (&str, ResourceSpec)) -> u64 {
+    fn declare(&mut self, clock: &str, name: &str, spec: ResourceSpec) -> u64 {
         let resource = Resource { name: name.parse().expect("valid"), spec };
         self.apply(clock, ZOE, Command::ApplyResource { resource, if_revision: None })
     }
 
     /// Declares and plans a window, with these times on 21 and 22 November.
-    fn plan(&mut self, name: &str, (matcher, public): (&str, Value), times: &[(&str, &str)]) {
+    fn plan(&mut self, name: &str, matcher: &str, public: Value, times: &[(&str, &str)]) {
         let written = json!({
             "matchers": [matcher],
             "effects": ["mute"],
@@ -107,7 +107,7 @@ impl Told {
             "public": public,
         });
         let spec = ResourceSpec::read(ResourceKind::Maintenance, written).expect("it is right");
-        let declared = self.declare("14:00", (name, spec));
+        let declared = self.declare("14:00", name, spec);
         let span = |(from, until): &(&str, &str)| Span {
             from: time(&format!("2026-11-{from}:00Z")),
             until: time(&format!("2026-11-{until}:00Z")),
@@ -129,7 +129,7 @@ impl Told {
         IncidentId(self.apply(clock, ZOE, Command::OpenIncident(new)))
     }
 
-    fn note(&mut self, clock: &str, by: (ActorKind, &str), (id, note): (IncidentId, NewNote)) {
+    fn note(&mut self, clock: &str, by: (ActorKind, &str), id: IncidentId, note: NewNote) {
         let change = IncidentChange::Note(note);
         self.apply(clock, by, Command::ChangeIncident { id, change });
     }
@@ -170,9 +170,9 @@ fn note(text: &str) -> NewNote {
 fn the_public_reads_approved_words_and_nothing_else() {
     let mut told = Told::new();
     let (id, other) = (told.open("14:09", "db-3 is full"), told.open("14:09", "db-3 is slow"));
-    told.note("14:10", ZOE, (id, note("db-3 needs a disk")));
-    told.note("14:11", BOT, (id, NewNote { public: true, ..note("a draft") }));
-    told.note("14:11", BOT, (other, NewNote { public: true, ..note("a draft") }));
+    told.note("14:10", ZOE, id, note("db-3 needs a disk"));
+    told.note("14:11", BOT, id, NewNote { public: true, ..note("a draft") });
+    told.note("14:11", BOT, other, NewNote { public: true, ..note("a draft") });
     let unapproved = told.page(Outage::None);
     assert_eq!(unapproved.incidents, []);
     lacks(&unapproved, &["db-3", "draft", "zoe"]);
@@ -180,7 +180,7 @@ fn the_public_reads_approved_words_and_nothing_else() {
     let status = Some(IncidentStatus::Identified);
     let title = "Orders fail".to_owned();
     let public = NewNote { public: true, status, title, ..note("Some <orders> fail.") };
-    told.note("14:12", ZOE, (id, public));
+    told.note("14:12", ZOE, id, public);
     let open = told.page(Outage::None);
     let expected = "Example
         ! Partial System Outage
@@ -203,7 +203,7 @@ fn the_public_reads_approved_words_and_nothing_else() {
     lacks(&open, &["db-3", "draft", "zoe"]);
 
     let status = Some(IncidentStatus::Resolved);
-    told.note("14:18", ZOE, (id, NewNote { status, ..note("db-3 has a disk") }));
+    told.note("14:18", ZOE, id, NewNote { status, ..note("db-3 has a disk") });
     let closed = told.page(Outage::None);
     let expected = "Past incidents
         Orders fail
@@ -223,8 +223,8 @@ fn the_public_reads_approved_words_and_nothing_else() {
 fn the_public_reads_of_the_next_time_of_an_announced_window() {
     let mut told = Told::new();
     let weekly = [("22T01:00", "22T02:00"), ("29T01:00", "29T02:00")];
-    told.plan("db-3-racks", ("endpoint=e1", json!({ "title": "New racks" })), &weekly);
-    told.plan("db-3-secret", ("endpoint=e1", Value::Null), &weekly);
+    told.plan("db-3-racks", "endpoint=e1", json!({ "title": "New racks" }), &weekly);
+    told.plan("db-3-secret", "endpoint=e1", Value::Null, &weekly);
     let page = told.page(Outage::None);
     let expected = "Planned maintenance
         New racks
@@ -253,7 +253,7 @@ fn an_outage_counts_as_maintenance_only_if_the_window_covers_the_whole_service()
     ] {
         let mut told = Told::new();
         let public = json!({ "title": "New racks" });
-        told.plan("racks", (matcher, public), &[("21T14:00", "21T15:00")]);
+        told.plan("racks", matcher, public, &[("21T14:00", "21T15:00")]);
         let page = told.page(present);
         assert_eq!(page.groups[0].components[0].state, expected, "{matcher} {present:?}");
     }
@@ -263,7 +263,7 @@ fn an_outage_counts_as_maintenance_only_if_the_window_covers_the_whole_service()
 fn an_incident_is_not_on_the_page_of_other_services() {
     let mut told = Told::new();
     let id = told.open("14:09", "Orders fail");
-    told.note("14:10", ZOE, (id, NewNote { public: true, ..note("We look.") }));
+    told.note("14:10", ZOE, id, NewNote { public: true, ..note("We look.") });
     let search = PageComponent {
         name: "Search".into(),
         matchers: vec!["service=search".into()].into(),

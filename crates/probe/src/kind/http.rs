@@ -200,7 +200,7 @@ impl Hop {
                 )
             }
             None => {
-                let (stream, sent) = course.connect_for((&self.host, self.port), &request).await?;
+                let (stream, sent) = course.connect_for(&self.host, self.port, &request).await?;
                 (Line::plain(stream), sent)
             }
         };

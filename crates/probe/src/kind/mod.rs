@@ -7,3 +7,26 @@ pub(crate) mod grpc;
 pub(crate) mod http;
 pub(crate) mod tcp;
 pub(crate) mod tls;
+
+use holdfast_core::sample::AbstentionKind;
+use holdfast_core::spec::CheckKind;
+
+use crate::prober::{Course, ProbeSpec};
+use crate::trace::{Step, abstained};
+
+/// Runs the probe of the check's kind. Rarer kinds are boxed, so that no probe copies the largest future.
+pub(crate) async fn probe(mut course: Course<'_>, spec: &ProbeSpec) -> Step {
+    let endpoint = &spec.endpoint;
+    match &spec.check.kind {
+        CheckKind::Http(check) => http::probe(&mut course, spec, check).await,
+        CheckKind::Tcp(check) => Box::pin(tcp::probe(&mut course, endpoint, check)).await,
+        CheckKind::Grpc(check) => Box::pin(grpc::probe(&mut course, endpoint, check)).await,
+        CheckKind::Dns(check) => Box::pin(dns::probe(&mut course, endpoint, check)).await,
+        CheckKind::Tls(check) => Box::pin(tls::probe(&mut course, endpoint, check)).await,
+        CheckKind::Database(check) => Box::pin(database::probe(&mut course, endpoint, check)).await,
+        CheckKind::Heartbeat(_) => {
+            let why = "heartbeats are reported by the endpoint, not probed";
+            Err(abstained(AbstentionKind::Invalid, why))
+        }
+    }
+}

@@ -257,7 +257,7 @@ async fn probed(names: Arc<Names>, port: u16, needs_ipv4: bool) -> Finding {
         },
         check: Check {
             name: check,
-            kind: CheckKind::Tcp(TcpCheck { port: None, send: vec![], expect: vec![] }),
+            kind: CheckKind::Tcp(TcpCheck::default()),
             interval: 2 * timeout,
             timeout,
             rise: 2,

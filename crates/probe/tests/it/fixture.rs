@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::observation::Target;
 use holdfast_core::seam::Clock;
-use holdfast_core::spec::{
-    Address, Check, CheckKind, Endpoint, HttpCheck, HttpVersion, TcpCheck, TlsOptions,
-};
+use holdfast_core::spec::{Address, Check, CheckKind, Endpoint, HttpCheck, TcpCheck, TlsOptions};
 use holdfast_core::{CheckName, DnsName, EndpointName, ServiceId, Timestamp};
 use holdfast_probe::ProbeSpec;
 
@@ -53,25 +51,11 @@ pub(crate) fn check(kind: CheckKind) -> Check {
 }
 
 pub(crate) fn tcp() -> TcpCheck {
-    TcpCheck { port: None, send: vec![], expect: vec![] }
+    TcpCheck::default()
 }
 
 pub(crate) fn http() -> HttpCheck {
-    HttpCheck {
-        tls: None,
-        version: HttpVersion::Http11,
-        method: "GET".into(),
-        path: "/".into(),
-        host: None,
-        headers: vec![],
-        port: None,
-        expect_status: vec![],
-        expect_body: None,
-        max_latency: None,
-        follow_redirects: 0,
-        reuse_connection: false,
-        standby_status: Vec::new(),
-    }
+    HttpCheck::default()
 }
 
 pub(crate) fn trusting(ca_pem: &str) -> TlsOptions {

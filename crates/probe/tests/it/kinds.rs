@@ -410,7 +410,7 @@ async fn an_endpoint_is_asked_for_one_name_in_handshake_and_request() {
         let declared = declared.map(str::to_owned);
         let options = TlsOptions { server_name: None, ..trusting(&authority.pem) };
         let named = TlsOptions { server_name: declared.clone(), ..options.clone() };
-        let grpc = GrpcCheck { port: None, service: String::new(), tls: Some(named.clone()) };
+        let grpc = GrpcCheck { tls: Some(named.clone()), ..GrpcCheck::default() };
         let checks = [
             CheckKind::Http(HttpCheck { tls: Some(options), host: declared, ..http() }),
             CheckKind::Grpc(grpc),
@@ -549,7 +549,7 @@ async fn grpc_checks() {
         _ => text(400, ""),
     })
     .await;
-    let grpc = |tls| GrpcCheck { port: None, service: "shop.v1.Shop".into(), tls };
+    let grpc = |tls| GrpcCheck { service: "shop.v1.Shop".into(), tls, ..GrpcCheck::default() };
     let authority = Authority::new();
     let config = authority.server("shop.test", (2027, 6, 1), &["h2"]);
     let tls = Some(trusting(&authority.pem));
@@ -587,11 +587,11 @@ async fn grpc_checks() {
 #[tokio::test]
 async fn dns_checks() {
     let ask = |rcode: &str, data: &[&str]| DnsCheck {
-        port: None,
         name: DnsName::new("shop.test").expect("valid"),
         record_type: "a".into(),
         expect_rcode: rcode.into(),
         expect_data: data.iter().map(|data| (*data).into()).collect(),
+        ..DnsCheck::default()
     };
     let zone = Zone {
         code: ResponseCode::NoError,

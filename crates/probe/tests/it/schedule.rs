@@ -15,9 +15,6 @@ use futures_util::future::{BoxFuture, FutureExt as _};
 use holdfast_core::decision::Selection;
 use holdfast_core::observation::{Observation, ObserverState, Target, fingerprint};
 use holdfast_core::quorum::{Share, Tally, Verdict};
-use holdfast_core::resource::{
-    Period, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Slo,
-};
 use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_core::spec::{
     Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, HttpCheck, Policy, Pool, Quorum,
@@ -598,11 +595,9 @@ async fn latency_is_followed_once_an_objective_is_about_it() {
     *stage.script.latency.lock().expect("nobody panics with it") = ms(20);
     sleep(100 * SECOND).await;
     assert!(latency().is_some_and(|latency| latency < ms(5)), "{:?}", latency());
-    let slo = Slo { threshold: Some(Period(ms(21))), ..Slo::new(services[0].id.clone()) };
-    let key = ResourceKey { kind: ResourceKind::Slo, name: "fast".parse().expect("valid") };
     let mut timed = view(&services);
-    let declared = ResourceState { spec: ResourceSpec::Slo(slo), revision: 1 };
-    timed.resources.insert(key, Arc::new(declared));
+    let threshold = (services[0].id.clone(), ms(21));
+    timed.latency_thresholds.insert("fast".parse().expect("valid"), threshold);
     stage.view.send_replace(Arc::new(timed));
     sleep(5 * SECOND).await;
     assert!(latency().is_some_and(|latency| latency > ms(15)), "{:?}", latency());

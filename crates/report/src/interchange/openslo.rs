@@ -150,13 +150,13 @@ impl<'a> Reader<'a> {
                 if slo.method.is_none() {
                     self.warnings.push("a raw ratio has no events; slices count alike".into());
                 }
-                source::average(slo, url, (side, query));
+                source::average(slo, url, side, query);
             }
             (
                 Metric::Prometheus { url, query },
                 Some(Metric::Prometheus { url: of, query: total }),
             ) if url == of => {
-                source::count(slo, url, (side, query), total);
+                source::count(slo, url, side, query, total);
                 self.counter(slo, ratio["counter"] == true);
             }
             _ => return Err("ratioMetric: its metrics have different sources; name one".into()),

@@ -51,11 +51,11 @@ fn objective(
     let total = query(["/events/total_query", "/events/totalQuery"]);
     match (bad.zip(total), query(["/raw/error_ratio_query", "/raw/errorRatioQuery"])) {
         (Some((bad, total)), None) => {
-            source::count(&mut slo, source::url(None, hints)?, (Side::Bad, bad), total);
+            source::count(&mut slo, source::url(None, hints)?, Side::Bad, bad, total);
             source::scale_rates(&mut slo, hints);
         }
         (None, Some(ratio)) => {
-            source::average(&mut slo, source::url(None, hints)?, (Side::Bad, ratio));
+            source::average(&mut slo, source::url(None, hints)?, Side::Bad, ratio);
         }
         _ => return Err("sli: write both queries of events, or raw; plugins are not run".into()),
     }

@@ -23,7 +23,7 @@ pub(super) fn url(named: Option<&str>, hints: &ImportHints) -> Result<String, St
 }
 
 /// Lets an objective count the events of two queries.
-pub(super) fn count(slo: &mut Slo, url: String, (side, part): (Side, &str), total: &str) {
+pub(super) fn count(slo: &mut Slo, url: String, side: Side, part: &str, total: &str) {
     let part = |wanted| (side == wanted).then(|| with_plain_windows(part));
     let (good, bad, total) = (part(Side::Good), part(Side::Bad), with_plain_windows(total));
     slo.indicator = Indicator::Prometheus;
@@ -53,16 +53,16 @@ pub(super) fn scale_rates(slo: &mut Slo, hints: &ImportHints) {
 }
 
 /// Lets an objective take the mean of a ratio. Each slice with a value has 1,000 events.
-pub(super) fn average(slo: &mut Slo, url: String, (side, ratio): (Side, &str)) {
+pub(super) fn average(slo: &mut Slo, url: String, side: Side, ratio: &str) {
     let ratio = enclosed(ratio);
-    count(slo, url, (side, &format!("{ratio} * 1000")), &format!("{ratio} * 0 + 1000"));
+    count(slo, url, side, &format!("{ratio} * 1000"), &format!("{ratio} * 0 + 1000"));
     slo.method = slo.method.or(Some(BudgetMethod::RatioTimeslices));
 }
 
 /// Lets an objective count the time in which a value passes a comparison, such as `<= bool 2`.
 pub(super) fn compare(slo: &mut Slo, url: String, value: &str, comparison: &str) {
     let value = enclosed(value);
-    count(slo, url, (Side::Good, &format!("{value} {comparison}")), &format!("{value} * 0 + 1"));
+    count(slo, url, Side::Good, &format!("{value} {comparison}"), &format!("{value} * 0 + 1"));
 }
 
 /// Lets each query that names no window give its mean in a slice, as agents need it.

@@ -144,7 +144,7 @@ pub(super) fn service(name: &str) -> Service {
     };
     let check = Check {
         name: read("tcp"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: Duration::from_secs(1),
         timeout: Duration::from_millis(500),
         rise: 2,

@@ -318,8 +318,7 @@ fn a_lost_verdict_is_no_recovery_and_too_little_data_meets_no_objective() {
     group.at("03-05 12:00:00").sees("shop", "e1 e2", false, 0);
     // Another check begins without a verdict.
     let mut changed = service("shop");
-    changed.checks[0].kind =
-        CheckKind::Tcp(TcpCheck { port: Some(81), send: Vec::new(), expect: Vec::new() });
+    changed.checks[0].kind = CheckKind::Tcp(TcpCheck { port: Some(81), ..TcpCheck::default() });
     group.at("03-05 12:01:00").apply(Command::ApplyService { service: changed, if_revision: None });
     let unseen = json!({ "down_ms": 60_000, "mitigate_ms": null, "restore_ms": null });
     has(&data(march(), &group.records)["failures"][0], unseen);

@@ -89,7 +89,7 @@ impl RegionHost for Host {
                 return Ok(());
             }
             let purpose = format!("resolver of a region {id} {}", self.incarnation);
-            let _watchers = watch_on(&self.stage, (id, agent), &self.disk, &purpose);
+            let _watchers = watch_on(&self.stage, id, agent, &self.disk, &purpose);
             stop.cancelled().await;
             // A machine that stops has left the stage already, and may be back.
             if !self.gone.is_cancelled() {

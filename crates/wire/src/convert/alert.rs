@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
+use holdfast_core::Timestamp;
 use holdfast_core::alert::{
     Acknowledgement, AgentCondition, AgentConditions, AgentTrouble, Alert, AlertKey, Labels,
     OutsideAlert, OutsideReport, Severity,
 };
-use holdfast_core::{BootId, Timestamp};
 
 use super::Convert;
-use super::primitive::{
-    enumerated, from_list, from_ms, list, ms, optional, parse, parse_each, required, texts,
-};
+use super::mapping::{Codec, List, Millis, Nested, Raw, message};
+use super::primitive::{from_ms, ms, optional, parse, parse_each, required, texts};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
 
@@ -19,6 +18,18 @@ use crate::pb::internal::v1 as pb;
 pub(super) fn severity(field: &str, name: &str) -> Result<Severity, DecodeError> {
     let unknown = || DecodeError::invalid(field, format!("there is no severity {name:.40?}"));
     Severity::named(name).ok_or_else(unknown)
+}
+
+/// Codec for a severity that is sent by name.
+pub(super) enum SeverityName {}
+
+impl Codec<Severity, String> for SeverityName {
+    fn encode(value: &Severity) -> String {
+        value.label().to_owned()
+    }
+    fn decode(field: &str, proto: String) -> Result<Severity, DecodeError> {
+        severity(field, &proto)
+    }
 }
 
 pub(super) fn labels(labels: &Labels) -> Vec<pb::Label> {
@@ -77,19 +88,7 @@ pub(super) fn from_alert(proto: pb::Alert) -> Result<(AlertKey, Arc<Alert>), Dec
     Ok((parse("key", &proto.key)?, Arc::new(alert)))
 }
 
-impl Convert for Acknowledgement {
-    type Proto = pb::Acknowledgement;
-
-    fn to_proto(&self) -> pb::Acknowledgement {
-        let Self { by, at, comment } = self.clone();
-        pb::Acknowledgement { by, at_ms: at.0, comment }
-    }
-
-    fn from_proto(proto: pb::Acknowledgement) -> Result<Self, DecodeError> {
-        let pb::Acknowledgement { by, at_ms, comment } = proto;
-        Ok(Self { by, at: Timestamp(at_ms), comment })
-    }
-}
+message!(Acknowledgement => pb::Acknowledgement { by, at as at_ms: Millis, comment });
 
 impl Convert for OutsideReport {
     type Proto = pb::OutsideReport;
@@ -120,33 +119,9 @@ impl Convert for OutsideAlert {
     }
 }
 
-impl Convert for AgentConditions {
-    type Proto = pb::AgentConditions;
+message!(AgentConditions => pb::AgentConditions { boot: Raw, sequence, conditions: List });
 
-    fn to_proto(&self) -> pb::AgentConditions {
-        let conditions = list(&self.conditions);
-        pb::AgentConditions { boot: self.boot.0, sequence: self.sequence, conditions }
-    }
-
-    fn from_proto(proto: pb::AgentConditions) -> Result<Self, DecodeError> {
-        let conditions = from_list("conditions", proto.conditions)?;
-        Ok(Self { boot: BootId(proto.boot), sequence: proto.sequence, conditions })
-    }
-}
-
-impl Convert for AgentCondition {
-    type Proto = pb::AgentCondition;
-
-    fn to_proto(&self) -> pb::AgentCondition {
-        let severity = self.severity.label().to_owned();
-        pb::AgentCondition { trouble: self.trouble.to_proto(), severity }
-    }
-
-    fn from_proto(proto: pb::AgentCondition) -> Result<Self, DecodeError> {
-        let severity = severity("severity", &proto.severity)?;
-        Ok(Self { trouble: enumerated("trouble", proto.trouble)?, severity })
-    }
-}
+message!(AgentCondition => pb::AgentCondition { severity: SeverityName, trouble: Nested });
 
 impl Convert for AgentTrouble {
     type Proto = i32;

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use holdfast_core::authorization::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
-use holdfast_core::id::CallId;
 use holdfast_core::spec::{Exclusive, SwitchoverRules};
 use holdfast_core::stored;
 use holdfast_core::writer::{Writer, WriterHistory};
-use holdfast_core::{AgentId, Epoch, ServiceId, Timestamp};
+use holdfast_core::{Epoch, ServiceId};
 
 use super::Convert;
-use super::primitive::{enumeration, from_ms, ms, optional, parse, parse_option, required};
+use super::mapping::{Millis, Nested, Raw, Required, Text, message};
+use super::primitive::{enumeration, parse, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -20,41 +20,17 @@ enumeration!(
     AuthorizationStep { Granted, Withdrawn, Released, Fenced, Expired, Unwritable, Writable }
 );
 
-impl Convert for Exclusive {
-    type Proto = pb::Exclusive;
+message!(Exclusive => pb::Exclusive {
+    lease as lease_ms: Millis,
+    guarded,
+    fence: Option<Text>,
+    switchover: Option<Nested>,
+});
 
-    fn to_proto(&self) -> pb::Exclusive {
-        let fence = self.fence.as_ref().map(ToString::to_string);
-        pb::Exclusive {
-            lease_ms: ms(self.lease),
-            guarded: self.guarded,
-            fence,
-            switchover: self.switchover.as_ref().map(Convert::to_proto),
-        }
-    }
-
-    fn from_proto(proto: pb::Exclusive) -> Result<Self, DecodeError> {
-        let fence = parse_option("fence", proto.fence.as_ref())?;
-        Ok(Self {
-            lease: from_ms(proto.lease_ms),
-            guarded: proto.guarded,
-            fence,
-            switchover: optional("switchover", proto.switchover)?,
-        })
-    }
-}
-
-impl Convert for SwitchoverRules {
-    type Proto = pb::SwitchoverRules;
-
-    fn to_proto(&self) -> pb::SwitchoverRules {
-        pb::SwitchoverRules { hook: self.hook.to_string(), max_lag_ms: self.max_lag.map(ms) }
-    }
-
-    fn from_proto(proto: pb::SwitchoverRules) -> Result<Self, DecodeError> {
-        Ok(Self { hook: parse("hook", &proto.hook)?, max_lag: proto.max_lag_ms.map(from_ms) })
-    }
-}
+message!(SwitchoverRules => pb::SwitchoverRules {
+    hook: Text,
+    max_lag as max_lag_ms: Option<Millis>,
+});
 
 /// Converts types that no client reads, and that therefore need no messages of their own.
 macro_rules! stored_parts {
@@ -90,59 +66,24 @@ pub fn writer_status(writer: &Writer) -> pb::WriterStatus {
     }
 }
 
-impl Convert for Authorization {
-    type Proto = pb::Authorization;
+message!(Authorization => pb::Authorization {
+    epoch: Raw,
+    holder: Required,
+    since as since_ms: Millis,
+    lease as lease_ms: Millis,
+    guarded,
+    generation,
+    withdrawal: Option<Nested>,
+});
 
-    fn to_proto(&self) -> pb::Authorization {
-        pb::Authorization {
-            epoch: self.epoch.0,
-            holder: Some(self.holder.to_proto()),
-            since_ms: self.since.0,
-            lease_ms: ms(self.lease),
-            guarded: self.guarded,
-            generation: self.generation,
-            withdrawal: self.withdrawal.as_ref().map(Convert::to_proto),
-        }
-    }
-
-    fn from_proto(proto: pb::Authorization) -> Result<Self, DecodeError> {
-        Ok(Self {
-            epoch: Epoch(proto.epoch),
-            holder: required("holder", proto.holder)?,
-            since: Timestamp(proto.since_ms),
-            lease: from_ms(proto.lease_ms),
-            guarded: proto.guarded,
-            generation: proto.generation,
-            withdrawal: optional("withdrawal", proto.withdrawal)?,
-        })
-    }
-}
-
-impl Convert for Withdrawal {
-    type Proto = pb::Withdrawal;
-
-    fn to_proto(&self) -> pb::Withdrawal {
-        pb::Withdrawal {
-            since_ms: self.since.0,
-            agents: self.agents.iter().map(|agent| agent.0).collect(),
-            endpoint: self.endpoint,
-            fence: self.fence.map(|call| call.0),
-            overdue: self.overdue,
-            restored: self.restored,
-        }
-    }
-
-    fn from_proto(proto: pb::Withdrawal) -> Result<Self, DecodeError> {
-        Ok(Self {
-            since: Timestamp(proto.since_ms),
-            agents: proto.agents.into_iter().map(AgentId).collect(),
-            endpoint: proto.endpoint,
-            fence: proto.fence.map(CallId),
-            overdue: proto.overdue,
-            restored: proto.restored,
-        })
-    }
-}
+message!(Withdrawal => pb::Withdrawal {
+    since as since_ms: Millis,
+    agents: Vec<Raw>,
+    endpoint,
+    fence: Option<Raw>,
+    overdue,
+    restored,
+});
 
 impl Convert for GrantKey {
     type Proto = internal::GrantKey;

@@ -4,10 +4,11 @@ use holdfast_core::backups::{
     BackupClaim, BackupEntry, BackupFailure, BackupLedger, BackupNews, BackupRehearsal,
     BackupReport, BackupSchedule, BackupWork,
 };
-use holdfast_core::{AgentId, Command, Timestamp};
+use holdfast_core::{AgentId, Command};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_list, from_ms, list, ms, optional};
+use super::mapping::{List, Millis, Nested, message};
+use super::primitive::{enumerated, enumeration, optional};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::internal::v1::report_backup::Report;
@@ -16,161 +17,59 @@ use crate::pb::v1::backup_news::News;
 
 enumeration!(BackupWork, BackupWork { Take, Rehearse });
 
-impl Convert for BackupLedger {
-    type Proto = pb::BackupLedger;
+message!(BackupLedger => pb::BackupLedger {
+    origin as origin_ms: Millis,
+    since as since_ms: Millis,
+    schedules: List,
+    claim: Option<Nested>,
+    entries: List,
+    failures: List,
+    rehearsal: Option<Nested>,
+    proven: Option<Nested>,
+});
 
-    fn to_proto(&self) -> pb::BackupLedger {
-        pb::BackupLedger {
-            origin_ms: self.origin.0,
-            since_ms: self.since.0,
-            schedules: list(&self.schedules),
-            claim: self.claim.as_ref().map(Convert::to_proto),
-            entries: list(&self.entries),
-            failures: list(&self.failures),
-            rehearsal: self.rehearsal.as_ref().map(Convert::to_proto),
-            proven: self.proven.as_ref().map(Convert::to_proto),
-        }
-    }
+message!(BackupSchedule => pb::BackupSchedule {
+    agent,
+    store,
+    every as every_ms: Millis,
+    rehearse as rehearse_ms: Millis,
+    unrehearsed,
+});
 
-    fn from_proto(proto: pb::BackupLedger) -> Result<Self, DecodeError> {
-        Ok(Self {
-            origin: Timestamp(proto.origin_ms),
-            since: Timestamp(proto.since_ms),
-            schedules: from_list("schedules", proto.schedules)?,
-            claim: optional("claim", proto.claim)?,
-            entries: from_list("entries", proto.entries)?,
-            failures: from_list("failures", proto.failures)?,
-            rehearsal: optional("rehearsal", proto.rehearsal)?,
-            proven: optional("proven", proto.proven)?,
-        })
-    }
-}
+message!(BackupClaim => pb::BackupClaim {
+    agent,
+    work: Nested,
+    number,
+    at as at_ms: Millis,
+    until as until_ms: Millis,
+});
 
-impl Convert for BackupSchedule {
-    type Proto = pb::BackupSchedule;
+message!(BackupEntry => pb::BackupEntry {
+    name,
+    store,
+    agent,
+    taken_at as taken_at_ms: Millis,
+    index,
+    bytes,
+    sha256,
+    state_hash,
+    audit_length,
+    audit_hash,
+    follows,
+    passed,
+});
 
-    fn to_proto(&self) -> pb::BackupSchedule {
-        pb::BackupSchedule {
-            agent: self.agent.clone(),
-            store: self.store.clone(),
-            every_ms: ms(self.every),
-            rehearse_ms: ms(self.rehearse),
-            unrehearsed: self.unrehearsed.clone(),
-        }
-    }
+message!(BackupFailure => pb::BackupFailure { agent, at as at_ms: Millis, why });
 
-    fn from_proto(proto: pb::BackupSchedule) -> Result<Self, DecodeError> {
-        Ok(Self {
-            agent: proto.agent,
-            store: proto.store,
-            every: from_ms(proto.every_ms),
-            rehearse: from_ms(proto.rehearse_ms),
-            unrehearsed: proto.unrehearsed,
-        })
-    }
-}
-
-impl Convert for BackupClaim {
-    type Proto = pb::BackupClaim;
-
-    fn to_proto(&self) -> pb::BackupClaim {
-        pb::BackupClaim {
-            agent: self.agent.clone(),
-            work: self.work.to_proto(),
-            number: self.number,
-            at_ms: self.at.0,
-            until_ms: self.until.0,
-        }
-    }
-
-    fn from_proto(proto: pb::BackupClaim) -> Result<Self, DecodeError> {
-        Ok(Self {
-            agent: proto.agent,
-            work: enumerated("work", proto.work)?,
-            number: proto.number,
-            at: Timestamp(proto.at_ms),
-            until: Timestamp(proto.until_ms),
-        })
-    }
-}
-
-impl Convert for BackupEntry {
-    type Proto = pb::BackupEntry;
-
-    fn to_proto(&self) -> pb::BackupEntry {
-        pb::BackupEntry {
-            name: self.name.clone(),
-            store: self.store.clone(),
-            agent: self.agent.clone(),
-            taken_at_ms: self.taken_at.0,
-            index: self.index,
-            bytes: self.bytes,
-            sha256: self.sha256.clone(),
-            state_hash: self.state_hash.clone(),
-            audit_length: self.audit_length,
-            audit_hash: self.audit_hash.clone(),
-            follows: self.follows.clone(),
-            passed: self.passed,
-        }
-    }
-
-    fn from_proto(proto: pb::BackupEntry) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: proto.name,
-            store: proto.store,
-            agent: proto.agent,
-            taken_at: Timestamp(proto.taken_at_ms),
-            index: proto.index,
-            bytes: proto.bytes,
-            sha256: proto.sha256,
-            state_hash: proto.state_hash,
-            audit_length: proto.audit_length,
-            audit_hash: proto.audit_hash,
-            follows: proto.follows,
-            passed: proto.passed,
-        })
-    }
-}
-
-impl Convert for BackupFailure {
-    type Proto = pb::BackupFailure;
-
-    fn to_proto(&self) -> pb::BackupFailure {
-        pb::BackupFailure { agent: self.agent.clone(), at_ms: self.at.0, why: self.why.clone() }
-    }
-
-    fn from_proto(proto: pb::BackupFailure) -> Result<Self, DecodeError> {
-        Ok(Self { agent: proto.agent, at: Timestamp(proto.at_ms), why: proto.why })
-    }
-}
-
-impl Convert for BackupRehearsal {
-    type Proto = pb::BackupRehearsal;
-
-    fn to_proto(&self) -> pb::BackupRehearsal {
-        pb::BackupRehearsal {
-            agent: self.agent.clone(),
-            name: self.name.clone(),
-            at_ms: self.at.0,
-            took_ms: ms(self.took),
-            records: self.records,
-            secrets: self.secrets,
-            failure: self.failure.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::BackupRehearsal) -> Result<Self, DecodeError> {
-        Ok(Self {
-            agent: proto.agent,
-            name: proto.name,
-            at: Timestamp(proto.at_ms),
-            took: from_ms(proto.took_ms),
-            records: proto.records,
-            secrets: proto.secrets,
-            failure: proto.failure,
-        })
-    }
-}
+message!(BackupRehearsal => pb::BackupRehearsal {
+    agent,
+    name,
+    at as at_ms: Millis,
+    took as took_ms: Millis,
+    records,
+    secrets,
+    failure,
+});
 
 impl Convert for BackupNews {
     type Proto = pb::BackupNews;

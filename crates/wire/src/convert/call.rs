@@ -6,13 +6,11 @@ use holdfast_core::call::{
     Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, EndedCall,
     HookCalls, HookTest,
 };
-use holdfast_core::resource::HookNumber;
 use holdfast_core::{AgentId, Command, Epoch, Timestamp};
 
 use super::Convert;
-use super::primitive::{
-    enumerated, enumeration, from_list, from_ms, ms, parse, parse_option, required,
-};
+use super::mapping::{Millis, Nested, Raw, Required, Text, message};
+use super::primitive::{enumeration, from_list, from_ms, ms, parse, parse_option, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
 use crate::pb::internal::v1::call_owner::Owner;
@@ -21,42 +19,13 @@ use crate::pb::v1 as holdfast_v1;
 
 enumeration!(CallStatus, CallStatus { Succeeded, Failed, Refused, TimedOut, Unclaimed, Cancelled });
 
-impl Convert for CallResult {
-    type Proto = holdfast_v1::CallResult;
+message!(CallResult => holdfast_v1::CallResult {
+    status: Nested,
+    value as millionths: Option<Raw>,
+    output,
+});
 
-    fn to_proto(&self) -> Self::Proto {
-        holdfast_v1::CallResult {
-            status: self.status.to_proto(),
-            millionths: self.value.map(|value| value.0),
-            output: self.output.clone(),
-        }
-    }
-
-    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
-        let status = enumerated("status", proto.status)?;
-        Ok(Self { status, value: proto.millionths.map(HookNumber), output: proto.output })
-    }
-}
-
-impl Convert for CallSide {
-    type Proto = holdfast_v1::CallSide;
-
-    fn to_proto(&self) -> Self::Proto {
-        holdfast_v1::CallSide {
-            pool: self.pool.as_ref().map(ToString::to_string),
-            region: self.region.as_ref().map(ToString::to_string),
-            addresses: self.addresses.clone(),
-        }
-    }
-
-    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
-        Ok(Self {
-            pool: parse_option("pool", proto.pool.as_ref())?,
-            region: parse_option("region", proto.region.as_ref())?,
-            addresses: proto.addresses,
-        })
-    }
-}
+message!(CallSide => holdfast_v1::CallSide { pool: Option<Text>, region: Option<Text>, addresses });
 
 impl Convert for CallOwner {
     type Proto = pb::CallOwner;
@@ -141,39 +110,18 @@ impl Convert for Call {
     }
 }
 
-impl Convert for EndedCall {
-    type Proto = pb::EndedCall;
-
-    fn to_proto(&self) -> pb::EndedCall {
-        pb::EndedCall {
-            id: self.id.0,
-            owner: Some(self.owner.to_proto()),
-            hook: self.hook.to_string(),
-            action: self.action.clone(),
-            service: self.service.as_ref().map(ToString::to_string),
-            epoch: self.epoch.0,
-            opened_at_ms: self.opened_at.0,
-            attempts: self.attempts,
-            agent: self.agent.map(|agent| agent.0),
-            result: Some(self.result.to_proto()),
-        }
-    }
-
-    fn from_proto(proto: pb::EndedCall) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: CallId(proto.id),
-            owner: required("owner", proto.owner)?,
-            hook: parse("hook", &proto.hook)?,
-            action: proto.action,
-            service: parse_option("service", proto.service.as_ref())?,
-            epoch: Epoch(proto.epoch),
-            opened_at: Timestamp(proto.opened_at_ms),
-            attempts: proto.attempts,
-            agent: proto.agent.map(AgentId),
-            result: required("result", proto.result)?,
-        })
-    }
-}
+message!(EndedCall => pb::EndedCall {
+    id: Raw,
+    owner: Required,
+    hook: Text,
+    action,
+    service: Option<Text>,
+    epoch: Raw,
+    opened_at as opened_at_ms: Millis,
+    attempts,
+    agent: Option<Raw>,
+    result: Required,
+});
 
 impl Convert for HookCalls {
     type Proto = pb::HookCalls;
@@ -197,29 +145,13 @@ impl Convert for HookCalls {
     }
 }
 
-impl Convert for HookTest {
-    type Proto = pb::TestHook;
-
-    fn to_proto(&self) -> pb::TestHook {
-        pb::TestHook {
-            hook: self.hook.to_string(),
-            action: self.action.clone(),
-            service: self.service.as_ref().map(ToString::to_string),
-            from: self.from.as_ref().map(ToString::to_string),
-            to: self.to.as_ref().map(ToString::to_string),
-        }
-    }
-
-    fn from_proto(proto: pb::TestHook) -> Result<Self, DecodeError> {
-        Ok(Self {
-            hook: parse("hook", &proto.hook)?,
-            action: proto.action,
-            service: parse_option("service", proto.service.as_ref())?,
-            from: parse_option("from", proto.from.as_ref())?,
-            to: parse_option("to", proto.to.as_ref())?,
-        })
-    }
-}
+message!(HookTest => pb::TestHook {
+    hook: Text,
+    action,
+    service: Option<Text>,
+    from: Option<Text>,
+    to: Option<Text>,
+});
 
 /// The calls as a snapshot has them; absent before the first, so that older bytes stay the same.
 pub(super) fn state(calls: &HookCalls) -> Option<pb::HookCalls> {

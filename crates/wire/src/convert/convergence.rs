@@ -1,10 +1,9 @@
 //! What came of a failover outside.
 
-use holdfast_core::Epoch;
 use holdfast_core::propagation::{Convergence, Ending, Fault, Figures};
 
 use super::Convert;
-use super::primitive::{enumerated, from_list, from_ms, list, ms, required};
+use super::mapping::{List, Millis, Nested, Raw, Required, message};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
@@ -30,29 +29,13 @@ impl Convert for Ending {
     }
 }
 
-impl Convert for Figures {
-    type Proto = pb::ConvergenceFigures;
-
-    fn to_proto(&self) -> pb::ConvergenceFigures {
-        pb::ConvergenceFigures {
-            asked: self.asked,
-            agreed: self.agreed,
-            t50_ms: self.t50.map(ms),
-            t95_ms: self.t95.map(ms),
-            t100_ms: self.t100.map(ms),
-        }
-    }
-
-    fn from_proto(proto: pb::ConvergenceFigures) -> Result<Self, DecodeError> {
-        Ok(Self {
-            asked: proto.asked,
-            agreed: proto.agreed,
-            t50: proto.t50_ms.map(from_ms),
-            t95: proto.t95_ms.map(from_ms),
-            t100: proto.t100_ms.map(from_ms),
-        })
-    }
-}
+message!(Figures => pb::ConvergenceFigures {
+    asked,
+    agreed,
+    t50 as t50_ms: Option<Millis>,
+    t95 as t95_ms: Option<Millis>,
+    t100 as t100_ms: Option<Millis>,
+});
 
 impl Convert for (Fault, String) {
     type Proto = pb::ConvergenceFault;
@@ -70,34 +53,14 @@ impl Convert for (Fault, String) {
     }
 }
 
-impl Convert for Convergence {
-    type Proto = pb::FailoverConverged;
-
-    fn to_proto(&self) -> pb::FailoverConverged {
-        pb::FailoverConverged {
-            epoch: self.epoch.0,
-            ending: self.ending.to_proto(),
-            followed_ms: ms(self.followed),
-            servers: Some(self.servers.to_proto()),
-            resolvers: Some(self.resolvers.to_proto()),
-            stragglers: self.stragglers.clone(),
-            faults: list(&self.faults),
-            serial_skew_ms: self.serial_skew.map(ms),
-            unfollowed: self.unfollowed,
-        }
-    }
-
-    fn from_proto(proto: pb::FailoverConverged) -> Result<Self, DecodeError> {
-        Ok(Self {
-            epoch: Epoch(proto.epoch),
-            ending: enumerated("ending", proto.ending)?,
-            followed: from_ms(proto.followed_ms),
-            servers: required("servers", proto.servers)?,
-            resolvers: required("resolvers", proto.resolvers)?,
-            stragglers: proto.stragglers,
-            faults: from_list("faults", proto.faults)?,
-            serial_skew: proto.serial_skew_ms.map(from_ms),
-            unfollowed: proto.unfollowed,
-        })
-    }
-}
+message!(Convergence => pb::FailoverConverged {
+    epoch: Raw,
+    ending: Nested,
+    followed as followed_ms: Millis,
+    servers: Required,
+    resolvers: Required,
+    stragglers,
+    faults: List,
+    serial_skew as serial_skew_ms: Option<Millis>,
+    unfollowed,
+});

@@ -3,12 +3,12 @@
 use holdfast_core::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, Revocation,
 };
-use holdfast_core::hash::Hash;
 use holdfast_core::membership::Member;
 use holdfast_core::{AgentId, Timestamp};
 
 use super::Convert;
-use super::primitive::{enumeration, from_list, from_ms, list, ms, required};
+use super::mapping::{Millis, Raw, Required, message};
+use super::primitive::{enumeration, from_list, from_ms, hash, list, ms, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::internal::v1::change_credentials::Change;
@@ -16,23 +16,7 @@ use crate::pb::v1 as pb;
 
 enumeration!(JoinStep, JoinStep { Invited, Claimed, Joined, Ended });
 
-pub(super) fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
-    bytes.try_into().map(Hash).map_err(|_| DecodeError::invalid(field, "must have 32 bytes"))
-}
-
-impl Convert for Revocation {
-    type Proto = pb::Revocation;
-
-    fn to_proto(&self) -> pb::Revocation {
-        let Self { serial, holder, until, reason } = self.clone();
-        pb::Revocation { serial, holder, until_ms: until.0, reason }
-    }
-
-    fn from_proto(proto: pb::Revocation) -> Result<Self, DecodeError> {
-        let pb::Revocation { serial, holder, until_ms, reason } = proto;
-        Ok(Self { serial, holder, until: Timestamp(until_ms), reason })
-    }
-}
+message!(Revocation => pb::Revocation { serial, holder, until as until_ms: Millis, reason });
 
 impl Convert for Invitation {
     type Proto = pb::Invitation;
@@ -63,27 +47,12 @@ impl Convert for Invitation {
     }
 }
 
-impl Convert for JoinToken {
-    type Proto = internal::JoinToken;
-
-    fn to_proto(&self) -> internal::JoinToken {
-        internal::JoinToken {
-            id: self.id.0,
-            invitation: Some(self.invitation.to_proto()),
-            expires_at_ms: self.expires_at.0,
-            claim: self.claim.map(|claim| claim.0.to_vec()),
-        }
-    }
-
-    fn from_proto(proto: internal::JoinToken) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: AgentId(proto.id),
-            invitation: required("invitation", proto.invitation)?,
-            expires_at: Timestamp(proto.expires_at_ms),
-            claim: proto.claim.map(|claim| hash("claim", &claim)).transpose()?,
-        })
-    }
-}
+message!(JoinToken => internal::JoinToken {
+    id: Raw,
+    invitation: Required,
+    expires_at as expires_at_ms: Millis,
+    claim: Option<Raw>,
+});
 
 impl Convert for Credentials {
     type Proto = internal::Credentials;

@@ -11,6 +11,7 @@ use holdfast_core::resource::{Resource, ResourceSpec};
 use holdfast_core::{AgentId, EndpointName, ResourceName, ServiceId, Timestamp};
 
 use super::Convert;
+use super::mapping::{Millis, message};
 use super::primitive::{
     enumerated, enumeration, from_list, from_ms, list, ms, optional, parse, parse_each, required,
 };
@@ -25,62 +26,20 @@ enumeration!(
     DrillOutcome { Pending, Succeeded, Failed, Interrupted, CapacityCheckFailed }
 );
 
-impl Convert for DrillTimes {
-    type Proto = pb::DrillTimes;
+message!(DrillTimes => pb::DrillTimes {
+    started_at as started_at_ms: Millis,
+    detected_at as detected_at_ms: Option<Millis>,
+    decided_at as decided_at_ms: Option<Millis>,
+    acted_at as acted_at_ms: Option<Millis>,
+    switched_at as switched_at_ms: Option<Millis>,
+    seen_at as seen_at_ms: Option<Millis>,
+    reverted_at as reverted_at_ms: Option<Millis>,
+    ended_at as ended_at_ms: Option<Millis>,
+});
 
-    fn to_proto(&self) -> pb::DrillTimes {
-        let stamp = |at: Option<Timestamp>| at.map(|at| at.0);
-        pb::DrillTimes {
-            started_at_ms: self.started_at.0,
-            detected_at_ms: stamp(self.detected_at),
-            decided_at_ms: stamp(self.decided_at),
-            acted_at_ms: stamp(self.acted_at),
-            switched_at_ms: stamp(self.switched_at),
-            seen_at_ms: stamp(self.seen_at),
-            reverted_at_ms: stamp(self.reverted_at),
-            ended_at_ms: stamp(self.ended_at),
-        }
-    }
+message!(DrillSight => pb::DrillSight { servers, resolvers, silent });
 
-    fn from_proto(proto: pb::DrillTimes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            started_at: Timestamp(proto.started_at_ms),
-            detected_at: proto.detected_at_ms.map(Timestamp),
-            decided_at: proto.decided_at_ms.map(Timestamp),
-            acted_at: proto.acted_at_ms.map(Timestamp),
-            switched_at: proto.switched_at_ms.map(Timestamp),
-            seen_at: proto.seen_at_ms.map(Timestamp),
-            reverted_at: proto.reverted_at_ms.map(Timestamp),
-            ended_at: proto.ended_at_ms.map(Timestamp),
-        })
-    }
-}
-
-impl Convert for DrillSight {
-    type Proto = pb::DrillSight;
-
-    fn to_proto(&self) -> pb::DrillSight {
-        let Self { servers, resolvers, silent } = self.clone();
-        pb::DrillSight { servers, resolvers, silent }
-    }
-
-    fn from_proto(proto: pb::DrillSight) -> Result<Self, DecodeError> {
-        let pb::DrillSight { servers, resolvers, silent } = proto;
-        Ok(Self { servers, resolvers, silent })
-    }
-}
-
-impl Convert for DrillSignOff {
-    type Proto = pb::DrillSignOff;
-
-    fn to_proto(&self) -> pb::DrillSignOff {
-        pb::DrillSignOff { by: self.by.clone(), at_ms: self.at.0, comment: self.comment.clone() }
-    }
-
-    fn from_proto(proto: pb::DrillSignOff) -> Result<Self, DecodeError> {
-        Ok(Self { by: proto.by, at: Timestamp(proto.at_ms), comment: proto.comment })
-    }
-}
+message!(DrillSignOff => pb::DrillSignOff { by, at as at_ms: Millis, comment });
 
 fn drilled((id, service): (&ServiceId, &DrilledService)) -> pb::DrilledService {
     let left = service.left.iter().map(ToString::to_string).collect();

@@ -1,15 +1,13 @@
 //! Requests for access, and the lockdown.
 
-use holdfast_core::Timestamp;
 use holdfast_core::elevation::{
     AccessChange, AccessDecision, AccessRequest, AccessWish, Elevations, Lockdown,
 };
 use holdfast_core::id::IncidentId;
 
 use super::Convert;
-use super::primitive::{
-    enumerated, enumeration, from_list, from_ms, ms, optional, parse, required,
-};
+use super::mapping::{Millis, Nested, Raw, Required, Text, message};
+use super::primitive::{enumerated, enumeration, from_list, from_ms, ms, optional};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::internal::v1::access_change::Change;
@@ -17,73 +15,26 @@ use crate::pb::v1 as pb;
 
 enumeration!(AccessDecision, AccessDecision { Approve, Deny, Revoke });
 
-impl Convert for AccessWish {
-    type Proto = pb::AccessWish;
+message!(AccessWish => pb::AccessWish { role: Text, on, lasting as lasting_ms: Millis, reason });
 
-    fn to_proto(&self) -> pb::AccessWish {
-        let Self { role, on, lasting, reason } = self.clone();
-        pb::AccessWish { role: role.to_string(), on, lasting_ms: ms(lasting), reason }
-    }
+message!(AccessRequest => pb::AccessRequest {
+    id,
+    by,
+    wish: Required,
+    requested_at as requested_at_ms: Millis,
+    decision: Option<Nested>,
+    reviewer,
+    comment,
+    until as until_ms: Option<Millis>,
+});
 
-    fn from_proto(proto: pb::AccessWish) -> Result<Self, DecodeError> {
-        let pb::AccessWish { role, on, lasting_ms, reason } = proto;
-        Ok(Self { role: parse("role", &role)?, on, lasting: from_ms(lasting_ms), reason })
-    }
-}
-
-impl Convert for AccessRequest {
-    type Proto = pb::AccessRequest;
-
-    fn to_proto(&self) -> pb::AccessRequest {
-        pb::AccessRequest {
-            id: self.id,
-            by: self.by.clone(),
-            wish: Some(self.wish.to_proto()),
-            requested_at_ms: self.requested_at.0,
-            decision: self.decision.as_ref().map(Convert::to_proto),
-            reviewer: self.reviewer.clone(),
-            comment: self.comment.clone(),
-            until_ms: self.until.map(|until| until.0),
-        }
-    }
-
-    fn from_proto(proto: pb::AccessRequest) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: proto.id,
-            by: proto.by,
-            wish: required("wish", proto.wish)?,
-            requested_at: Timestamp(proto.requested_at_ms),
-            decision: optional("decision", proto.decision)?,
-            reviewer: proto.reviewer,
-            comment: proto.comment,
-            until: proto.until_ms.map(Timestamp),
-        })
-    }
-}
-
-impl Convert for Lockdown {
-    type Proto = pb::Lockdown;
-
-    fn to_proto(&self) -> pb::Lockdown {
-        pb::Lockdown {
-            incident: self.incident.0,
-            commander: self.commander.clone(),
-            reason: self.reason.clone(),
-            set_at_ms: self.set_at.0,
-            expires_at_ms: self.expires_at.0,
-        }
-    }
-
-    fn from_proto(proto: pb::Lockdown) -> Result<Self, DecodeError> {
-        Ok(Self {
-            incident: IncidentId(proto.incident),
-            commander: proto.commander,
-            reason: proto.reason,
-            set_at: Timestamp(proto.set_at_ms),
-            expires_at: Timestamp(proto.expires_at_ms),
-        })
-    }
-}
+message!(Lockdown => pb::Lockdown {
+    incident: Raw,
+    commander,
+    reason,
+    set_at as set_at_ms: Millis,
+    expires_at as expires_at_ms: Millis,
+});
 
 impl Convert for AccessChange {
     type Proto = internal::AccessChange;

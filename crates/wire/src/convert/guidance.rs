@@ -1,122 +1,41 @@
 //! Placements of plans, faults of drills, and what operators ask about them.
 
-use std::collections::BTreeSet;
-use std::fmt::Display;
-use std::str::FromStr;
-
-use holdfast_core::Timestamp;
 use holdfast_core::guidance::{
     Guidance, GuidanceChange, InjectedFault, PoolLayout, ServicePlacement, SteerRequest,
 };
 
 use super::Convert;
-use super::primitive::{from_ms, ms, narrow, optional, parse, parse_option, required};
+use super::mapping::{Millis, Narrow, Nested, Required, Text, message};
+use super::primitive::{from_ms, ms, parse, parse_option, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
 
-fn names<T: Display>(set: &BTreeSet<T>) -> Vec<String> {
-    set.iter().map(ToString::to_string).collect()
-}
+message!(PoolLayout => pb::PoolLayout { pool: Option<Text>, share: Narrow, drained: Vec<Text> });
 
-fn from_names<T: FromStr<Err: Display> + Ord>(
-    field: &str,
-    texts: &[String],
-) -> Result<BTreeSet<T>, DecodeError> {
-    texts.iter().map(|text| parse(field, text)).collect()
-}
+message!(ServicePlacement => pb::ServicePlacement {
+    plan: Text,
+    run,
+    layout: Required,
+    set_at as set_at_ms: Millis,
+    from as former_pool: Option<Text>,
+    reached,
+    had_all,
+});
 
-impl Convert for PoolLayout {
-    type Proto = pb::PoolLayout;
+message!(InjectedFault => pb::InjectedFault {
+    drill: Text,
+    endpoints: Vec<Text>,
+    until as until_ms: Millis,
+});
 
-    fn to_proto(&self) -> pb::PoolLayout {
-        pb::PoolLayout {
-            pool: self.pool.as_ref().map(ToString::to_string),
-            share: self.share.into(),
-            drained: names(&self.drained),
-        }
-    }
-
-    fn from_proto(proto: pb::PoolLayout) -> Result<Self, DecodeError> {
-        Ok(Self {
-            pool: parse_option("pool", proto.pool.as_ref())?,
-            share: narrow("share", proto.share)?,
-            drained: from_names("drained", &proto.drained)?,
-        })
-    }
-}
-
-impl Convert for ServicePlacement {
-    type Proto = pb::ServicePlacement;
-
-    fn to_proto(&self) -> pb::ServicePlacement {
-        pb::ServicePlacement {
-            plan: self.plan.to_string(),
-            run: self.run,
-            layout: Some(self.layout.to_proto()),
-            set_at_ms: self.set_at.0,
-            former_pool: self.from.as_ref().map(ToString::to_string),
-            reached: self.reached,
-            had_all: self.had_all,
-        }
-    }
-
-    fn from_proto(proto: pb::ServicePlacement) -> Result<Self, DecodeError> {
-        Ok(Self {
-            plan: parse("plan", &proto.plan)?,
-            run: proto.run,
-            layout: required("layout", proto.layout)?,
-            set_at: Timestamp(proto.set_at_ms),
-            from: parse_option("former_pool", proto.former_pool.as_ref())?,
-            reached: proto.reached,
-            had_all: proto.had_all,
-        })
-    }
-}
-
-impl Convert for InjectedFault {
-    type Proto = pb::InjectedFault;
-
-    fn to_proto(&self) -> pb::InjectedFault {
-        pb::InjectedFault {
-            drill: self.drill.to_string(),
-            endpoints: names(&self.endpoints),
-            until_ms: self.until.0,
-        }
-    }
-
-    fn from_proto(proto: pb::InjectedFault) -> Result<Self, DecodeError> {
-        Ok(Self {
-            drill: parse("drill", &proto.drill)?,
-            endpoints: from_names("endpoints", &proto.endpoints)?,
-            until: Timestamp(proto.until_ms),
-        })
-    }
-}
-
-impl Convert for Guidance {
-    type Proto = internal::Guidance;
-
-    fn to_proto(&self) -> internal::Guidance {
-        internal::Guidance {
-            placement: self.placement.as_ref().map(Convert::to_proto),
-            fault: self.fault.as_ref().map(Convert::to_proto),
-            window_drains: names(&self.window_drains),
-            withheld_by: self.withheld_by.as_ref().map(ToString::to_string),
-            shifted_at_ms: self.shifted_at.map(|at| at.0),
-        }
-    }
-
-    fn from_proto(proto: internal::Guidance) -> Result<Self, DecodeError> {
-        Ok(Self {
-            placement: optional("placement", proto.placement)?,
-            fault: optional("fault", proto.fault)?,
-            window_drains: from_names("window_drains", &proto.window_drains)?,
-            withheld_by: parse_option("withheld_by", proto.withheld_by.as_ref())?,
-            shifted_at: proto.shifted_at_ms.map(Timestamp),
-        })
-    }
-}
+message!(Guidance => internal::Guidance {
+    placement: Option<Nested>,
+    fault: Option<Nested>,
+    window_drains: Vec<Text>,
+    withheld_by: Option<Text>,
+    shifted_at as shifted_at_ms: Option<Millis>,
+});
 
 impl Convert for GuidanceChange {
     type Proto = pb::GuidanceChange;

@@ -4,38 +4,20 @@ use holdfast_core::heritage::{Heritage, Inheritance};
 use holdfast_core::resource::ResourceKey;
 
 use super::Convert;
-use super::credentials::hash;
-use super::primitive::{from_list, list, optional, required};
+use super::mapping::{List, Nested, Raw, Required, message};
+use super::primitive::{from_list, hash};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
 
-impl Convert for Heritage {
-    type Proto = pb::Heritage;
-
-    fn to_proto(&self) -> pb::Heritage {
-        pb::Heritage {
-            generation: self.generation,
-            index: self.index,
-            sum: self.sum.0.to_vec(),
-            resources: list(&self.resources),
-            lockdown: self.lockdown.as_ref().map(Convert::to_proto),
-            settings: Some(self.settings.to_proto()),
-            sealing: Some(self.sealing.to_proto()),
-        }
-    }
-
-    fn from_proto(proto: pb::Heritage) -> Result<Self, DecodeError> {
-        Ok(Self {
-            generation: proto.generation,
-            index: proto.index,
-            sum: hash("sum", &proto.sum)?,
-            resources: from_list("resources", proto.resources)?,
-            lockdown: optional("lockdown", proto.lockdown)?,
-            settings: required("settings", proto.settings)?,
-            sealing: required("sealing", proto.sealing)?,
-        })
-    }
-}
+message!(Heritage => pb::Heritage {
+    generation,
+    index,
+    sum: Raw,
+    resources: List,
+    lockdown: Option<Nested>,
+    settings: Required,
+    sealing: Required,
+});
 
 impl Convert for Inheritance {
     type Proto = pb::Inheritance;

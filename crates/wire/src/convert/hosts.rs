@@ -4,6 +4,7 @@ use holdfast_core::AgentId;
 use holdfast_core::hosts::{HostLookup, Hosts, ResolvedHost};
 
 use super::Convert;
+use super::mapping::{Text, message};
 use super::primitive::{parse, parse_each, texts};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -32,19 +33,4 @@ impl Convert for Hosts {
     }
 }
 
-impl Convert for HostLookup {
-    type Proto = internal::HostLookup;
-
-    fn to_proto(&self) -> Self::Proto {
-        let (service, name) = (self.service.to_string(), self.name.to_string());
-        internal::HostLookup { service, name, addresses: texts(&self.addresses) }
-    }
-
-    fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
-        Ok(Self {
-            service: parse("service", &proto.service)?,
-            name: parse("name", &proto.name)?,
-            addresses: parse_each("addresses", &proto.addresses)?,
-        })
-    }
-}
+message!(HostLookup => internal::HostLookup { service: Text, name: Text, addresses: Vec<Text> });

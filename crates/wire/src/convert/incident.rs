@@ -11,7 +11,8 @@ use holdfast_core::incident::{
 use holdfast_core::{ResourceName, ServiceId, Timestamp};
 
 use super::Convert;
-use super::alert::severity;
+use super::alert::{SeverityName, severity};
+use super::mapping::{Millis, Nested, Text, message};
 use super::primitive::{enumerated, enumeration, from_list, list, parse, parse_each, parse_option};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -126,83 +127,32 @@ fn changed_status(number: i32) -> Result<Option<PostmortemStatus>, DecodeError> 
     given.map(|number| enumerated("status", number)).transpose()
 }
 
-impl Convert for IncidentNote {
-    type Proto = pb::IncidentNote;
+message!(IncidentNote => pb::IncidentNote {
+    number,
+    at as at_ms: Millis,
+    by,
+    text,
+    status: Nested,
+    severity: SeverityName,
+    public as is_public,
+    approved_by,
+});
 
-    fn to_proto(&self) -> pb::IncidentNote {
-        pb::IncidentNote {
-            number: self.number,
-            at_ms: self.at.0,
-            by: self.by.clone(),
-            text: self.text.clone(),
-            status: self.status.to_proto(),
-            severity: self.severity.label().to_owned(),
-            is_public: self.public,
-            approved_by: self.approved_by.clone(),
-        }
-    }
+message!(FollowUp => pb::FollowUp {
+    number,
+    text,
+    owner,
+    due as due_ms: Option<Millis>,
+    done_at as done_at_ms: Option<Millis>,
+    added_at as added_at_ms: Millis,
+});
 
-    fn from_proto(proto: pb::IncidentNote) -> Result<Self, DecodeError> {
-        Ok(Self {
-            number: proto.number,
-            at: Timestamp(proto.at_ms),
-            by: proto.by,
-            text: proto.text,
-            status: enumerated("status", proto.status)?,
-            severity: severity("severity", &proto.severity)?,
-            public: proto.is_public,
-            approved_by: proto.approved_by,
-        })
-    }
-}
-
-impl Convert for FollowUp {
-    type Proto = pb::FollowUp;
-
-    fn to_proto(&self) -> pb::FollowUp {
-        pb::FollowUp {
-            number: self.number,
-            text: self.text.clone(),
-            owner: self.owner.clone(),
-            due_ms: self.due.map(|at| at.0),
-            done_at_ms: self.done_at.map(|at| at.0),
-            added_at_ms: self.added_at.0,
-        }
-    }
-
-    fn from_proto(proto: pb::FollowUp) -> Result<Self, DecodeError> {
-        Ok(Self {
-            number: proto.number,
-            text: proto.text,
-            owner: proto.owner,
-            due: proto.due_ms.map(Timestamp),
-            done_at: proto.done_at_ms.map(Timestamp),
-            added_at: Timestamp(proto.added_at_ms),
-        })
-    }
-}
-
-impl Convert for NewIncident {
-    type Proto = internal::OpenIncident;
-
-    fn to_proto(&self) -> internal::OpenIncident {
-        internal::OpenIncident {
-            title: self.title.clone(),
-            severity: self.severity.label().to_owned(),
-            services: self.services.iter().map(ToString::to_string).collect(),
-            began_at_ms: self.began_at.map(|at| at.0),
-        }
-    }
-
-    fn from_proto(proto: internal::OpenIncident) -> Result<Self, DecodeError> {
-        Ok(Self {
-            title: proto.title,
-            severity: severity("severity", &proto.severity)?,
-            services: parse_each::<ServiceId>("services", &proto.services)?.into_iter().collect(),
-            began_at: proto.began_at_ms.map(Timestamp),
-        })
-    }
-}
+message!(NewIncident => internal::OpenIncident {
+    title,
+    severity: SeverityName,
+    services: Vec<Text>,
+    began_at as began_at_ms: Option<Millis>,
+});
 
 impl Convert for NewNote {
     type Proto = pb::NewNote;

@@ -7,6 +7,7 @@ use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentId, Timestamp};
 
 use super::Convert;
+use super::mapping::message;
 use super::primitive::{from_list, from_request_id_bytes, optional, request_id_bytes, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -44,17 +45,7 @@ impl Convert for (AgentId, Member) {
     }
 }
 
-impl Convert for AgentRoles {
-    type Proto = pb::AgentRoles;
-
-    fn to_proto(&self) -> pb::AgentRoles {
-        pb::AgentRoles { voter: self.voter, prober: self.prober, dns: self.dns }
-    }
-
-    fn from_proto(proto: pb::AgentRoles) -> Result<Self, DecodeError> {
-        Ok(Self { voter: proto.voter, prober: proto.prober, dns: proto.dns })
-    }
-}
+message!(AgentRoles => pb::AgentRoles { voter, prober, dns });
 
 impl Convert for MembershipChange {
     type Proto = pb::MembershipChange;

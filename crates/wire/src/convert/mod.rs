@@ -1,6 +1,6 @@
 //! Conversions between core values and protobuf messages, one file per subject.
 //!
-//! Both directions stand beside each other, so that a field cannot be added to one alone. `from_proto` accepts
+//! Most are generated from a list of fields; see `mapping`. `from_proto` accepts
 //! what a later version may add (unknown fields are dropped by protobuf itself) and refuses what would be a guess:
 //! an enumeration without a value, an alternative that is absent, a number that does not fit.
 
@@ -22,6 +22,7 @@ mod guidance;
 mod heritage;
 mod hosts;
 mod incident;
+mod mapping;
 mod membership;
 mod objective;
 mod observation;

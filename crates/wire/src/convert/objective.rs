@@ -7,63 +7,31 @@ use holdfast_core::objective::{
     BurnState, Burning, EventCount, Excluded, Fitness, Ledger, LedgerEntry, LevelStep, Objective,
     PartialWindow, PartialWindows, SliceCount, SloTerms, Trail, TrailTurn, Trails,
 };
-use holdfast_core::resource::{Percent, Period};
 use holdfast_core::{ResourceName, Timestamp};
 
 use super::Convert;
-use super::primitive::{from_list, from_ms, list, ms, parse, required};
+use super::mapping::{List, Millis, Raw, Required, Text, message};
+use super::primitive::{from_list, list, parse, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
 use crate::pb::v1::objective_entry::Entry as Kind;
 
-impl Convert for SloTerms {
-    type Proto = pb::ObjectiveTerms;
+message!(SloTerms => pb::ObjectiveTerms {
+    service: Text,
+    indicator: Text,
+    target as target_millionths: Raw,
+    period as period_ms: Millis,
+    slice as slice_ms: Millis,
+    method: Text,
+    slice_target as slice_target_millionths: Raw,
+    unknown: Text,
+    exclusions: Text,
+    min_bad,
+    alerts,
+});
 
-    fn to_proto(&self) -> pb::ObjectiveTerms {
-        pb::ObjectiveTerms {
-            service: self.service.to_string(),
-            indicator: self.indicator.to_string(),
-            target_millionths: self.target.0,
-            period_ms: ms(self.period.0),
-            slice_ms: ms(self.slice.0),
-            method: self.method.to_string(),
-            slice_target_millionths: self.slice_target.0,
-            unknown: self.unknown.to_string(),
-            exclusions: self.exclusions.to_string(),
-            min_bad: self.min_bad,
-            alerts: self.alerts,
-        }
-    }
-
-    fn from_proto(proto: pb::ObjectiveTerms) -> Result<Self, DecodeError> {
-        Ok(Self {
-            service: parse("service", &proto.service)?,
-            indicator: parse("indicator", &proto.indicator)?,
-            target: Percent(proto.target_millionths),
-            period: Period(from_ms(proto.period_ms)),
-            slice: Period(from_ms(proto.slice_ms)),
-            method: parse("method", &proto.method)?,
-            slice_target: Percent(proto.slice_target_millionths),
-            unknown: parse("unknown", &proto.unknown)?,
-            exclusions: parse("exclusions", &proto.exclusions)?,
-            min_bad: proto.min_bad,
-            alerts: proto.alerts,
-        })
-    }
-}
-
-impl Convert for LevelStep {
-    type Proto = pb::ObjectiveLevel;
-
-    fn to_proto(&self) -> pb::ObjectiveLevel {
-        pb::ObjectiveLevel { from_ms: self.from.0, bad_millionths: self.level }
-    }
-
-    fn from_proto(proto: pb::ObjectiveLevel) -> Result<Self, DecodeError> {
-        Ok(Self { from: Timestamp(proto.from_ms), level: proto.bad_millionths })
-    }
-}
+message!(LevelStep => pb::ObjectiveLevel { from as from_ms: Millis, level as bad_millionths });
 
 impl Convert for SliceCount {
     type Proto = pb::ObjectiveSlice;
@@ -130,27 +98,12 @@ impl Convert for LedgerEntry {
     }
 }
 
-impl Convert for Excluded {
-    type Proto = internal::ExcludedTimes;
-
-    fn to_proto(&self) -> internal::ExcludedTimes {
-        internal::ExcludedTimes {
-            source: Some(self.source.to_proto()),
-            kind: self.kind.to_string(),
-            retroactive: self.retroactive,
-            spans: list(&self.spans),
-        }
-    }
-
-    fn from_proto(proto: internal::ExcludedTimes) -> Result<Self, DecodeError> {
-        Ok(Self {
-            source: required("source", proto.source)?,
-            kind: parse("kind", &proto.kind)?,
-            retroactive: proto.retroactive,
-            spans: from_list("spans", proto.spans)?,
-        })
-    }
-}
+message!(Excluded => internal::ExcludedTimes {
+    source: Required,
+    kind: Text,
+    retroactive,
+    spans: List,
+});
 
 impl Convert for PartialWindow {
     type Proto = internal::PartialWindow;

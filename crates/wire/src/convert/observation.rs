@@ -8,7 +8,8 @@ use holdfast_core::sample::{
 use holdfast_core::{AgentId, BootId, Timestamp};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_list, list, ns, optional, parse, required};
+use super::mapping::{Nested, Text, message};
+use super::primitive::{enumerated, enumeration, from_list, list, ns, optional, required};
 use crate::codec::REPORT_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -39,57 +40,11 @@ enumeration!(
     AbstentionKind { Late, ClockStep, Denied, Resources, Invalid, Unresolved, NoRoute, CutOff }
 );
 
-impl Convert for Target {
-    type Proto = internal::Target;
+message!(Target => internal::Target { service: Text, endpoint: Text, check: Text });
 
-    fn to_proto(&self) -> internal::Target {
-        internal::Target {
-            service: self.service.to_string(),
-            endpoint: self.endpoint.to_string(),
-            check: self.check.to_string(),
-        }
-    }
+message!(Failure => pb::Failure { phase: Nested, kind: Nested, detail });
 
-    fn from_proto(proto: internal::Target) -> Result<Self, DecodeError> {
-        Ok(Self {
-            service: parse("service", &proto.service)?,
-            endpoint: parse("endpoint", &proto.endpoint)?,
-            check: parse("check", &proto.check)?,
-        })
-    }
-}
-
-impl Convert for Failure {
-    type Proto = pb::Failure;
-
-    fn to_proto(&self) -> pb::Failure {
-        pb::Failure {
-            phase: self.phase.to_proto(),
-            kind: self.kind.to_proto(),
-            detail: self.detail.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Failure) -> Result<Self, DecodeError> {
-        Ok(Self {
-            phase: enumerated("phase", proto.phase)?,
-            kind: enumerated("kind", proto.kind)?,
-            detail: proto.detail,
-        })
-    }
-}
-
-impl Convert for Abstention {
-    type Proto = pb::Abstention;
-
-    fn to_proto(&self) -> pb::Abstention {
-        pb::Abstention { kind: self.kind.to_proto(), detail: self.detail.clone() }
-    }
-
-    fn from_proto(proto: pb::Abstention) -> Result<Self, DecodeError> {
-        Ok(Self { kind: enumerated("kind", proto.kind)?, detail: proto.detail })
-    }
-}
+message!(Abstention => pb::Abstention { kind: Nested, detail });
 
 impl Convert for Observation {
     type Proto = internal::Observation;

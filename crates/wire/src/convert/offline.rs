@@ -7,63 +7,30 @@ use holdfast_core::spool::{Deed, SpoolReplay, SpooledEvent};
 use holdfast_core::{OverrideId, ServiceId, Timestamp};
 
 use super::Convert;
-use super::primitive::{from_list, from_ms, list, ms, optional, parse, required};
+use super::mapping::{List, Millis, Nested, Required, Text, message};
+use super::primitive::{parse, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
 use crate::pb::v1::spooled_event::Deed as Kind;
 
-impl Convert for OfflineOrder {
-    type Proto = pb::OfflineOrder;
+message!(OfflineOrder => pb::OfflineOrder {
+    cluster,
+    service: Text,
+    order: Option<Nested>,
+    signed_at as signed_at_ms: Millis,
+    lasting as lasting_ms: Millis,
+    reason,
+    ticket,
+});
 
-    fn to_proto(&self) -> pb::OfflineOrder {
-        pb::OfflineOrder {
-            cluster: self.cluster.clone(),
-            service: self.service.to_string(),
-            order: self.order.as_ref().map(Convert::to_proto),
-            signed_at_ms: self.signed_at.0,
-            lasting_ms: ms(self.lasting),
-            reason: self.reason.clone(),
-            ticket: self.ticket.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::OfflineOrder) -> Result<Self, DecodeError> {
-        Ok(Self {
-            cluster: proto.cluster,
-            service: parse("service", &proto.service)?,
-            order: optional("order", proto.order)?,
-            signed_at: Timestamp(proto.signed_at_ms),
-            lasting: from_ms(proto.lasting_ms),
-            reason: proto.reason,
-            ticket: proto.ticket,
-        })
-    }
-}
-
-impl Convert for StandingOrder {
-    type Proto = pb::StandingOrder;
-
-    fn to_proto(&self) -> pb::StandingOrder {
-        pb::StandingOrder {
-            order: Some(self.order.to_proto()),
-            key: self.key.clone(),
-            by: self.by.clone(),
-            taken_at_ms: self.taken_at.0,
-            left_ms: ms(self.left),
-        }
-    }
-
-    fn from_proto(proto: pb::StandingOrder) -> Result<Self, DecodeError> {
-        Ok(Self {
-            order: required("order", proto.order)?,
-            key: proto.key,
-            by: proto.by,
-            taken_at: Timestamp(proto.taken_at_ms),
-            left: from_ms(proto.left_ms),
-        })
-    }
-}
+message!(StandingOrder => pb::StandingOrder {
+    order: Required,
+    key,
+    by,
+    taken_at as taken_at_ms: Millis,
+    left as left_ms: Millis,
+});
 
 fn deed(deed: Deed) -> Kind {
     match deed {
@@ -121,22 +88,7 @@ impl Convert for SpooledEvent {
     }
 }
 
-impl Convert for SpoolReplay {
-    type Proto = internal::ReplaySpool;
-
-    fn to_proto(&self) -> internal::ReplaySpool {
-        let (events, standing) = (list(&self.events), list(&self.standing));
-        internal::ReplaySpool { origin: self.origin, events, standing }
-    }
-
-    fn from_proto(proto: internal::ReplaySpool) -> Result<Self, DecodeError> {
-        Ok(Self {
-            origin: proto.origin,
-            events: from_list("events", proto.events)?,
-            standing: from_list("standing", proto.standing)?,
-        })
-    }
-}
+message!(SpoolReplay => internal::ReplaySpool { origin, events: List, standing: List });
 
 fn from_mark(proto: &internal::OfflineMark) -> Result<(ServiceId, OfflineMark), DecodeError> {
     let mark = OfflineMark {

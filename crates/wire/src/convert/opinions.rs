@@ -5,31 +5,17 @@ use holdfast_core::state::{ObserverPanel, OpinionHistory, OpinionKey, OpinionSte
 use holdfast_core::{AgentId, RegionName, Timestamp};
 
 use super::Convert;
-use super::primitive::{enumerated, from_list, list, optional, parse, parse_each, texts};
+use super::mapping::{List, Text, message};
+use super::primitive::{enumerated, optional, parse};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
-impl Convert for OpinionHistory {
-    type Proto = pb::OpinionHistory;
-
-    fn to_proto(&self) -> pb::OpinionHistory {
-        pb::OpinionHistory {
-            probed_checks: texts(&self.probed),
-            heartbeat_checks: texts(&self.heartbeats),
-            steps: list(&self.steps),
-            through_index: self.through,
-        }
-    }
-
-    fn from_proto(proto: pb::OpinionHistory) -> Result<Self, DecodeError> {
-        Ok(Self {
-            probed: parse_each("probed_checks", &proto.probed_checks)?,
-            heartbeats: parse_each("heartbeat_checks", &proto.heartbeat_checks)?,
-            steps: from_list("steps", proto.steps)?,
-            through: proto.through_index,
-        })
-    }
-}
+message!(OpinionHistory => pb::OpinionHistory {
+    probed as probed_checks: Vec<Text>,
+    heartbeats as heartbeat_checks: Vec<Text>,
+    steps: List,
+    through as through_index,
+});
 
 impl Convert for OpinionStep {
     type Proto = pb::OpinionStep;

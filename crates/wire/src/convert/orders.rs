@@ -2,31 +2,17 @@
 
 use holdfast_core::overrides::{Order, Override, Pause, Scope};
 use holdfast_core::pauses::PausedPart;
-use holdfast_core::{Actor, ActorKind, OverrideId, Timestamp};
+use holdfast_core::{Actor, ActorKind};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_ms, ms, parse, required};
+use super::mapping::{Millis, Nested, Raw, Required, Text, message};
+use super::primitive::{enumeration, from_ms, ms, parse, required};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
 enumeration!(ActorKind, ActorKind { Person, Workload, Agent, System });
 
-impl Convert for Actor {
-    type Proto = pb::Actor;
-
-    fn to_proto(&self) -> pb::Actor {
-        pb::Actor {
-            kind: self.kind.to_proto(),
-            name: self.name.clone(),
-            groups: self.groups.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Actor) -> Result<Self, DecodeError> {
-        let kind = enumerated("kind", proto.kind)?;
-        Ok(Self { kind, name: proto.name, groups: proto.groups })
-    }
-}
+message!(Actor => pb::Actor { kind: Nested, name, groups });
 
 impl Convert for Scope {
     type Proto = pb::Scope;
@@ -78,59 +64,24 @@ impl Convert for Order {
     }
 }
 
-impl Convert for Override {
-    type Proto = pb::Override;
+message!(Override => pb::Override {
+    id: Raw,
+    service: Text,
+    order: Required,
+    actor,
+    reason,
+    set_at as set_at_ms: Millis,
+    expires_at as expires_at_ms: Millis,
+    ticket,
+});
 
-    fn to_proto(&self) -> pb::Override {
-        pb::Override {
-            id: self.id.0,
-            service: self.service.to_string(),
-            order: Some(self.order.to_proto()),
-            actor: self.actor.clone(),
-            reason: self.reason.clone(),
-            set_at_ms: self.set_at.0,
-            expires_at_ms: self.expires_at.0,
-            ticket: self.ticket.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Override) -> Result<Self, DecodeError> {
-        Ok(Self {
-            id: OverrideId(proto.id),
-            service: parse("service", &proto.service)?,
-            order: required("order", proto.order)?,
-            actor: proto.actor,
-            reason: proto.reason,
-            set_at: Timestamp(proto.set_at_ms),
-            expires_at: Timestamp(proto.expires_at_ms),
-            ticket: proto.ticket,
-        })
-    }
-}
-
-impl Convert for Pause {
-    type Proto = pb::Pause;
-
-    fn to_proto(&self) -> pb::Pause {
-        pb::Pause {
-            actor: self.actor.clone(),
-            reason: self.reason.clone(),
-            set_at_ms: self.set_at.0,
-            expires_at_ms: self.expires_at.0,
-            ticket: self.ticket.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Pause) -> Result<Self, DecodeError> {
-        Ok(Self {
-            actor: proto.actor,
-            reason: proto.reason,
-            set_at: Timestamp(proto.set_at_ms),
-            expires_at: Timestamp(proto.expires_at_ms),
-            ticket: proto.ticket,
-        })
-    }
-}
+message!(Pause => pb::Pause {
+    actor,
+    reason,
+    set_at as set_at_ms: Millis,
+    expires_at as expires_at_ms: Millis,
+    ticket,
+});
 
 impl Convert for PausedPart {
     type Proto = pb::PausedPart;

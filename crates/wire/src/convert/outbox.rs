@@ -9,7 +9,8 @@ use holdfast_core::alert::{
 use holdfast_core::{ResourceName, Timestamp};
 
 use super::Convert;
-use super::alert::{from_labels, labels, severity};
+use super::alert::{SeverityName, from_labels, labels};
+use super::mapping::{Millis, Required, Text, message};
 use super::primitive::{optional, parse, parse_each, required};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -34,53 +35,11 @@ impl Convert for GroupKey {
     }
 }
 
-impl Convert for Destination {
-    type Proto = pb::Destination;
+message!(Destination => pb::Destination { receiver: Text, group: Required });
 
-    fn to_proto(&self) -> pb::Destination {
-        let (receiver, group) = (self.receiver.to_string(), Some(self.group.to_proto()));
-        pb::Destination { receiver, group }
-    }
+message!(Letter => pb::Letter { number, firing: Vec<Text>, severity: SeverityName, acknowledged });
 
-    fn from_proto(proto: pb::Destination) -> Result<Self, DecodeError> {
-        let receiver = parse("receiver", &proto.receiver)?;
-        Ok(Self { receiver, group: required("group", proto.group)? })
-    }
-}
-
-impl Convert for Letter {
-    type Proto = pb::Letter;
-
-    fn to_proto(&self) -> pb::Letter {
-        pb::Letter {
-            number: self.number,
-            severity: self.severity.label().to_owned(),
-            firing: keys(&self.firing),
-            acknowledged: self.acknowledged,
-        }
-    }
-
-    fn from_proto(proto: pb::Letter) -> Result<Self, DecodeError> {
-        let firing = parse_each("firing", &proto.firing)?.into_iter().collect();
-        let severity = severity("severity", &proto.severity)?;
-        let (number, acknowledged) = (proto.number, proto.acknowledged);
-        Ok(Self { number, severity, firing, acknowledged })
-    }
-}
-
-impl Convert for Attempt {
-    type Proto = pb::Attempt;
-
-    fn to_proto(&self) -> pb::Attempt {
-        let letter = Some(self.letter.to_proto());
-        pb::Attempt { term: self.term, begun_at_ms: self.begun_at.0, letter }
-    }
-
-    fn from_proto(proto: pb::Attempt) -> Result<Self, DecodeError> {
-        let letter = required("letter", proto.letter)?;
-        Ok(Self { term: proto.term, begun_at: Timestamp(proto.begun_at_ms), letter })
-    }
-}
+message!(Attempt => pb::Attempt { term, begun_at as begun_at_ms: Millis, letter: Required });
 
 impl Convert for PartialDelivery {
     type Proto = pb::PartialDelivery;

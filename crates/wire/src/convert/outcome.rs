@@ -57,6 +57,7 @@ impl Convert for Rejection {
             Self::StaleRevision { name, expected, stored } => {
                 Refused::StaleRevision(pb::StaleRevision { name, expected, stored })
             }
+            Self::MonitoringStopped(index) => Refused::MonitoringStopped(index),
             Self::RequestIdReused(index) => Refused::RequestIdReused(index),
             Self::NameInUse { name, owner, next_step } => {
                 Refused::NameInUse(pb::NameInUse { name, owner, next_step })
@@ -141,6 +142,7 @@ impl Convert for Rejection {
             Refused::UnsafeMove(pb::MembershipRefused { problem, next_step }) => {
                 Self::Unsafe { problem, next_step }
             }
+            Refused::MonitoringStopped(index) => Self::MonitoringStopped(index),
             Refused::RequestIdReused(index) => Self::RequestIdReused(index),
             Refused::Update(refusal) => Self::Update(UpdateRefusal::from_proto(refusal)?),
             Refused::Membership(pb::MembershipRefused { problem, next_step }) => {

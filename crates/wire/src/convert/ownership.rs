@@ -12,7 +12,8 @@ use holdfast_core::regions::{
 use holdfast_core::{AgentId, DnsName, GroupId, RegionName, ServiceId, Timestamp};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_list, parse, required};
+use super::mapping::{Millis, Nested, Required, message};
+use super::primitive::{enumeration, from_list, parse, required};
 use super::snapshot::each;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -46,19 +47,7 @@ fn agents(numbers: Vec<u64>) -> BTreeSet<AgentId> {
     numbers.into_iter().map(AgentId).collect()
 }
 
-impl Convert for OwnershipNews {
-    type Proto = public::OwnershipNews;
-
-    fn to_proto(&self) -> public::OwnershipNews {
-        let Self { step, group, zone, number, note } = self.clone();
-        public::OwnershipNews { step: step.to_proto(), group, zone, number, note }
-    }
-
-    fn from_proto(proto: public::OwnershipNews) -> Result<Self, DecodeError> {
-        let public::OwnershipNews { step, group, zone, number, note } = proto;
-        Ok(Self { step: enumerated("step", step)?, group, zone, number, note })
-    }
-}
+message!(OwnershipNews => public::OwnershipNews { step: Nested, group, zone, number, note });
 
 impl Convert for RegionChange {
     type Proto = pb::ChangeRegion;
@@ -171,25 +160,11 @@ impl Convert for Parcel {
     }
 }
 
-impl Convert for ZoneRelease {
-    type Proto = pb::ZoneRelease;
-
-    fn to_proto(&self) -> pb::ZoneRelease {
-        pb::ZoneRelease {
-            proof: Some(self.proof.to_proto()),
-            parcel: Some(self.parcel.to_proto()),
-            since_ms: self.since.0,
-        }
-    }
-
-    fn from_proto(proto: pb::ZoneRelease) -> Result<Self, DecodeError> {
-        Ok(Self {
-            proof: required("proof", proto.proof)?,
-            parcel: required("parcel", proto.parcel)?,
-            since: Timestamp(proto.since_ms),
-        })
-    }
-}
+message!(ZoneRelease => pb::ZoneRelease {
+    proof: Required,
+    parcel: Required,
+    since as since_ms: Millis,
+});
 
 impl Convert for Ownership {
     type Proto = pb::Ownership;

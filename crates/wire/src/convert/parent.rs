@@ -6,7 +6,8 @@ use holdfast_core::DnsName;
 use holdfast_core::propagation::{Delegation, ParentSighting, Unasked};
 
 use super::Convert;
-use super::primitive::{from_list, list, parse, parse_each, parse_option, texts};
+use super::mapping::{Text, message};
+use super::primitive::{from_list, list, parse, parse_each, texts};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
@@ -34,18 +35,7 @@ impl Convert for ParentSighting {
     }
 }
 
-impl Convert for Unasked {
-    type Proto = pb::Unasked;
-
-    fn to_proto(&self) -> pb::Unasked {
-        let parent = self.parent.map(|address| address.to_string());
-        pb::Unasked { parent, why: self.why.clone() }
-    }
-
-    fn from_proto(proto: pb::Unasked) -> Result<Self, DecodeError> {
-        Ok(Self { parent: parse_option("parent", proto.parent.as_ref())?, why: proto.why })
-    }
-}
+message!(Unasked => pb::Unasked { parent: Option<Text>, why });
 
 impl Convert for Delegation {
     type Proto = pb::Delegation;

@@ -3,6 +3,7 @@
 use holdfast_core::spec::{ClientRegion, GeoRule, Policy, Spread, Steered};
 
 use super::Convert;
+use super::mapping::{Text, message};
 use super::primitive::{from_list, list, narrow, parse, parse_each, required, texts};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -98,20 +99,7 @@ impl Convert for Spread {
     }
 }
 
-impl Convert for GeoRule {
-    type Proto = pb::GeoRule;
-
-    fn to_proto(&self) -> pb::GeoRule {
-        pb::GeoRule { matches: texts(&self.matches), pools: texts(&self.pools) }
-    }
-
-    fn from_proto(proto: pb::GeoRule) -> Result<Self, DecodeError> {
-        Ok(Self {
-            matches: parse_each("matches", &proto.matches)?,
-            pools: parse_each("pools", &proto.pools)?,
-        })
-    }
-}
+message!(GeoRule => pb::GeoRule { matches: Vec<Text>, pools: Vec<Text> });
 
 impl Convert for ClientRegion {
     type Proto = pb::ClientRegion;

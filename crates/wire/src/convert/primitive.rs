@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
+use holdfast_core::hash::Hash;
 use holdfast_core::{RequestId, Timestamp};
 
 use super::Convert;
@@ -77,6 +78,10 @@ pub(super) fn narrow_option<T: TryFrom<u32>>(
     number: Option<u32>,
 ) -> Result<Option<T>, DecodeError> {
     number.map(|number| narrow(field, number)).transpose()
+}
+
+pub(super) fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
+    bytes.try_into().map(Hash).map_err(|_| DecodeError::invalid(field, "must have 32 bytes"))
 }
 
 pub(super) fn ms(duration: Duration) -> u64 {

@@ -7,9 +7,8 @@ use holdfast_core::readiness::{HookInquiry, PlanCheck, PlanChecks, PlanConcern, 
 use holdfast_core::{AgentId, ResourceName, Timestamp};
 
 use super::Convert;
-use super::primitive::{
-    enumerated, enumeration, from_list, from_ms, list, ms, optional, parse, parse_option,
-};
+use super::mapping::{Nested, message};
+use super::primitive::{enumeration, from_list, from_ms, list, ms, optional, parse, parse_option};
 use super::service::tier;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -20,22 +19,7 @@ enumeration!(
     PlanConcern { Target, Hook, Lag, Capacity, Rule, Ttl, RecoveryTime, Certificate, Plan }
 );
 
-impl Convert for PlanFinding {
-    type Proto = pb::PlanFinding;
-
-    fn to_proto(&self) -> pb::PlanFinding {
-        pb::PlanFinding {
-            concern: self.concern.to_proto(),
-            problem: self.problem.clone(),
-            next_step: self.next_step.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::PlanFinding) -> Result<Self, DecodeError> {
-        let concern = enumerated("concern", proto.concern)?;
-        Ok(Self { concern, problem: proto.problem, next_step: proto.next_step })
-    }
-}
+message!(PlanFinding => pb::PlanFinding { concern: Nested, problem, next_step });
 
 /// Returns the check of a plan, as clients get it.
 pub fn plan_check(name: &ResourceName, check: &PlanCheck) -> pb::PlanCheck {

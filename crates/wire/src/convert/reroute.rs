@@ -1,14 +1,14 @@
-//! Health by region: sights, the rules of rerouting, its state and its events.
+//! Health by region: sights, the rules of rerouting and its state.
 
+use holdfast_core::RegionName;
 use holdfast_core::decision::{BlockReason, Served};
-use holdfast_core::event::Event;
 use holdfast_core::reroute::{BlindSpot, Rerouting, SpotPhase};
 use holdfast_core::sight::{RegionSight, Sight};
 use holdfast_core::spec::Reroute;
-use holdfast_core::{Epoch, RegionName, Timestamp};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_list, from_ms, list, ms, parse};
+use super::mapping::{List, Millis, Nested, Text, message};
+use super::primitive::{enumerated, enumeration, from_list, list, parse};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
@@ -21,39 +21,14 @@ pub(super) fn region_sight(one: &RegionSight) -> pb::RegionSight {
     pb::RegionSight { region, sight, observers: *observers, up: *up, down: *down }
 }
 
-impl Convert for Reroute {
-    type Proto = pb::Reroute;
+message!(Reroute => pb::Reroute { regions: List, after as after_ms: Millis });
 
-    fn to_proto(&self) -> pb::Reroute {
-        pb::Reroute { regions: list(&self.regions), after_ms: ms(self.after) }
-    }
-
-    fn from_proto(proto: pb::Reroute) -> Result<Self, DecodeError> {
-        Ok(Self { regions: from_list("regions", proto.regions)?, after: from_ms(proto.after_ms) })
-    }
-}
-
-impl Convert for BlindSpot {
-    type Proto = pb::BlindSpot;
-
-    fn to_proto(&self) -> pb::BlindSpot {
-        pb::BlindSpot {
-            region: self.region.to_string(),
-            endpoint: self.endpoint.to_string(),
-            phase: self.phase.to_proto(),
-            since_ms: self.since.0,
-        }
-    }
-
-    fn from_proto(proto: pb::BlindSpot) -> Result<Self, DecodeError> {
-        Ok(Self {
-            region: parse("region", &proto.region)?,
-            endpoint: parse("endpoint", &proto.endpoint)?,
-            phase: enumerated("phase", proto.phase)?,
-            since: Timestamp(proto.since_ms),
-        })
-    }
-}
+message!(BlindSpot => pb::BlindSpot {
+    region: Text,
+    endpoint: Text,
+    phase: Nested,
+    since as since_ms: Millis,
+});
 
 impl Convert for Rerouting {
     type Proto = pb::Rerouting;
@@ -90,23 +65,4 @@ impl Convert for Rerouting {
 /// The message of a service's rerouting; none while it is empty.
 pub(super) fn rerouting(state: &Rerouting) -> Option<pb::Rerouting> {
     (*state != Rerouting::default()).then(|| state.to_proto())
-}
-
-pub(super) fn from_reach_changed(proto: pb::ReachChanged) -> Result<Event, DecodeError> {
-    Ok(Event::ReachChanged {
-        region: parse("region", &proto.region)?,
-        endpoint: parse("endpoint", &proto.endpoint)?,
-        check: parse("check", &proto.check)?,
-        reachable: proto.reachable,
-        evidence: from_list("evidence", proto.evidence)?,
-    })
-}
-
-pub(super) fn from_rerouted(proto: pb::Rerouted) -> Result<Event, DecodeError> {
-    Ok(Event::Rerouted {
-        epoch: Epoch(proto.epoch),
-        region: parse("region", &proto.region)?,
-        to: from_list("to", proto.to)?,
-        held_by: proto.held_by.map(|reason| enumerated("held_by", reason)).transpose()?,
-    })
 }

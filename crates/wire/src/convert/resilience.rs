@@ -6,25 +6,18 @@ use holdfast_core::EndpointName;
 use holdfast_core::spec::{RecoveryObjectives, Redundancy, RedundancyPolicy};
 
 use super::Convert;
-use super::primitive::{enumerated, enumeration, from_ms, ms, narrow_option, parse};
+use super::mapping::{Millis, message};
+use super::primitive::{enumerated, enumeration, narrow_option, parse};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
 enumeration!(RedundancyPolicy, RedundancyPolicy { OneSpare, Double });
 
-impl Convert for RecoveryObjectives {
-    type Proto = pb::RecoveryObjectives;
-
-    fn to_proto(&self) -> pb::RecoveryObjectives {
-        let Self { rto, rpo, mtd } = *self;
-        pb::RecoveryObjectives { rto_ms: rto.map(ms), rpo_ms: rpo.map(ms), mtd_ms: mtd.map(ms) }
-    }
-
-    fn from_proto(proto: pb::RecoveryObjectives) -> Result<Self, DecodeError> {
-        let pb::RecoveryObjectives { rto_ms, rpo_ms, mtd_ms } = proto;
-        Ok(Self { rto: rto_ms.map(from_ms), rpo: rpo_ms.map(from_ms), mtd: mtd_ms.map(from_ms) })
-    }
-}
+message!(RecoveryObjectives => pb::RecoveryObjectives {
+    rto as rto_ms: Option<Millis>,
+    rpo as rpo_ms: Option<Millis>,
+    mtd as mtd_ms: Option<Millis>,
+});
 
 impl Convert for Redundancy {
     type Proto = pb::Redundancy;

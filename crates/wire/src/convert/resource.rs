@@ -7,21 +7,12 @@ use prost_types::value::Kind;
 use serde_json::{Map, Number, Value};
 
 use super::Convert;
+use super::mapping::{Text, message};
 use super::primitive::parse;
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
-impl Convert for ResourceKey {
-    type Proto = pb::ResourceKey;
-
-    fn to_proto(&self) -> pb::ResourceKey {
-        pb::ResourceKey { kind: self.kind.to_string(), name: self.name.to_string() }
-    }
-
-    fn from_proto(proto: pb::ResourceKey) -> Result<Self, DecodeError> {
-        Ok(Self { kind: parse("kind", &proto.kind)?, name: parse("name", &proto.name)? })
-    }
-}
+message!(ResourceKey => pb::ResourceKey { kind: Text, name: Text });
 
 impl Convert for Resource {
     type Proto = pb::Resource;

@@ -8,9 +8,8 @@ use holdfast_core::retention::{
 use holdfast_core::{Command, Timestamp};
 
 use super::Convert;
-use super::primitive::{
-    enumerated, enumeration, from_list, from_ms, list, ms, parse, parse_option, required,
-};
+use super::mapping::{List, Millis, Nested, Required, Text, message};
+use super::primitive::{enumerated, enumeration, from_list, list, parse};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::internal::v1::report_retention::Report;
@@ -20,112 +19,29 @@ use crate::pb::v1::retention_changed::News;
 
 enumeration!(RetentionClass, RetentionClass { Audit, Incident, Alert, Probe, Notification });
 
-impl Convert for KeepRule {
-    type Proto = pb::KeepRule;
+message!(KeepRule => pb::KeepRule { class: Nested, keep as keep_ms: Option<Millis> });
 
-    fn to_proto(&self) -> pb::KeepRule {
-        pb::KeepRule { class: self.class.to_proto(), keep_ms: self.keep.map(ms) }
-    }
+message!(HoldScope => pb::HoldScope {
+    from as from_ms: Option<Millis>,
+    until as until_ms: Option<Millis>,
+    service: Option<Text>,
+});
 
-    fn from_proto(proto: pb::KeepRule) -> Result<Self, DecodeError> {
-        Ok(Self { class: enumerated("class", proto.class)?, keep: proto.keep_ms.map(from_ms) })
-    }
-}
+message!(LegalHold => pb::LegalHold { id, scope: Required, reason, by, at as at_ms: Millis });
 
-impl Convert for HoldScope {
-    type Proto = pb::HoldScope;
+message!(PrunedClass => pb::PrunedClass { class: Nested, records, through as through_ms: Millis });
 
-    fn to_proto(&self) -> pb::HoldScope {
-        pb::HoldScope {
-            from_ms: self.from.map(|at| at.0),
-            until_ms: self.until.map(|at| at.0),
-            service: self.service.as_ref().map(ToString::to_string),
-        }
-    }
+message!(StreamCursor => pb::StreamCursor { name: Text, sent, problem, rewinds });
 
-    fn from_proto(proto: pb::HoldScope) -> Result<Self, DecodeError> {
-        Ok(Self {
-            from: proto.from_ms.map(Timestamp),
-            until: proto.until_ms.map(Timestamp),
-            service: parse_option("service", proto.service.as_ref())?,
-        })
-    }
-}
-
-impl Convert for LegalHold {
-    type Proto = pb::LegalHold;
-
-    fn to_proto(&self) -> pb::LegalHold {
-        pb::LegalHold {
-            id: self.id,
-            scope: Some(self.scope.to_proto()),
-            reason: self.reason.clone(),
-            by: self.by.clone(),
-            at_ms: self.at.0,
-        }
-    }
-
-    fn from_proto(proto: pb::LegalHold) -> Result<Self, DecodeError> {
-        let pb::LegalHold { id, scope, reason, by, at_ms } = proto;
-        Ok(Self { id, scope: required("scope", scope)?, reason, by, at: Timestamp(at_ms) })
-    }
-}
-
-impl Convert for PrunedClass {
-    type Proto = pb::PrunedClass;
-
-    fn to_proto(&self) -> pb::PrunedClass {
-        let class = self.class.to_proto();
-        pb::PrunedClass { class, records: self.records, through_ms: self.through.0 }
-    }
-
-    fn from_proto(proto: pb::PrunedClass) -> Result<Self, DecodeError> {
-        let class = enumerated("class", proto.class)?;
-        Ok(Self { class, records: proto.records, through: Timestamp(proto.through_ms) })
-    }
-}
-
-impl Convert for StreamCursor {
-    type Proto = pb::StreamCursor;
-
-    fn to_proto(&self) -> pb::StreamCursor {
-        let (name, problem) = (self.name.to_string(), self.problem.clone());
-        pb::StreamCursor { name, sent: self.sent, problem, rewinds: self.rewinds }
-    }
-
-    fn from_proto(proto: pb::StreamCursor) -> Result<Self, DecodeError> {
-        let pb::StreamCursor { name, sent, problem, rewinds } = proto;
-        Ok(Self { name: parse("name", &name)?, sent, problem, rewinds })
-    }
-}
-
-impl Convert for Retention {
-    type Proto = pb::Retention;
-
-    fn to_proto(&self) -> pb::Retention {
-        pb::Retention {
-            revision: self.revision,
-            rules: list(&self.rules),
-            needs_archive: self.needs_archive,
-            holds: list(&self.holds),
-            pruned: list(&self.pruned),
-            streams: list(&self.streams),
-            problem: self.problem.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Retention) -> Result<Self, DecodeError> {
-        Ok(Self {
-            revision: proto.revision,
-            rules: from_list("rules", proto.rules)?,
-            needs_archive: proto.needs_archive,
-            holds: from_list("holds", proto.holds)?,
-            pruned: from_list("pruned", proto.pruned)?,
-            streams: from_list("streams", proto.streams)?,
-            problem: proto.problem,
-        })
-    }
-}
+message!(Retention => pb::Retention {
+    revision,
+    rules: List,
+    needs_archive,
+    holds: List,
+    pruned: List,
+    streams: List,
+    problem,
+});
 
 impl Convert for Pruning {
     type Proto = pb::Pruning;

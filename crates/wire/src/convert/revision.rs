@@ -7,9 +7,10 @@ use holdfast_core::revision::{Declaration, Note, Pending, Provisional, Revision,
 use holdfast_core::{RequestId, Timestamp};
 
 use super::Convert;
+use super::mapping::{Millis, Nested, message};
 use super::primitive::{
-    from_list, from_request_id_bytes, list, ms, optional, parse_each, request_id, request_id_bytes,
-    required, texts,
+    from_list, from_request_id_bytes, list, ms, parse_each, request_id, request_id_bytes, required,
+    texts,
 };
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -80,52 +81,19 @@ impl Convert for Declaration {
     }
 }
 
-impl Convert for Revision {
-    type Proto = pb::Revision;
+message!(Revision => pb::Revision {
+    revision,
+    at as at_ms: Millis,
+    actor: Option<Nested>,
+    reason,
+    ticket,
+    created,
+    deleted,
+    declared: Option<Nested>,
+    bytes,
+});
 
-    fn to_proto(&self) -> pb::Revision {
-        pb::Revision {
-            revision: self.revision,
-            at_ms: self.at.0,
-            actor: self.actor.as_ref().map(Convert::to_proto),
-            reason: self.reason.clone(),
-            ticket: self.ticket.clone(),
-            created: self.created,
-            deleted: self.deleted,
-            declared: self.declared.as_ref().map(Convert::to_proto),
-            bytes: self.bytes,
-        }
-    }
-
-    fn from_proto(proto: pb::Revision) -> Result<Self, DecodeError> {
-        Ok(Self {
-            revision: proto.revision,
-            at: Timestamp(proto.at_ms),
-            actor: optional("actor", proto.actor)?,
-            reason: proto.reason,
-            ticket: proto.ticket,
-            created: proto.created,
-            deleted: proto.deleted,
-            declared: optional("declared", proto.declared)?,
-            bytes: proto.bytes,
-        })
-    }
-}
-
-impl Convert for Undo {
-    type Proto = internal::Undo;
-
-    fn to_proto(&self) -> internal::Undo {
-        let before = self.before.as_ref().map(Convert::to_proto);
-        let Self { name, first, revision, owner, was_up, .. } = self.clone();
-        internal::Undo { name, before, revision, first, owner, was_up }
-    }
-
-    fn from_proto(proto: internal::Undo) -> Result<Self, DecodeError> {
-        let internal::Undo { name, before, revision, first, owner, was_up } = proto;
-        Ok(Self { name, before: optional("before", before)?, first, revision, owner, was_up })
-    }
-}
+message!(Undo => internal::Undo { name, before: Option<Nested>, first, revision, owner, was_up });
 
 /// Changes that wait to be confirmed, as a snapshot has them.
 pub(super) fn pending((id, run): (&RequestId, &Pending)) -> internal::Pending {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_core::id::{CallId, RunId};
+use holdfast_core::id::RunId;
 use holdfast_core::resource::{Direction, HookNumber, RecoveryPlan, Resource, ResourceSpec};
 use holdfast_core::run::{
     FormerPlace, Headroom, Headrooms, PlanRun, RunChange, RunOf, RunPhases, RunRequest, RunState,
@@ -11,6 +11,7 @@ use holdfast_core::run::{
 use holdfast_core::{Command, Epoch, PoolName, ResourceName, ServiceId, Timestamp};
 
 use super::Convert;
+use super::mapping::{List, Millis, Narrow, Nested, Raw, Required, Text, message};
 use super::primitive::{
     enumerated, enumeration, from_list, from_ms, list, ms, narrow, narrow_option, optional, parse,
     parse_each, parse_option, required, texts,
@@ -45,67 +46,28 @@ fn stamp(at: Option<Timestamp>) -> Option<u64> {
     at.map(|at| at.0)
 }
 
-impl Convert for RunPhases {
-    type Proto = public::RunPhases;
+message!(RunPhases => public::RunPhases {
+    failed_at as failed_at_ms: Option<Millis>,
+    detected_at as detected_at_ms: Option<Millis>,
+    decided_at as decided_at_ms: Option<Millis>,
+    acted_at as acted_at_ms: Option<Millis>,
+    switched_at as switched_at_ms: Option<Millis>,
+    seen_at as seen_at_ms: Option<Millis>,
+});
 
-    fn to_proto(&self) -> public::RunPhases {
-        public::RunPhases {
-            failed_at_ms: stamp(self.failed_at),
-            detected_at_ms: stamp(self.detected_at),
-            decided_at_ms: stamp(self.decided_at),
-            acted_at_ms: stamp(self.acted_at),
-            switched_at_ms: stamp(self.switched_at),
-            seen_at_ms: stamp(self.seen_at),
-        }
-    }
-
-    fn from_proto(proto: public::RunPhases) -> Result<Self, DecodeError> {
-        Ok(Self {
-            failed_at: proto.failed_at_ms.map(Timestamp),
-            detected_at: proto.detected_at_ms.map(Timestamp),
-            decided_at: proto.decided_at_ms.map(Timestamp),
-            acted_at: proto.acted_at_ms.map(Timestamp),
-            switched_at: proto.switched_at_ms.map(Timestamp),
-            seen_at: proto.seen_at_ms.map(Timestamp),
-        })
-    }
-}
-
-impl Convert for RunSummary {
-    type Proto = public::RunSummary;
-
-    fn to_proto(&self) -> public::RunSummary {
-        public::RunSummary {
-            run: self.run.0,
-            plan: self.plan.to_string(),
-            direction: self.direction.to_proto(),
-            state: self.state.to_proto(),
-            note: self.note.clone(),
-            services: texts(&self.services),
-            started_at_ms: self.started_at.0,
-            ended_at_ms: stamp(self.ended_at),
-            phases: Some(self.phases.to_proto()),
-            rpo_ms: self.rpo.map(ms),
-            drill: self.drill.as_ref().map(ToString::to_string),
-        }
-    }
-
-    fn from_proto(proto: public::RunSummary) -> Result<Self, DecodeError> {
-        Ok(Self {
-            run: RunId(proto.run),
-            plan: parse("plan", &proto.plan)?,
-            direction: enumerated("direction", proto.direction)?,
-            state: enumerated("state", proto.state)?,
-            note: proto.note,
-            services: parse_each("services", &proto.services)?,
-            started_at: Timestamp(proto.started_at_ms),
-            ended_at: proto.ended_at_ms.map(Timestamp),
-            phases: required("phases", proto.phases)?,
-            rpo: proto.rpo_ms.map(from_ms),
-            drill: parse_option("drill", proto.drill.as_ref())?,
-        })
-    }
-}
+message!(RunSummary => public::RunSummary {
+    run: Raw,
+    plan: Text,
+    direction: Nested,
+    state: Nested,
+    note,
+    services: Vec<Text>,
+    started_at as started_at_ms: Millis,
+    ended_at as ended_at_ms: Option<Millis>,
+    phases: Required,
+    rpo as rpo_ms: Option<Millis>,
+    drill: Option<Text>,
+});
 
 impl Convert for RunRequest {
     type Proto = pb::StartRun;
@@ -143,26 +105,7 @@ impl Convert for RunRequest {
     }
 }
 
-pub(super) fn change(
-    id: RunId,
-    change: RunChange,
-    reason: &str,
-    rules: &[ResourceName],
-) -> pb::ChangeRun {
-    let (change, reason) = (change.to_proto(), reason.to_owned());
-    pb::ChangeRun { id: id.0, change, reason, override_rules: texts(rules) }
-}
-
-pub(super) fn from_change(proto: pb::ChangeRun) -> Result<Command, DecodeError> {
-    Ok(Command::ChangeRun {
-        id: RunId(proto.id),
-        change: enumerated("change", proto.change)?,
-        reason: proto.reason,
-        override_rules: parse_each("override_rules", &proto.override_rules)?,
-    })
-}
-
-pub(super) fn report(service: &ServiceId, pool: &PoolName, percent: u16) -> pb::ReportHeadroom {
+fn report(service: &ServiceId, pool: &PoolName, percent: u16) -> pb::ReportHeadroom {
     let (service, pool) = (service.to_string(), pool.to_string());
     pb::ReportHeadroom { service, pool, percent: percent.into() }
 }
@@ -170,11 +113,6 @@ pub(super) fn report(service: &ServiceId, pool: &PoolName, percent: u16) -> pb::
 fn reported(proto: &pb::ReportHeadroom) -> Result<(ServiceId, PoolName, u16), DecodeError> {
     let percent = narrow("percent", proto.percent)?;
     Ok((parse("service", &proto.service)?, parse("pool", &proto.pool)?, percent))
-}
-
-pub(super) fn from_report(proto: &pb::ReportHeadroom) -> Result<Command, DecodeError> {
-    let (service, pool, percent) = reported(proto)?;
-    Ok(Command::ReportHeadroom { service, pool, percent })
 }
 
 pub(super) fn seen(run: RunId, seen: &[(ServiceId, Epoch)]) -> pb::RecordSeen {
@@ -337,68 +275,27 @@ impl Convert for FormerPlace {
     }
 }
 
-impl Convert for StepRecord {
-    type Proto = pb::StepRecord;
+message!(StepRecord => pb::StepRecord {
+    wave: Narrow,
+    step: Narrow,
+    undo,
+    state: Nested,
+    began_at as began_at_ms: Millis,
+    ended_at as ended_at_ms: Option<Millis>,
+    deadline as deadline_ms: Option<Millis>,
+    note,
+    child: Option<Raw>,
+    tasks: List,
+    spared: Vec<Text>,
+});
 
-    fn to_proto(&self) -> pb::StepRecord {
-        pb::StepRecord {
-            wave: self.wave.into(),
-            step: self.step.into(),
-            undo: self.undo,
-            state: self.state.to_proto(),
-            began_at_ms: self.began_at.0,
-            ended_at_ms: stamp(self.ended_at),
-            deadline_ms: stamp(self.deadline),
-            note: self.note.clone(),
-            child: self.child.map(|id| id.0),
-            tasks: list(&self.tasks),
-            spared: texts(&self.spared),
-        }
-    }
-
-    fn from_proto(proto: pb::StepRecord) -> Result<Self, DecodeError> {
-        Ok(Self {
-            wave: narrow("wave", proto.wave)?,
-            step: narrow("step", proto.step)?,
-            undo: proto.undo,
-            state: enumerated("state", proto.state)?,
-            began_at: Timestamp(proto.began_at_ms),
-            ended_at: proto.ended_at_ms.map(Timestamp),
-            deadline: proto.deadline_ms.map(Timestamp),
-            note: proto.note,
-            child: proto.child.map(RunId),
-            tasks: from_list("tasks", proto.tasks)?,
-            spared: parse_each("spared", &proto.spared)?,
-        })
-    }
-}
-
-impl Convert for StepTask {
-    type Proto = pb::StepTask;
-
-    fn to_proto(&self) -> pb::StepTask {
-        pb::StepTask {
-            service: self.service.as_ref().map(ToString::to_string),
-            call: self.call.map(|id| id.0),
-            stage: self.stage.into(),
-            until_ms: stamp(self.until),
-            retry_at_ms: stamp(self.retry_at),
-            problem: self.problem.clone(),
-            failed: self.failed,
-            rule: self.rule.as_ref().map(ToString::to_string),
-        }
-    }
-
-    fn from_proto(proto: pb::StepTask) -> Result<Self, DecodeError> {
-        Ok(Self {
-            service: parse_option("service", proto.service.as_ref())?,
-            call: proto.call.map(CallId),
-            stage: narrow("stage", proto.stage)?,
-            until: proto.until_ms.map(Timestamp),
-            retry_at: proto.retry_at_ms.map(Timestamp),
-            problem: proto.problem,
-            failed: proto.failed,
-            rule: parse_option("rule", proto.rule.as_ref())?,
-        })
-    }
-}
+message!(StepTask => pb::StepTask {
+    service: Option<Text>,
+    call: Option<Raw>,
+    stage: Narrow,
+    until as until_ms: Option<Millis>,
+    retry_at as retry_at_ms: Option<Millis>,
+    problem,
+    failed,
+    rule: Option<Text>,
+});

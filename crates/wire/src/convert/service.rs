@@ -9,9 +9,9 @@ use holdfast_core::spec::{
 use holdfast_core::spec::{Tier, default_ttl};
 
 use super::Convert;
+use super::mapping::{List, Millis, Narrow, Nested, Required, Text, message};
 use super::primitive::{
-    enumerated, enumeration, from_list, from_ms, list, ms, narrow, optional, parse, parse_option,
-    required,
+    enumeration, from_list, from_ms, list, ms, narrow, optional, parse, parse_option, required,
 };
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -60,31 +60,16 @@ impl Convert for Service {
     }
 }
 
-impl Convert for ServiceOwner {
-    type Proto = pb::ServiceOwner;
+message!(ServiceOwner => pb::ServiceOwner {
+    team,
+    escalation,
+    runbook,
+    chat,
+    steward,
+    runbook_reviewed,
+});
 
-    fn to_proto(&self) -> pb::ServiceOwner {
-        let Self { team, escalation, runbook, chat, steward, runbook_reviewed } = self.clone();
-        pb::ServiceOwner { team, escalation, runbook, chat, steward, runbook_reviewed }
-    }
-
-    fn from_proto(proto: pb::ServiceOwner) -> Result<Self, DecodeError> {
-        let pb::ServiceOwner { team, escalation, runbook, chat, steward, runbook_reviewed } = proto;
-        Ok(Self { team, escalation, runbook, chat, steward, runbook_reviewed })
-    }
-}
-
-impl Convert for Dependency {
-    type Proto = pb::Dependency;
-
-    fn to_proto(&self) -> pb::Dependency {
-        pb::Dependency { service: self.service.to_string(), soft: self.soft }
-    }
-
-    fn from_proto(proto: pb::Dependency) -> Result<Self, DecodeError> {
-        Ok(Self { service: parse("service", &proto.service)?, soft: proto.soft })
-    }
-}
+message!(Dependency => pb::Dependency { service: Text, soft });
 
 impl Convert for ServiceDns {
     type Proto = pb::ServiceDns;
@@ -122,31 +107,14 @@ pub(super) fn tier(number: u32) -> Result<Tier, DecodeError> {
     tier.ok_or_else(|| DecodeError::invalid("tier", format!("{number} is not 0 to 4")))
 }
 
-impl Convert for Pool {
-    type Proto = pb::Pool;
-
-    fn to_proto(&self) -> pb::Pool {
-        pb::Pool {
-            name: self.name.to_string(),
-            region: self.region.as_ref().map(ToString::to_string),
-            priority: self.priority.into(),
-            weight: self.weight.into(),
-            min_up: self.min_up.into(),
-            endpoints: list(&self.endpoints),
-        }
-    }
-
-    fn from_proto(proto: pb::Pool) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: parse("name", &proto.name)?,
-            region: parse_option("region", proto.region.as_ref())?,
-            priority: narrow("priority", proto.priority)?,
-            weight: narrow("weight", proto.weight)?,
-            min_up: narrow("min_up", proto.min_up)?,
-            endpoints: from_list("endpoints", proto.endpoints)?,
-        })
-    }
-}
+message!(Pool => pb::Pool {
+    name: Text,
+    region: Option<Text>,
+    priority: Narrow,
+    weight: Narrow,
+    min_up: Narrow,
+    endpoints: List,
+});
 
 impl Convert for Endpoint {
     type Proto = pb::Endpoint;
@@ -232,39 +200,18 @@ impl Convert for Quorum {
     }
 }
 
-impl Convert for FailoverRules {
-    type Proto = pb::FailoverRules;
-
-    fn to_proto(&self) -> pb::FailoverRules {
-        pb::FailoverRules {
-            mode: self.mode.to_proto(),
-            failback: self.failback.to_proto(),
-            hold_down_ms: ms(self.hold_down),
-            cooldown_ms: ms(self.cooldown),
-            max_moves: self.max_moves.into(),
-            window_ms: ms(self.window),
-            all_down: Some(self.all_down.to_proto()),
-            exclusive: self.exclusive.as_ref().map(Convert::to_proto),
-            prevent_cross_region: self.prevent_cross_region,
-            reroute: self.reroute.as_deref().map(Convert::to_proto),
-        }
-    }
-
-    fn from_proto(proto: pb::FailoverRules) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mode: enumerated("mode", proto.mode)?,
-            failback: enumerated("failback", proto.failback)?,
-            hold_down: from_ms(proto.hold_down_ms),
-            cooldown: from_ms(proto.cooldown_ms),
-            max_moves: narrow("max_moves", proto.max_moves)?,
-            window: from_ms(proto.window_ms),
-            all_down: required("all_down", proto.all_down)?,
-            exclusive: optional("exclusive", proto.exclusive)?,
-            prevent_cross_region: proto.prevent_cross_region,
-            reroute: optional("reroute", proto.reroute)?.map(Box::new),
-        })
-    }
-}
+message!(FailoverRules => pb::FailoverRules {
+    mode: Nested,
+    failback: Nested,
+    hold_down as hold_down_ms: Millis,
+    cooldown as cooldown_ms: Millis,
+    max_moves: Narrow,
+    window as window_ms: Millis,
+    all_down: Required,
+    exclusive: Option<Nested>,
+    prevent_cross_region,
+    reroute: Option<Box<Nested>>,
+});
 
 impl Convert for AllDown {
     type Proto = pb::AllDown;

@@ -3,40 +3,22 @@
 use holdfast_core::spec::{Settings, SettingsChange};
 
 use super::Convert;
+use super::mapping::{Millis, Narrow, message};
 use super::primitive::{from_ms, ms, narrow_option};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 use crate::pb::v1::settings_change::Moves;
 
-impl Convert for Settings {
-    type Proto = pb::Settings;
-
-    fn to_proto(&self) -> pb::Settings {
-        pb::Settings {
-            warm_up_ms: ms(self.warm_up),
-            max_moves: self.max_moves,
-            window_ms: ms(self.window),
-            ttl_floor_ms: ms(self.ttl_floor),
-            upgrade_after_ms: self.upgrade_after.map(ms),
-            max_removed_percent: self.max_removed_percent.map(u32::from),
-            panic_percent: self.panic_percent.map(u32::from),
-            evacuate_by_others: self.evacuate_by_others,
-        }
-    }
-
-    fn from_proto(proto: pb::Settings) -> Result<Self, DecodeError> {
-        Ok(Self {
-            warm_up: from_ms(proto.warm_up_ms),
-            max_moves: proto.max_moves,
-            window: from_ms(proto.window_ms),
-            ttl_floor: from_ms(proto.ttl_floor_ms),
-            upgrade_after: proto.upgrade_after_ms.map(from_ms),
-            max_removed_percent: narrow_option("max_removed_percent", proto.max_removed_percent)?,
-            panic_percent: narrow_option("panic_percent", proto.panic_percent)?,
-            evacuate_by_others: proto.evacuate_by_others,
-        })
-    }
-}
+message!(Settings => pb::Settings {
+    warm_up as warm_up_ms: Millis,
+    max_moves,
+    window as window_ms: Millis,
+    ttl_floor as ttl_floor_ms: Millis,
+    upgrade_after as upgrade_after_ms: Option<Millis>,
+    max_removed_percent: Option<Narrow>,
+    panic_percent: Option<Narrow>,
+    evacuate_by_others,
+});
 
 impl Convert for SettingsChange {
     type Proto = pb::SettingsChange;

@@ -1,11 +1,11 @@
 //! How zones are signed, and the keys that sign them.
 
-use holdfast_core::Timestamp;
 use holdfast_core::signing::{Ds, ParentDs, Signing, SigningChange, ZoneKey};
 use holdfast_core::spec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
 
 use super::Convert;
-use super::primitive::{enumerated, from_list, from_ms, list, ms, narrow, optional, required};
+use super::mapping::{List, Millis, Narrow, Nested, Required, message};
+use super::primitive::{enumerated, from_list, from_ms, list, ms};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -74,93 +74,28 @@ impl Convert for Dnssec {
     }
 }
 
-impl Convert for ZoneKey {
-    type Proto = internal::ZoneKey;
+message!(ZoneKey => internal::ZoneKey {
+    algorithm: Nested,
+    public,
+    private: Required,
+    created as created_ms: Millis,
+});
 
-    fn to_proto(&self) -> internal::ZoneKey {
-        internal::ZoneKey {
-            algorithm: self.algorithm.to_proto(),
-            public: self.public.clone(),
-            private: Some(self.private.to_proto()),
-            created_ms: self.created.0,
-        }
-    }
+message!(Ds => pb::Ds { tag as key_tag: Narrow, algorithm: Narrow, digest_type: Narrow, digest });
 
-    fn from_proto(proto: internal::ZoneKey) -> Result<Self, DecodeError> {
-        Ok(Self {
-            algorithm: enumerated("algorithm", proto.algorithm)?,
-            public: proto.public,
-            private: required("private", proto.private)?,
-            created: Timestamp(proto.created_ms),
-        })
-    }
-}
+message!(ParentDs => internal::ParentDs {
+    records: List,
+    ttl as ttl_ms: Millis,
+    since as since_ms: Millis,
+    seen_at as seen_at_ms: Option<Millis>,
+});
 
-impl Convert for Ds {
-    type Proto = pb::Ds;
-
-    fn to_proto(&self) -> pb::Ds {
-        pb::Ds {
-            key_tag: self.tag.into(),
-            algorithm: self.algorithm.into(),
-            digest_type: self.digest_type.into(),
-            digest: self.digest.clone(),
-        }
-    }
-
-    fn from_proto(proto: pb::Ds) -> Result<Self, DecodeError> {
-        Ok(Self {
-            tag: narrow("key_tag", proto.key_tag)?,
-            algorithm: narrow("algorithm", proto.algorithm)?,
-            digest_type: narrow("digest_type", proto.digest_type)?,
-            digest: proto.digest,
-        })
-    }
-}
-
-impl Convert for ParentDs {
-    type Proto = internal::ParentDs;
-
-    fn to_proto(&self) -> internal::ParentDs {
-        internal::ParentDs {
-            records: list(&self.records),
-            ttl_ms: ms(self.ttl),
-            since_ms: self.since.0,
-            seen_at_ms: self.seen_at.map(|at| at.0),
-        }
-    }
-
-    fn from_proto(proto: internal::ParentDs) -> Result<Self, DecodeError> {
-        Ok(Self {
-            records: from_list("records", proto.records)?,
-            ttl: from_ms(proto.ttl_ms),
-            since: Timestamp(proto.since_ms),
-            seen_at: proto.seen_at_ms.map(Timestamp),
-        })
-    }
-}
-
-impl Convert for Signing {
-    type Proto = internal::Signing;
-
-    fn to_proto(&self) -> internal::Signing {
-        internal::Signing {
-            keys: list(&self.keys),
-            parent: self.parent.as_ref().map(Convert::to_proto),
-            cached_until_ms: self.cached_until.0,
-            ready: self.ready,
-        }
-    }
-
-    fn from_proto(proto: internal::Signing) -> Result<Self, DecodeError> {
-        Ok(Self {
-            keys: from_list("keys", proto.keys)?,
-            cached_until: Timestamp(proto.cached_until_ms),
-            ready: proto.ready,
-            parent: optional("parent", proto.parent)?,
-        })
-    }
-}
+message!(Signing => internal::Signing {
+    keys: List,
+    cached_until as cached_until_ms: Millis,
+    ready,
+    parent: Option<Nested>,
+});
 
 impl Convert for SigningChange {
     type Proto = internal::SigningChange;

@@ -7,13 +7,11 @@ use holdfast_core::quorum::{Evidence, RegionTally, Tally, Verdict};
 use holdfast_core::selection::Blocked;
 use holdfast_core::spec::{Address, AddressFamily, AllDown};
 use holdfast_core::view::{CheckStatus, EndpointStatus, ServiceStatus};
-use holdfast_core::{AgentId, BootId, OverrideId, Timestamp};
+use holdfast_core::{OverrideId, Timestamp};
 
 use super::Convert;
-use super::primitive::{
-    enumerated, enumeration, from_list, list, narrow, optional, parse, parse_each, parse_option,
-    required, stamps, texts,
-};
+use super::mapping::{List, Millis, Nested, Raw, Required, Text, message};
+use super::primitive::{enumerated, enumeration, list, narrow, parse, parse_option, stamps};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
@@ -45,37 +43,17 @@ enumeration!(
     }
 );
 
-impl Convert for Evidence {
-    type Proto = pb::Evidence;
-
-    fn to_proto(&self) -> pb::Evidence {
-        pb::Evidence {
-            agent: self.agent.0,
-            region: self.region.to_string(),
-            boot: self.boot.0,
-            sequence: self.sequence,
-            state: self.state.to_proto(),
-            failure: self.failure.as_ref().map(Convert::to_proto),
-            since_ms: self.since.0,
-            recorded_at_ms: self.recorded_at.0,
-            abstention: self.abstention.as_ref().map(Convert::to_proto),
-        }
-    }
-
-    fn from_proto(proto: pb::Evidence) -> Result<Self, DecodeError> {
-        Ok(Self {
-            agent: AgentId(proto.agent),
-            region: parse("region", &proto.region)?,
-            boot: BootId(proto.boot),
-            sequence: proto.sequence,
-            state: enumerated("state", proto.state)?,
-            failure: optional("failure", proto.failure)?,
-            since: Timestamp(proto.since_ms),
-            recorded_at: Timestamp(proto.recorded_at_ms),
-            abstention: optional("abstention", proto.abstention)?,
-        })
-    }
-}
+message!(Evidence => pb::Evidence {
+    agent: Raw,
+    region: Text,
+    boot: Raw,
+    sequence,
+    state: Nested,
+    failure: Option<Nested>,
+    since as since_ms: Millis,
+    recorded_at as recorded_at_ms: Millis,
+    abstention: Option<Nested>,
+});
 
 impl Convert for Served {
     type Proto = pb::Served;
@@ -111,71 +89,26 @@ impl Convert for Served {
     }
 }
 
-impl Convert for Selection {
-    type Proto = pb::Selection;
+message!(Selection => pb::Selection {
+    active: Option<Text>,
+    served: List,
+    refused,
+    basis: Nested,
+    family: Option<Box<Nested>>,
+});
 
-    fn to_proto(&self) -> pb::Selection {
-        pb::Selection {
-            active: self.active.as_ref().map(ToString::to_string),
-            served: list(&self.served),
-            refused: self.refused,
-            basis: self.basis.to_proto(),
-            family: self.family.as_deref().map(Convert::to_proto),
-        }
-    }
+message!(FamilyAnswer => pb::FamilyAnswer {
+    family: Nested,
+    pool: Option<Text>,
+    endpoints: Vec<Text>,
+    basis: Nested,
+});
 
-    fn from_proto(proto: pb::Selection) -> Result<Self, DecodeError> {
-        Ok(Self {
-            active: parse_option("active", proto.active.as_ref())?,
-            served: from_list("served", proto.served)?,
-            refused: proto.refused,
-            basis: enumerated("basis", proto.basis)?,
-            family: optional("family", proto.family)?.map(Box::new),
-        })
-    }
-}
-
-impl Convert for FamilyAnswer {
-    type Proto = pb::FamilyAnswer;
-
-    fn to_proto(&self) -> pb::FamilyAnswer {
-        pb::FamilyAnswer {
-            family: self.family.to_proto(),
-            pool: self.pool.as_ref().map(ToString::to_string),
-            endpoints: texts(&self.endpoints),
-            basis: self.basis.to_proto(),
-        }
-    }
-
-    fn from_proto(proto: pb::FamilyAnswer) -> Result<Self, DecodeError> {
-        Ok(Self {
-            family: enumerated("family", proto.family)?,
-            pool: parse_option("pool", proto.pool.as_ref())?,
-            endpoints: parse_each("endpoints", &proto.endpoints)?,
-            basis: enumerated("basis", proto.basis)?,
-        })
-    }
-}
-
-impl Convert for Blocked {
-    type Proto = pb::Blocked;
-
-    fn to_proto(&self) -> pb::Blocked {
-        pb::Blocked {
-            reason: self.reason.to_proto(),
-            until_ms: self.until.map(|at| at.0),
-            wanted: Some(self.wanted.to_proto()),
-        }
-    }
-
-    fn from_proto(proto: pb::Blocked) -> Result<Self, DecodeError> {
-        Ok(Self {
-            reason: enumerated("reason", proto.reason)?,
-            until: proto.until_ms.map(Timestamp),
-            wanted: required("wanted", proto.wanted)?,
-        })
-    }
-}
+message!(Blocked => pb::Blocked {
+    reason: Nested,
+    until as until_ms: Option<Millis>,
+    wanted: Required,
+});
 
 impl Convert for Step {
     type Proto = pb::Step;

@@ -6,9 +6,8 @@ use holdfast_core::update::{
 };
 
 use super::Convert;
-use super::primitive::{
-    from_list, from_ms, list, ms, narrow, optional, parse, parse_each, required, texts,
-};
+use super::mapping::{List, Narrow, Text, message};
+use super::primitive::{from_ms, ms, narrow, optional, parse, parse_each, required, texts};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -36,43 +35,18 @@ impl Convert for UpdateRule {
     }
 }
 
-impl Convert for Registers {
-    type Proto = pb::Registers;
-
-    fn to_proto(&self) -> pb::Registers {
-        pb::Registers { pool: self.pool.to_string(), port: self.port.into() }
-    }
-
-    fn from_proto(proto: pb::Registers) -> Result<Self, DecodeError> {
-        Ok(Self { pool: parse("pool", &proto.pool)?, port: narrow("port", proto.port)? })
-    }
-}
+message!(Registers => pb::Registers { pool: Text, port: Narrow });
 
 fn kind(field: &str, number: u32) -> Result<Kind, DecodeError> {
     narrow(field, number).map(Kind)
 }
 
-impl Convert for ZoneUpdate {
-    type Proto = internal::UpdateZone;
-
-    fn to_proto(&self) -> internal::UpdateZone {
-        internal::UpdateZone {
-            zone: self.zone.to_string(),
-            key: self.key.to_string(),
-            prerequisites: list(&self.prerequisites),
-            changes: list(&self.changes),
-        }
-    }
-
-    fn from_proto(proto: internal::UpdateZone) -> Result<Self, DecodeError> {
-        Ok(Self {
-            zone: parse("zone", &proto.zone)?,
-            key: parse("key", &proto.key)?,
-            prerequisites: from_list("prerequisites", proto.prerequisites)?,
-            changes: from_list("changes", proto.changes)?,
-        })
-    }
-}
+message!(ZoneUpdate => internal::UpdateZone {
+    zone: Text,
+    key: Text,
+    prerequisites: List,
+    changes: List,
+});
 
 impl Convert for Prerequisite {
     type Proto = internal::Prerequisite;

@@ -3,6 +3,7 @@
 use holdfast_core::spec::{NameServer, Record, Soa, Transfer, Zone};
 
 use super::Convert;
+use super::mapping::{Millis, Required, Text, message};
 use super::primitive::{from_list, from_ms, list, ms, optional, parse, required};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -41,50 +42,16 @@ impl Convert for Zone {
     }
 }
 
-impl Convert for Soa {
-    type Proto = pb::Soa;
+message!(Soa => pb::Soa {
+    mailbox: Text,
+    refresh as refresh_ms: Millis,
+    retry as retry_ms: Millis,
+    expire as expire_ms: Millis,
+    negative_ttl as negative_ttl_ms: Millis,
+    serial,
+});
 
-    fn to_proto(&self) -> pb::Soa {
-        pb::Soa {
-            mailbox: self.mailbox.to_string(),
-            refresh_ms: ms(self.refresh),
-            retry_ms: ms(self.retry),
-            expire_ms: ms(self.expire),
-            negative_ttl_ms: ms(self.negative_ttl),
-            serial: self.serial,
-        }
-    }
-
-    fn from_proto(proto: pb::Soa) -> Result<Self, DecodeError> {
-        Ok(Self {
-            mailbox: parse("mailbox", &proto.mailbox)?,
-            refresh: from_ms(proto.refresh_ms),
-            retry: from_ms(proto.retry_ms),
-            expire: from_ms(proto.expire_ms),
-            negative_ttl: from_ms(proto.negative_ttl_ms),
-            serial: proto.serial,
-        })
-    }
-}
-
-impl Convert for NameServer {
-    type Proto = pb::NameServer;
-
-    fn to_proto(&self) -> pb::NameServer {
-        pb::NameServer {
-            name: self.name.to_string(),
-            addresses: self.addresses.iter().map(ToString::to_string).collect(),
-        }
-    }
-
-    fn from_proto(proto: pb::NameServer) -> Result<Self, DecodeError> {
-        let addresses = proto.addresses.iter().map(|text| parse("addresses", text));
-        Ok(Self {
-            name: parse("name", &proto.name)?,
-            addresses: addresses.collect::<Result<_, _>>()?,
-        })
-    }
-}
+message!(NameServer => pb::NameServer { addresses: Vec<Text>, name: Text });
 
 /// Reads the records of a zone. Neighbours share their name at once: copies that are freed later
 /// would leave holes between the names that stay.
@@ -101,22 +68,4 @@ fn records_of(protos: Vec<pb::Record>) -> Result<Vec<Record>, DecodeError> {
     Ok(records)
 }
 
-impl Convert for Record {
-    type Proto = pb::Record;
-
-    fn to_proto(&self) -> pb::Record {
-        pb::Record {
-            name: self.name.to_string(),
-            ttl_ms: ms(self.ttl),
-            data: Some(self.data.to_proto()),
-        }
-    }
-
-    fn from_proto(proto: pb::Record) -> Result<Self, DecodeError> {
-        Ok(Self {
-            name: parse("name", &proto.name)?,
-            ttl: from_ms(proto.ttl_ms),
-            data: required("data", proto.data)?,
-        })
-    }
-}
+message!(Record => pb::Record { name: Text, ttl as ttl_ms: Millis, data: Required });

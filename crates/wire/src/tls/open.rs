@@ -27,7 +27,7 @@ impl OpenTls {
     pub fn load(cert: &Path, key: &Path, now: Timestamp) -> Result<Self, TlsError> {
         let (cert, key) = (cert.to_owned(), key.to_owned());
         let pems = [read(&cert)?, read(&key)?];
-        let config = config(&pems, (cert.as_path(), key.as_path()), now)?;
+        let config = config(&pems, cert.as_path(), key.as_path(), now)?;
         Ok(Self { cert, key, seen: Mutex::new(pems.concat()), in_use: watch::Sender::new(config) })
     }
 
@@ -47,8 +47,7 @@ impl OpenTls {
             return Ok(false);
         }
         // A certificate that begins later is wrong only for a while.
-        let files = (self.cert.as_path(), self.key.as_path());
-        self.in_use.send_replace(config(&pems, files, now)?);
+        self.in_use.send_replace(config(&pems, self.cert.as_path(), self.key.as_path(), now)?);
         *seen = texts;
         Ok(true)
     }
@@ -56,7 +55,8 @@ impl OpenTls {
 
 fn config(
     [cert_pem, key_pem]: &[Vec<u8>; 2],
-    (cert, key): (&Path, &Path),
+    cert: &Path,
+    key: &Path,
     now: Timestamp,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let names = Names {
@@ -90,7 +90,7 @@ mod tests {
     /// 2026-01-01.
     const NOW: Timestamp = Timestamp(1_767_225_600_000);
 
-    fn issue(authority: &Authority, dir: &Path, (now, days): (Timestamp, u32)) {
+    fn issue(authority: &Authority, dir: &Path, now: Timestamp, days: u32) {
         let subject = Subject {
             role: CertificateRole::Agent,
             name: "a1".to_owned(),
@@ -107,19 +107,19 @@ mod tests {
     fn new_files_are_taken_over_once_and_half_a_pair_is_refused() {
         let authority = Authority::create("c", NOW, 9).expect("possible");
         let dir = tempfile::tempdir().expect("a directory");
-        issue(&authority, dir.path(), (NOW, 1));
+        issue(&authority, dir.path(), NOW, 1);
         let (cert, key) = (dir.path().join("cert.pem"), dir.path().join("key.pem"));
         let tls = OpenTls::load(&cert, &key, NOW).expect("they belong together");
         assert_eq!(tls.renew(NOW), Ok(false));
-        issue(&authority, dir.path(), (NOW, 2));
+        issue(&authority, dir.path(), NOW, 2);
         assert_eq!(tls.renew(NOW), Ok(true));
         assert_eq!(tls.renew(NOW), Ok(false));
         let old = std::fs::read(&key).expect("it is there");
         let tomorrow = NOW + Duration::from_secs(86_400);
-        issue(&authority, dir.path(), (tomorrow, 2));
+        issue(&authority, dir.path(), tomorrow, 2);
         assert!(matches!(tls.renew(NOW), Err(TlsError::NotYetValid { .. })));
         assert_eq!(tls.renew(tomorrow), Ok(true));
-        issue(&authority, dir.path(), (NOW, 3));
+        issue(&authority, dir.path(), NOW, 3);
         std::fs::write(&key, old).expect("written");
         assert!(matches!(tls.renew(NOW), Err(TlsError::KeyMismatch { .. })));
     }

@@ -45,7 +45,7 @@ fn await_answers(scene: &Scene, expected: [Ipv4Addr; 2]) -> Result<()> {
 
 /// Waits until the explanation of a client's answer says that this is nearest, by which region's measurements, and with
 /// latencies below and above what was put between.
-fn await_explained(scene: &Scene, client: &str, (region, nearest): (&str, Ipv4Addr)) -> Result<()> {
+fn await_explained(scene: &Scene, client: &str, region: &str, nearest: Ipv4Addr) -> Result<()> {
     poll::until("the latencies that decided", LIMIT, || {
         let words = ["dns", "answer", NAME, "--client", client, "--explain"];
         let said = scene.cluster.cli(&words)?.ok()?;
@@ -77,15 +77,15 @@ fn clients_get_what_their_regions_agents_measure_as_nearest_and_follow_when_that
     bare_scenario_in(&REGIONS, |scene| {
         let (eu, us) = (scene.eu.address(), scene.us.address());
         put(scene, "eu", "us")?;
-        declare(scene, (POLICY, CHECK), true)?;
+        declare(scene, POLICY, CHECK, true)?;
         await_answers(scene, [eu, us])?;
-        await_explained(scene, CLIENTS[0], ("eu", eu))?;
-        await_explained(scene, CLIENTS[1], ("us", us))?;
+        await_explained(scene, CLIENTS[0], "eu", eu)?;
+        await_explained(scene, CLIENTS[1], "us", us)?;
         let before = epoch(scene)?;
         put(scene, "us", "eu")?;
         await_answers(scene, [us, eu])?;
-        await_explained(scene, CLIENTS[0], ("eu", us))?;
-        await_explained(scene, CLIENTS[1], ("us", eu))?;
+        await_explained(scene, CLIENTS[0], "eu", us)?;
+        await_explained(scene, CLIENTS[1], "us", eu)?;
         ensure!(epoch(scene)? == before, "what is served is the same, and has another epoch");
         Ok(())
     })

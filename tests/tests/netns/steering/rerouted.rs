@@ -42,7 +42,7 @@ fn dig(scene: &Scene, option: &str) -> Result<String> {
 
 /// Declares the service, and applies it again with a route for `ap`.
 fn declare_rerouted(scene: &Scene) -> Result<()> {
-    declare(scene, ("failover", manifest::WEB), false)?;
+    declare(scene, "failover", manifest::WEB, false)?;
     let text = scene.cluster.cli(&["service", "get", SERVICE, "--manifest", "yaml"])?.ok()?;
     scene
         .cluster
@@ -107,7 +107,7 @@ fn an_agent_without_a_quorum_marks_its_answers_after_the_bound_long() -> Result<
         scene.cluster.terminate(0)?;
         scene.cluster.start_node(0)?;
         scene.cluster.await_ready()?;
-        declare(scene, ("failover", manifest::WEB), false)?;
+        declare(scene, "failover", manifest::WEB, false)?;
         answers_grow_stale(scene)
     })
 }

@@ -100,7 +100,7 @@ impl Questions {
             for (name, kind, right, ask) in questions {
                 let _turn = lock(&self.turns[place]);
                 let question = query(name, kind)?;
-                self.put((agent, ask), question, right)
+                self.put(agent, ask, question, right)
                     .with_context(|| format!("question {count}, for {name} {kind}"))?;
                 count += 1;
                 std::thread::park_timeout(QUESTION_EVERY);
@@ -110,7 +110,7 @@ impl Questions {
     }
 
     /// Asks one question with signatures, and without where that has a compiled answer.
-    fn put(&self, (agent, ask): (SocketAddr, Ask), question: Query, right: Right) -> Result<()> {
+    fn put(&self, agent: SocketAddr, ask: Ask, question: Query, right: Right) -> Result<()> {
         let before = lock(&self.serving).clone();
         let signed = ask(agent, dns::query_signed(question.clone()), PATIENCE)?;
         self.keys.check(&signed)?;

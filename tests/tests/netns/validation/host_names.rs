@@ -62,7 +62,7 @@ spec:
 
 fn both_apexes(scene: &Scene, kind: &str, addresses: &[&str]) -> Result<()> {
     let validated = Said::new("NOERROR", true, addresses);
-    ["hf.test", "hg.test"].into_iter().try_for_each(|apex| awaits(scene, (apex, kind), &validated))
+    ["hf.test", "hg.test"].into_iter().try_for_each(|apex| awaits(scene, apex, kind, &validated))
 }
 
 #[test]

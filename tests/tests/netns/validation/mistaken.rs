@@ -67,7 +67,7 @@ fn doctor(scene: &Scene) -> Result<Vec<Value>> {
 fn a_mistaken_ds_is_named_by_whoever_looks() -> Result<()> {
     scenario(|scene| {
         let (mut parent, _resolver, ds) = sign(scene, DECLARED)?;
-        awaits(scene, (HOST, "A"), &Said::new("NOERROR", true, &["192.0.2.1"]))?;
+        awaits(scene, HOST, "A", &Said::new("NOERROR", true, &["192.0.2.1"]))?;
         poll::until("nothing to be wrong", LIMIT, || {
             let look = look(scene)?;
             ensure!(look["parents"] == 1 && look["findings"] == json!([]), "{look:#}");
@@ -75,7 +75,7 @@ fn a_mistaken_ds_is_named_by_whoever_looks() -> Result<()> {
         })?;
 
         parent.serve(&mistaken(&ds))?;
-        awaits(scene, (HOST, "A"), &Said::new("SERVFAIL", false, &[]))?;
+        awaits(scene, HOST, "A", &Said::new("SERVFAIL", false, &[]))?;
         let resolver = format!("{RESOLVER}:53");
         poll::until("the records and what comes of them to be named", LIMIT, || {
             let look = look(scene)?;

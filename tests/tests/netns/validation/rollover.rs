@@ -62,7 +62,7 @@ fn sees_nothing_of(ending: &Ending, how: &str, missing: &str) -> Result<()> {
         let mut all = all_of(ZONE, missing);
         all.push((MALL.to_owned(), "A", shop_at(scene.eu.host.address)));
         for (name, kind, expected) in &all {
-            awaits(scene, (name, kind), expected)?;
+            awaits(scene, name, kind, expected)?;
         }
         let told = watched(&scene.cluster.client, &all, |rounds| {
             Exchange { scene, rounds, parent: &mut parent, ds: &ds }.run(ending)

@@ -36,7 +36,8 @@ const BURST: usize = 64;
 pub(super) async fn measure(
     load: &Load,
     Server { link, pid, .. }: Server,
-    (cost_us, span): (f64, Duration),
+    cost_us: f64,
+    span: Duration,
     report: &mut Report,
 ) -> Result<()> {
     let (capacity, questions) = (PART * 1e6 / cost_us, Arc::clone(&load.questions));

@@ -6,10 +6,9 @@ use holdfast_core::ResourceName;
 use holdfast_core::time::millis;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::grants;
+use crate::client::rpc;
 use crate::events::custody;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, json as data, shown};
+use crate::output::{Cell, Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -65,16 +64,12 @@ pub(super) async fn request(args: RequestArgs, session: &Session) -> Outcome {
     let asked = custody::wish(&wish);
     let message =
         pb::RequestAccessRequest { request_id: client.request_id(), wish: Some(wish), group: 0 };
-    let answer = client.settle("ask for access", async |channel| {
-        grants(channel).request_access(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle("ask for access"), grants.request_access(message)).await?;
     let id = answer.index;
     let text = format!(
         "request {id}: {asked}\nnext: have somebody else run `holdfast access approve {id}`"
     );
-    session.out.page(&Page::line(data::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data::of(&answer), text))
 }
 
 /// Approves, denies or revokes a request.
@@ -91,10 +86,8 @@ pub(super) async fn review(
         comment: reason.unwrap_or_default(),
         group: 0,
     };
-    let answer = client.settle(format!("decide about request {id}"), async |channel| {
-        grants(channel).review_access(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("decide about request {id}");
+    let answer = rpc!(client.settle(what), grants.review_access(message)).await?;
     let text = match &answer.entry {
         Some(pb::AccessEntry { request: Some(request), state }) => {
             let wish = custody::wish(&request.wish.clone().unwrap_or_default());
@@ -104,19 +97,17 @@ pub(super) async fn review(
         }
         _ => format!("request {id} is decided"),
     };
-    session.out.page(&Page::line(data::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data::of(&answer), text))
 }
 
 /// Lists the requests.
 pub(super) async fn list(session: &Session) -> Outcome {
     let client = session.client()?;
-    let answer = client.call("list the requests for access", async |channel| {
-        grants(channel).list_access(client.request(pb::ListAccessRequest::default())).await
-    });
-    let answer = answer.await?.value;
-    let columns = ["NUMBER", "STATE", "BY", "ASKS FOR", "REVIEWER", "UNTIL", "REASON"];
-    let mut table = Table::new(columns.map(Column::new));
+    let message = pb::ListAccessRequest::default();
+    let what = "list the requests for access";
+    let answer = rpc!(client.call(what), grants.list_access(message)).await?;
+    let mut table =
+        Table::new(["NUMBER", "STATE", "BY", "ASKS FOR", "REVIEWER", "UNTIL", "REASON"]);
     for entry in &answer.entries {
         let request = entry.request.clone().unwrap_or_default();
         let wish = request.wish.unwrap_or_default();
@@ -132,8 +123,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
     }
     let page = Page::new(data::of(&answer)).warnings(answer.lockdown.iter().map(warning));
     let page = if table.is_empty() { page.text("no requests") } else { page.table(table) };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// The line that tells of a lockdown.
@@ -150,23 +140,18 @@ pub(super) async fn lockdown(args: LockdownArgs, session: &Session) -> Outcome {
             let lasting_ms = millis(lasting);
             let message =
                 pb::BeginLockdownRequest { request_id, incident, lasting_ms, reason, group: 0 };
-            let answer = client.settle("lock down", async |channel| {
-                grants(channel).begin_lockdown(client.request(message.clone())).await
-            });
-            let answer = answer.await?.value;
+            let answer = rpc!(client.settle("lock down"), grants.begin_lockdown(message)).await?;
             let text = answer.lockdown.as_ref().map_or_else(|| "locked down".to_owned(), warning);
             Page::line(data::of(&answer), text)
         }
         None => {
             let message = pb::EndLockdownRequest { request_id, reason, group: 0 };
-            let answer = client.settle("end the lockdown", async |channel| {
-                grants(channel).end_lockdown(client.request(message.clone())).await
-            });
-            Page::line(data::of(&answer.await?.value), "the lockdown has ended")
+            let what = "end the lockdown";
+            let answer = rpc!(client.settle(what), grants.end_lockdown(message)).await?;
+            Page::line(data::of(&answer), "the lockdown has ended")
         }
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 #[cfg(test)]

@@ -11,10 +11,10 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::label;
-use crate::client::{Client, alerts};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json as data, shown};
+use crate::output::{Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -69,8 +69,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
     });
     let sent = send(&client, parts.collect()).await;
     if let ([key], [Some(Ok(answer))], false) = (keys.as_slice(), sent.as_slice(), looks) {
-        session.out.page(&Page::line(data::of(answer), told_of_one(key, args.withdraw)))?;
-        return Ok(Exit::Success);
+        return session.finish(&Page::line(data::of(answer), told_of_one(key, args.withdraw)));
     }
     let came: Vec<(String, Sent)> = keys.into_iter().zip(sent).collect();
     if came.is_empty() || came.iter().any(|(_, sent)| matches!(sent, Some(Ok(_)))) {
@@ -131,10 +130,7 @@ async fn firing(client: &Client, labels: &[(String, String)]) -> Result<Vec<pb::
         ..Default::default()
     };
     client.begin_again();
-    let answer = client.call("list alerts", async |channel| {
-        alerts(channel).list_alerts(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value.alerts)
+    Ok(rpc!(client.call("list alerts"), alerts.list_alerts(message)).await?.alerts)
 }
 
 /// Returns the receivers that were told of an alert.
@@ -145,10 +141,7 @@ async fn told(client: &Client, key: &AlertKey) -> Result<Vec<pb::ToldReceiver>, 
         ..Default::default()
     };
     client.begin_again();
-    let answer = client.call(format!("show alert {key}"), async |channel| {
-        alerts(channel).get_alert(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value.told)
+    Ok(rpc!(client.call(format!("show alert {key}")), alerts.get_alert(message)).await?.told)
 }
 
 /// Returns the alerts that people were told of together with this one.
@@ -203,10 +196,7 @@ async fn send_one(
 ) -> Result<pb::AcknowledgeAlertResponse, Failure> {
     let client = client.apart();
     let verb = if request.withdraw { "withdraw the acknowledgement of" } else { "acknowledge" };
-    let answer = client.settle(format!("{verb} {}", request.key), async |channel| {
-        alerts(channel).acknowledge_alert(client.request(request.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.settle(format!("{verb} {}", request.key)), alerts.acknowledge_alert(request)).await
 }
 
 fn told_of_one(key: &str, withdraw: bool) -> String {
@@ -218,7 +208,7 @@ fn told_of_one(key: &str, withdraw: bool) -> String {
 }
 
 fn page(came: &[(String, Sent)], withdraw: bool) -> Page {
-    let mut table = Table::new(["ALERT", "RESULT"].map(Column::new));
+    let mut table = Table::new(["ALERT", "RESULT"]);
     let (mut done, mut entries) = (Vec::new(), Vec::new());
     for (key, sent) in came {
         let (result, index) = match sent {

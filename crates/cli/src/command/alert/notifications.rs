@@ -3,10 +3,9 @@
 use holdfast_core::ResourceName;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::alerts;
+use crate::client::{alerts, rpc};
 use crate::clock;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::output::{Cell, Page, Table, Tone, json};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -40,21 +39,13 @@ async fn list(stale: bool, session: &Session) -> Outcome {
         alerts(channel).list_notifications(client.request(message)).await
     });
     let answer = answer.await?;
-    session.out.page(&page(&answer, clock::now().0))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer, clock::now().0))
 }
 
 fn page(answer: &pb::ListNotificationsResponse, now: u64) -> Page {
-    let mut table = Table::new([
-        Column::new("RECEIVER"),
-        Column::new("STATE"),
-        Column::new("SEVERITY"),
-        Column::new("ALERTS"),
-        Column::new("FAILED"),
-        Column::new("NEXT TRY"),
-        Column::new("REASON"),
-        Column::wide("GROUP"),
-    ]);
+    let mut table =
+        Table::new(["RECEIVER", "STATE", "SEVERITY", "ALERTS", "FAILED", "NEXT TRY", "REASON"])
+            .wide(["GROUP"]);
     for one in &answer.notifications {
         let alerts = match one.firing.as_slice() {
             [] => "all ended".to_owned(),
@@ -102,10 +93,7 @@ async fn retry(receiver: &ResourceName, session: &Session) -> Outcome {
         ..Default::default()
     };
     let what = format!("send the notifications for {receiver} again");
-    let answer = client.settle(what, async |channel| {
-        alerts(channel).retry_notifications(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle(what), alerts.retry_notifications(message)).await?;
     let retried = words::count(answer.retried as usize, "notification");
     let text = match (answer.retried, answer.left) {
         (0, 0) => format!("no notification for {receiver} failed or was refused"),
@@ -114,8 +102,7 @@ async fn retry(receiver: &ResourceName, session: &Session) -> Outcome {
             format!("{retried} for {receiver} sent again, {left} left; repeat this for them")
         }
     };
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

@@ -22,10 +22,9 @@ use self::windows::{Muting, Source, muting};
 use super::label;
 use crate::clock;
 use crate::command::{apply, resources};
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
-use crate::output::{Column, Page, Table, shown};
+use crate::output::{Page, Table, shown};
 use crate::session::{Outcome, Session};
 
 /// Arguments of `alert route`.
@@ -57,8 +56,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         });
         (Source::Files, collected(plain))
     };
-    session.out.page(&page(&resources, &labels, (source, clock::now())))?;
-    Ok(Exit::Success)
+    session.finish(&page(&resources, &labels, source, clock::now()))
 }
 
 /// The receivers that are told of an alert with these labels, in the order of their names.
@@ -93,9 +91,9 @@ pub(crate) fn collected(found: impl IntoIterator<Item = Resource>) -> Resources 
     all
 }
 
-fn page(resources: &Resources, labels: &Labels, (source, now): (Source, Timestamp)) -> Page {
-    let mut told = Table::new(["RECEIVER", "WHEN", "ROUTE"].map(Column::new));
-    let mut tried = Table::new(["ROUTE", "RESULT"].map(Column::new));
+fn page(resources: &Resources, labels: &Labels, source: Source, now: Timestamp) -> Page {
+    let mut told = Table::new(["RECEIVER", "WHEN", "ROUTE"]);
+    let mut tried = Table::new(["ROUTE", "RESULT"]);
     let mut routes = Vec::new();
     for (key, state) in resources.iter().filter(|(key, _)| key.kind == ResourceKind::AlertRoute) {
         // Each alert tries every declared route, whatever the others do with it.
@@ -117,7 +115,7 @@ fn page(resources: &Resources, labels: &Labels, (source, now): (Source, Timestam
         }));
     }
     let silences = silences(resources, labels, now);
-    let windows = muting(resources, labels, (source, now));
+    let windows = muting(resources, labels, source, now);
     let data = json!({
         "labels": labels.iter().collect::<BTreeMap<_, _>>(),
         "routes": routes,
@@ -257,7 +255,7 @@ mod tests {
 
     fn explained(label: (&str, &str), now: &str) -> String {
         let labels = Labels::new([label]).expect("valid");
-        let page = page(&team(), &labels, (Source::Group, now.parse().expect("a moment")));
+        let page = page(&team(), &labels, Source::Group, now.parse().expect("a moment"));
         page.render(Format::Table, false).expect("printable")
     }
 
@@ -302,7 +300,7 @@ main {}                  taken
         let db = json!({ "matchers": ["team=\"db\""], "receiver": "db-chat" });
         let routes = collected([resource(ResourceKind::AlertRoute, "db", db)]);
         let labels = Labels::new([("team", "web")]).expect("valid");
-        let page = page(&routes, &labels, (Source::Group, Timestamp(0)));
+        let page = page(&routes, &labels, Source::Group, Timestamp(0));
         let text = page.render(Format::Table, false);
         assert!(text.expect("printable").starts_with("nobody is told\nROUTE"));
     }

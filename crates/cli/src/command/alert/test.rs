@@ -10,10 +10,10 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::{label, route};
-use crate::client::alerts;
+use crate::client::rpc;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json as data};
+use crate::output::{Cell, Page, Table, Tone, json as data};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -63,10 +63,9 @@ async fn test(receivers: impl IntoIterator<Item = ResourceName>, session: &Sessi
             receiver: receiver.to_string(),
             ..Default::default()
         };
-        let answer = client.settle(format!("test receiver {receiver}"), async |channel| {
-            alerts(channel).test_receiver(client.request(message.clone())).await
-        });
-        tested.push((receiver, answer.await?.value));
+        let what = format!("test receiver {receiver}");
+        let answer = rpc!(client.settle(what), alerts.test_receiver(message)).await?;
+        tested.push((receiver, answer));
     }
     session.out.page(&page(&tested))?;
     let is_delivered = |(_, answer): &(ResourceName, pb::TestReceiverResponse)| {
@@ -76,8 +75,7 @@ async fn test(receivers: impl IntoIterator<Item = ResourceName>, session: &Sessi
 }
 
 fn page(tested: &[(ResourceName, pb::TestReceiverResponse)]) -> Page {
-    let columns = ["RECEIVER", "RESULT", "REASON", "NEXT STEP"];
-    let mut table = Table::new(columns.map(Column::new));
+    let mut table = Table::new(["RECEIVER", "RESULT", "REASON", "NEXT STEP"]);
     let mut tests = Vec::new();
     for (receiver, answer) in tested {
         let tone = match answer.result() {

@@ -39,8 +39,10 @@ impl End {
 
 /// Every document and every deletion of a run, by name.
 pub(super) fn of<T>(
-    (documents, sent): (&[Manifest], &[Sent<T>]),
-    (surplus, deletions): (&[DeclarationKey], &[Sent<()>]),
+    documents: &[Manifest],
+    sent: &[Sent<T>],
+    surplus: &[DeclarationKey],
+    deletions: &[Sent<()>],
 ) -> Vec<(String, End)> {
     let declared = documents.iter().zip(sent).map(|(document, sent)| {
         let (kind, name) = name_of(document);
@@ -127,7 +129,7 @@ mod tests {
     #[test]
     fn a_refusal_in_the_middle_is_told_with_what_was_done_and_what_was_never_sent() {
         let documents = services(&["one", "two", "three"]);
-        let ends = of((&documents, &[Some(Ok(())), Some(Err(refused())), None]), (&[], &[]));
+        let ends = of(&documents, &[Some(Ok(())), Some(Err(refused())), None], &[], &[]);
         let told =
             [("done", "service one"), ("refused", "service two"), ("unsent", "service three")];
         assert_eq!(lines(refused(), &ends, false), expected(&told));
@@ -152,7 +154,7 @@ mod tests {
             (unavailable("AUDIT_UNAVAILABLE"), refused),
         ] {
             let sent = [Some(Ok(())), Some(Err(failure.clone())), None];
-            let ends = of((&documents, &sent), (&[], &[]));
+            let ends = of(&documents, &sent, &[], &[]);
             assert_eq!(lines(failure, &ends, false), expected(&told));
         }
     }
@@ -163,7 +165,7 @@ mod tests {
         let keys: [DeclarationKey; 3] = ["role/night", "service/pay/old", "zone/old.test"]
             .map(|key| key.parse().expect("a key"));
         let deletions = [Some(Ok(())), Some(Err(refused())), None];
-        let ends = of((&documents, &[Some(Ok(()))]), (&keys, &deletions));
+        let ends = of(&documents, &[Some(Ok(()))], &keys, &deletions);
         let told = [
             ("done", "service one, deletion of role night"),
             ("refused", "deletion of service pay/old"),
@@ -171,7 +173,7 @@ mod tests {
         ];
         assert_eq!(lines(refused(), &ends, false), expected(&told));
         // A document was refused, so nothing was deleted.
-        let ends = of((&documents, &[Some(Err::<(), _>(refused()))]), (&keys, &[None, None, None]));
+        let ends = of(&documents, &[Some(Err::<(), _>(refused()))], &keys, &[None, None, None]);
         let unsent =
             "deletion of role night, deletion of service pay/old, deletion of zone old.test";
         let told = [("refused", "service one"), ("unsent", unsent)];
@@ -191,7 +193,7 @@ mod tests {
     #[test]
     fn a_run_of_one_document_says_nothing_twice() {
         let documents = services(&["one"]);
-        let ends = of((&documents, &[Some(Err::<(), _>(refused()))]), (&[], &[]));
+        let ends = of(&documents, &[Some(Err::<(), _>(refused()))], &[], &[]);
         assert_eq!(with_parts(refused(), &ends, false), refused());
     }
 }

@@ -29,7 +29,8 @@ pub(super) type Sent<T> = Option<Result<T, Failure>>;
 /// request. A second attempt has the number `again` higher.
 pub(super) async fn send<D, T>(
     documents: &[D],
-    (first, again): (usize, usize),
+    first: usize,
+    again: usize,
     send: impl AsyncFn(&D, usize) -> Result<T, Failure>,
 ) -> Vec<Sent<T>> {
     let mut came = Vec::with_capacity(documents.len());
@@ -92,7 +93,7 @@ mod tests {
     async fn several_are_under_way_at_once_and_each_has_a_number_of_its_own() {
         let (under_way, most) = (Cell::new(0), Cell::new(0));
         let documents: Vec<usize> = (0..3 * BATCH).collect();
-        let came = send(&documents, (5, 10_000), async |document, number| {
+        let came = send(&documents, 5, 10_000, async |document, number| {
             under_way.set(under_way.get() + 1);
             most.set(most.get().max(under_way.get()));
             tokio::task::yield_now().await;
@@ -109,7 +110,7 @@ mod tests {
     async fn nothing_begins_after_a_refusal_and_what_is_under_way_is_awaited() {
         let (begun, ended) = (Cell::new(0), Cell::new(0));
         let documents: Vec<usize> = (0..BATCH).collect();
-        let came = send(&documents, (0, BATCH), async |document, _| {
+        let came = send(&documents, 0, BATCH, async |document, _| {
             begun.set(begun.get() + 1);
             if *document == 3 {
                 return Err(refused("INVALID_SPEC"));
@@ -129,7 +130,7 @@ mod tests {
     #[tokio::test]
     async fn a_name_that_another_document_gives_up_is_asked_for_once_more() {
         let numbers = RefCell::new(Vec::new());
-        let came = send(&["takes", "gives"], (0, 2), async |document, number| {
+        let came = send(&["takes", "gives"], 0, 2, async |document, number| {
             numbers.borrow_mut().push(number);
             let given_up = numbers.borrow().contains(&1);
             if *document == "takes" && !given_up {
@@ -141,7 +142,7 @@ mod tests {
         .await;
         assert_eq!(came, [Some(Ok("takes")), Some(Ok("gives"))]);
         assert_eq!(*numbers.borrow(), [0, 1, 2], "a refusal is remembered under its number");
-        let came = send(&["taken"], (0, 1), async |_, _| Err::<(), _>(refused(NAME_IN_USE))).await;
+        let came = send(&["taken"], 0, 1, async |_, _| Err::<(), _>(refused(NAME_IN_USE))).await;
         assert_eq!(came, [Some(Err(refused(NAME_IN_USE)))]);
     }
 }

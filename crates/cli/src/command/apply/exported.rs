@@ -13,6 +13,7 @@ use crate::clock;
 use crate::command::{access, resources};
 use crate::failure::Failure;
 use crate::manifest::Manifest;
+use crate::reading::existing;
 
 fn has_ended(spec: &ResourceSpec) -> bool {
     let now = clock::now();
@@ -22,11 +23,8 @@ fn has_ended(spec: &ResourceSpec) -> bool {
 
 /// The stored content of a resource with its revision, if it exists.
 async fn stored(client: &Client, of: &Resource) -> Result<Option<(ResourceSpec, u64)>, Failure> {
-    match resources::stored(client, &of.key(), false).await {
-        Ok(entry) => Ok(Some((resources::resource(&entry)?.spec, entry.revision))),
-        Err(failure) if failure.is_about_absence() => Ok(None),
-        Err(failure) => Err(failure),
-    }
+    let entry = existing(resources::stored(client, &of.key(), false).await)?;
+    entry.map(|entry| Ok((resources::resource(&entry)?.spec, entry.revision))).transpose()
 }
 
 /// Skips a resource that was refused and has ended. Errors: the refusal, in every other case.
@@ -95,8 +93,6 @@ pub(super) async fn adapt(client: &Client, resource: &mut Resource) -> Option<St
 
 /// Keeps the approvals that are stored or the caller's own. Returns the words for a change by this.
 fn reduce(resource: &mut Resource, stored: Option<&ResourceSpec>, caller: &str) -> Option<String> {
-    const WAIVERS: &str =
-        "new waivers in the name of others are left out; they must add them again";
     match &mut resource.spec {
         ResourceSpec::Exclusion(new) => {
             reduce_exclusion(new, stored, caller);
@@ -113,16 +109,14 @@ fn reduce(resource: &mut Resource, stored: Option<&ResourceSpec>, caller: &str) 
                 Some(ResourceSpec::Freeze(old)) => old.waivers.as_slice(),
                 _ => &[],
             };
-            new.waivers.retain(|waiver| waiver.approved_by == caller || known.contains(waiver));
-            Some(WAIVERS.to_owned())
+            Some(reduce_waivers(&mut new.waivers, known, |waiver| waiver.approved_by == caller))
         }
         ResourceSpec::Slo(new) => {
             let known = match stored {
                 Some(ResourceSpec::Slo(old)) => old.waivers.as_slice(),
                 _ => &[],
             };
-            new.waivers.retain(|waiver| waiver.approved_by == caller || known.contains(waiver));
-            Some(WAIVERS.to_owned())
+            Some(reduce_waivers(&mut new.waivers, known, |waiver| waiver.approved_by == caller))
         }
         ResourceSpec::Drill(drill) => {
             (drill.start, drill.repeat, drill.except) = (None, None, Vec::new());
@@ -130,6 +124,16 @@ fn reduce(resource: &mut Resource, stored: Option<&ResourceSpec>, caller: &str) 
         }
         _ => None,
     }
+}
+
+/// Keeps the waivers that are stored or the caller's own, and returns the warning.
+fn reduce_waivers<W: PartialEq>(
+    new: &mut Vec<W>,
+    stored: &[W],
+    is_own: impl Fn(&W) -> bool,
+) -> String {
+    new.retain(|waiver| is_own(waiver) || stored.contains(waiver));
+    "new waivers in the name of others are left out; they must add them again".to_owned()
 }
 
 /// New content becomes the caller's own, and needs a new approval.

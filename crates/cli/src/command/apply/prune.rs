@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
 use super::batch::Sent;
-use crate::client::{Client, resources};
+use crate::client::{Client, rpc};
 use crate::command::{resources as declared, service, zone};
 use crate::failure::Failure;
 use crate::groups::{in_all, unanswered};
@@ -40,10 +40,9 @@ pub(super) async fn surplus(
 ) -> Result<Surplus, Failure> {
     let message = pb::ListOwnedRequest { owner: owner.to_owned(), ..Default::default() };
     let list = async |group: Client| {
-        let answer = group.call(format!("list what belongs to {owner}"), async |channel| {
-            resources(channel).list_owned(group.request(message.clone())).await
-        });
-        answer.await.map(|answer| answer.value.names)
+        let what = format!("list what belongs to {owner}");
+        let answer = rpc!(group.call(what), resources.list_owned(message));
+        answer.await.map(|answer| answer.names)
     };
     let (mut owned, mut groups) = (Vec::new(), BTreeMap::<String, Vec<String>>::new());
     for (place, (group, names)) in in_all(client, list).await.into_iter().enumerate() {

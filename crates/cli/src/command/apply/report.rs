@@ -22,7 +22,8 @@ use crate::words;
 pub(super) fn page(
     applied: &[Applied],
     deleted: &[String],
-    (validate_only, trial): (bool, Option<&Trial>),
+    validate_only: bool,
+    trial: Option<&Trial>,
 ) -> Page {
     let line = |one: &Applied| match (validate_only, one.changed) {
         (true, true) if one.revision == 0 => format!("{} {} would be created", one.kind, one.name),
@@ -217,7 +218,7 @@ mod tests {
             ..Applied::default()
         };
         let text = |changed, only| {
-            page(&[applied(changed)], &[], (only, None))
+            page(&[applied(changed)], &[], only, None)
                 .render(Form::Table, false)
                 .expect("printable")
         };
@@ -230,7 +231,7 @@ mod tests {
     fn what_was_applied_is_told_with_its_warnings_though_another_document_failed() {
         let short =
             Applied { kind: "service", warnings: vec!["too short".into()], ..Applied::default() };
-        let told = page(&[short], &[], (false, None));
+        let told = page(&[short], &[], false, None);
         assert!(told.render(Form::Table, false).expect("printable").contains("! too short"));
         let data = told.render(Form::Json, false).expect("printable");
         let data: Value = serde_json::from_str(&data).expect("JSON");

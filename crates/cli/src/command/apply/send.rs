@@ -14,7 +14,7 @@ use super::batch::{self, Sent};
 use super::doubts::{self, Floor};
 use super::files::rank;
 use super::{Applied, Condition, client_for, exported, region_with};
-use crate::client::{Client, registry, resources};
+use crate::client::{Client, registry, rpc};
 use crate::command::label_values::matchers_of;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
@@ -45,7 +45,7 @@ pub(super) async fn all(
             applied.warnings.extend(warning);
             Ok::<_, Failure>(applied)
         };
-        let of_kind = batch::send(kind, (sent.len(), documents.len()), send).await;
+        let of_kind = batch::send(kind, sent.len(), documents.len(), send).await;
         let skipped = of_kind.iter().flatten().flatten().filter(|it| it.is_skipped());
         let windows = skipped.filter(|it| it.kind == ResourceKind::Maintenance.noun());
         skipped_windows.extend(windows.map(|it| it.name.clone()));
@@ -131,11 +131,10 @@ async fn resource(
         ..Default::default()
     };
     let (kind, name) = (resource.spec.kind().noun(), resource.name.to_string());
-    let answer = client.settle(format!("apply {kind} {name}"), async |channel| {
-        resources(channel).apply_resource(client.request(message.clone())).await
-    });
+    let what = format!("apply {kind} {name}");
+    let answer = rpc!(client.settle(what), resources.apply_resource(message));
     let pb::ApplyResourceResponse { index, revision, changed } = match answer.await {
-        Ok(answer) => answer.value,
+        Ok(answer) => answer,
         Err(refusal) if refusal.message().contains("there is no service ") => {
             return Err(match client.sole_group() {
                 Some(group) => refusal.also(format!(
@@ -259,12 +258,8 @@ async fn service(
         if_revision,
         validate_only,
     };
-    let answer = client
-        .settle(format!("apply service {}", service.id), async |channel| {
-            registry(channel).apply_service(client.request(message.clone())).await
-        })
-        .await?
-        .value;
+    let what = format!("apply service {}", service.id);
+    let answer = rpc!(client.settle(what), registry.apply_service(message)).await?;
     let floor = Floor::Set(Duration::from_millis(answer.ttl_floor_ms));
     let mut warnings = doubts::of_service(service, floor);
     warnings.extend(doubts::gone(&service.id, &answer.endpoints_gone));

@@ -79,7 +79,7 @@ impl Signed {
         }
     }
 
-    fn finish(self, (first, head): (u64, Head), broken: Option<Tampering>) -> Found {
+    fn finish(self, first: u64, head: Head, broken: Option<Tampering>) -> Found {
         let (anchoring, warnings) =
             (self.anchors.map(Anchors::finish), Vec::from_iter(self.warning));
         Found { first, head, broken, anchoring, is_live: false, warnings, votes: self.votes }
@@ -107,7 +107,7 @@ pub(super) fn file(path: &Path, args: &VerifyArgs, session: &Session) -> Outcome
         return Err(unreadable(&why));
     };
     let cut = cut_off((begins, checked.head.length), args);
-    let mut found = signed.finish((begins, checked.head), checked.finding.or(cut));
+    let mut found = signed.finish(begins, checked.head, checked.finding.or(cut));
     if found.broken.as_ref().is_some_and(|bad| bad.kind == TamperingKind::Delete) {
         found.warnings.push("an export with a filter has such gaps; export without one".to_owned());
     }
@@ -162,7 +162,7 @@ pub(super) async fn live(
         Ok(())
     });
     reading.await?;
-    Found { is_live: true, ..signed.finish((first, head), broken) }.show(session)
+    Found { is_live: true, ..signed.finish(first, head, broken) }.show(session)
 }
 
 /// The gravest finding: its kind, its first and last record, and a sentence.

@@ -9,7 +9,7 @@ use holdfast_wire::tls::DocumentSignature;
 use serde_json::{Value, json};
 
 use super::unwritable;
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::context::ContextTls;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -33,17 +33,16 @@ pub(crate) struct CheckpointArgs {
 pub(super) async fn run(args: &CheckpointArgs, session: &Session) -> Outcome {
     let checkpoint = fresh(&session.client()?).await?;
     let what = format!("checkpoint of {} records", checkpoint.size());
-    hand_out(&checkpoint.to_json(), args.out.as_deref(), (&what, facts(&checkpoint)), session)
+    hand_out(&checkpoint.to_json(), args.out.as_deref(), &what, facts(&checkpoint), session)
 }
 
 /// Asks a member for a checkpoint of its log as it is now.
 pub(super) async fn fresh(client: &Client) -> Result<AuditCheckpoint, Failure> {
     seek_quorum(client).await;
     client.begin_again();
-    let answer = client.call("get a checkpoint", async |channel| {
-        audit(channel).get_checkpoint(client.request(pb::GetCheckpointRequest {})).await
-    });
-    let document = answer.await?.value.document;
+    let message = pb::GetCheckpointRequest {};
+    let what = "get a checkpoint";
+    let document = rpc!(client.call(what), audit.get_checkpoint(message)).await?.document;
     report_age(client).await;
     AuditCheckpoint::from_json(&document).map_err(|why| {
         Failure::error(format!("cannot read the checkpoint of {}: {why}", client.last_asked()))
@@ -55,7 +54,8 @@ pub(super) async fn fresh(client: &Client) -> Result<AuditCheckpoint, Failure> {
 pub(super) fn hand_out(
     document: &str,
     out: Option<&Path>,
-    (what, mut data): (&str, Value),
+    what: &str,
+    mut data: Value,
     session: &Session,
 ) -> Outcome {
     let Some(path) = out else {
@@ -64,8 +64,7 @@ pub(super) fn hand_out(
     };
     durable::write_new(path, document.as_bytes(), 0o644).map_err(|why| unwritable(path, &why))?;
     data["file"] = json!(path.display().to_string());
-    session.out.page(&Page::line(data, format!("{what} written to {}", path.display())))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, format!("{what} written to {}", path.display())))
 }
 
 /// Returns what a checkpoint says, for programs.

@@ -14,7 +14,7 @@ use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use super::{TailArgs, list};
-use crate::client::{Client, cluster};
+use crate::client::{Client, rpc};
 use crate::command::events::{StreamPosition, follow_with, show};
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -99,15 +99,15 @@ impl Cursor {
 }
 
 async fn cluster_of(client: &Client) -> Result<String, Failure> {
-    let answer = client.call("read the name of the cluster", async |channel| {
-        cluster(channel).get_cluster(client.request(pb::GetClusterRequest::default())).await
-    });
-    Ok(answer.await?.value.cluster)
+    let message = pb::GetClusterRequest::default();
+    let what = "read the name of the cluster";
+    Ok(rpc!(client.call(what), cluster.get_cluster(message)).await?.cluster)
 }
 
 fn write(
     session: &Session,
-    (form, cluster): (Option<Form>, &str),
+    form: Option<Form>,
+    cluster: &str,
     record: &pb::AuditRecord,
 ) -> Result<(), Failure> {
     let Some(form) = form else { return show(session, record) };
@@ -127,10 +127,13 @@ pub(super) async fn run(args: &TailArgs, session: &Session) -> Outcome {
     let (mut client, filter) = (session.client()?, args.filter.filter());
     seek_quorum(&client).await;
     let cluster = cluster_of(&client).await?;
-    let form = (args.format, cluster.as_str());
     if !args.follow {
         let answer = list(&mut client, filter, true, args.last).await?;
-        answer.records.iter().rev().try_for_each(|record| write(session, form, record))?;
+        answer
+            .records
+            .iter()
+            .rev()
+            .try_for_each(|record| write(session, args.format, cluster.as_str(), record))?;
         return Ok(Exit::Success);
     }
     let mut cursor = args.cursor.as_deref().map(|path| Cursor::open(path, &cluster)).transpose()?;
@@ -152,7 +155,7 @@ pub(super) async fn run(args: &TailArgs, session: &Session) -> Outcome {
     };
     let take = |record: &pb::AuditRecord| {
         cursor.as_ref().map_or(Ok(()), |cursor| cursor.check(record))?;
-        write(session, form, record)?;
+        write(session, args.format, cluster.as_str(), record)?;
         cursor.as_mut().map_or(Ok(0), |it| it.move_to(record.sequence, &record.hash)).map(drop)
     };
     follow_with(session, filter, place, take).await

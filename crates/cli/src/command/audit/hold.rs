@@ -1,18 +1,18 @@
 //! `holdfast audit hold …`: legal holds, which keep records whatever their age.
 
-use holdfast_core::regions::SPANS_GROUPS;
+use holdfast_core::logic_version::CROSS_GROUP_STATE;
 use holdfast_core::retention::HoldScope;
 use holdfast_core::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use super::retention::{ShowArgs, fetch, glance};
-use crate::client::{Client, retention};
+use super::retention::{fetch, glance};
+use crate::client::{Client, rpc};
 use crate::command::events::moment;
 use crate::events::retention::{held, left_out};
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, json};
 use crate::session::{Outcome, Session};
 use crate::survey::cluster_of;
 use crate::words;
@@ -23,7 +23,7 @@ pub(crate) enum Args {
     /// Keep records from being pruned: all, or those of a time or a service.
     Place(PlaceArgs),
     /// Show the legal holds in force.
-    List(ShowArgs),
+    List(StaleArgs),
     /// End a legal hold; its old records are pruned at once.
     Release(ReleaseArgs),
 }
@@ -62,8 +62,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
         Args::List(args) => list(&fetch(&session.client()?, args.stale).await?),
         Args::Release(args) => release(args, session).await?,
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 async fn place(args: PlaceArgs, client: &Client) -> Result<Page, Failure> {
@@ -74,10 +73,7 @@ async fn place(args: PlaceArgs, client: &Client) -> Result<Page, Failure> {
         reason: args.reason,
         ..Default::default()
     };
-    let answer = client.settle("place the legal hold", async |channel| {
-        retention(channel).place_hold(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle("place the legal hold"), retention.place_hold(message)).await?;
     let text = format!("hold {} keeps {}", answer.id, held(Some(&scope)));
     Ok(Page::line(json::of(&answer), text).warnings(doubts(client, scope).await))
 }
@@ -89,7 +85,9 @@ async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
     let mut doubts = Vec::from_iter(left_out(&pruned));
     let regions = client.other_groups().join(", ");
     if !regions.is_empty()
-        && cluster_of(client, false).await.is_ok_and(|seen| seen.value.logic_version < SPANS_GROUPS)
+        && cluster_of(client, false)
+            .await
+            .is_ok_and(|seen| seen.value.logic_version < CROSS_GROUP_STATE)
     {
         doubts.push(format!(
             "older agents ignore it in region groups ({regions}); repeat it with --in GROUP"
@@ -99,9 +97,7 @@ async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
         let client = client.apart().about(Some(format!("service/{id}")));
         let consistency = pb::Consistency::Stale.into();
         let message = pb::GetServiceRequest { service: id.clone(), consistency };
-        let found = client.call("look for the service", async |channel| {
-            crate::client::registry(channel).get_service(client.request(message.clone())).await
-        });
+        let found = rpc!(client.call("look for the service"), registry.get_service(message));
         if found.await.is_err_and(|failure| failure.is_about_absence()) {
             doubts.push(format!("no service {id} is declared now; check its name"));
         }
@@ -110,7 +106,7 @@ async fn doubts(client: &Client, scope: pb::HoldScope) -> Vec<String> {
 }
 
 fn list(answer: &pb::GetRetentionResponse) -> Page {
-    let mut table = Table::new(["ID", "KEEPS", "BY", "SINCE", "REASON"].map(Column::new));
+    let mut table = Table::new(["ID", "KEEPS", "BY", "SINCE", "REASON"]);
     for hold in answer.retention.iter().flat_map(|kept| &kept.holds) {
         table.row([
             Cell::new(hold.id),
@@ -135,8 +131,6 @@ async fn release(
     let client = session.client()?;
     let request_id = client.request_id();
     let message = pb::ReleaseHoldRequest { request_id, id, reason, ..Default::default() };
-    let answer = client.settle(what, async |channel| {
-        retention(channel).release_hold(client.request(message.clone())).await
-    });
-    Ok(Page::line(json::of(&answer.await?.value), format!("hold {id} is released")))
+    let answer = rpc!(client.settle(what), retention.release_hold(message)).await?;
+    Ok(Page::line(json::of(&answer), format!("hold {id} is released")))
 }

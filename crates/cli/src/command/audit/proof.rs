@@ -14,9 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::checkpoint::{self, Trust, facts, hand_out};
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::events::detail_of;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json, shown};
 use crate::session::{Outcome, Session};
@@ -115,7 +114,7 @@ pub(super) async fn run(args: &ProveArgs, session: &Session) -> Outcome {
             .next("name a later checkpoint, or see where the log ends: holdfast audit verify"));
     }
     client.renew();
-    let proof = ask(&client, (place, earlier), checkpoint).await?;
+    let proof = ask(&client, place, earlier, checkpoint).await?;
     proof.check().map_err(|why| {
         Failure::error(format!("the log of {} gives no proof: {why}", client.last_asked()))
             .next("find where they part: holdfast audit verify --checkpoint FILE")
@@ -123,29 +122,27 @@ pub(super) async fn run(args: &ProveArgs, session: &Session) -> Outcome {
     let document =
         serde_json::to_string_pretty(&proof).expect("texts and numbers make JSON") + "\n";
     let data = json!({ "checkpoint": facts(proof.checkpoint()) });
-    hand_out(&document, args.out.as_deref(), ("proof", data), session)
+    hand_out(&document, args.out.as_deref(), "proof", data, session)
 }
 
 /// Asks for the proof of the record at `place`, or of the earlier checkpoint that ends there.
 async fn ask(
     client: &Client,
-    (place, earlier): (u64, Option<AuditCheckpoint>),
+    place: u64,
+    earlier: Option<AuditCheckpoint>,
     checkpoint: AuditCheckpoint,
 ) -> Result<Proof, Failure> {
     let size = checkpoint.size();
     if let Some(earlier) = earlier {
         let message = pb::GetConsistencyProofRequest { earlier_size: place, size };
-        let answer = client.call("get the proof", async |channel| {
-            audit(channel).get_consistency_proof(client.request(message)).await
-        });
-        let path = answer.await?.value.path;
+        let path =
+            rpc!(client.call("get the proof"), audit.get_consistency_proof(message)).await?.path;
         return Ok(Proof::Consistency { earlier: Box::new(earlier), path, checkpoint });
     }
     let message = pb::GetInclusionProofRequest { sequence: place, size };
-    let answer = client.call("get the proof", async |channel| {
-        audit(channel).get_inclusion_proof(client.request(message)).await
-    });
-    let pb::GetInclusionProofResponse { record, path } = answer.await?.value;
+    let what = "get the proof";
+    let pb::GetInclusionProofResponse { record, path } =
+        rpc!(client.call(what), audit.get_inclusion_proof(message)).await?;
     Ok(Proof::Inclusion { record, path, checkpoint })
 }
 
@@ -191,6 +188,5 @@ pub(super) fn verify(file: &Path, trust: &Trust) -> Result<Page, Failure> {
 
 /// Runs `audit verify --proof`.
 pub(super) fn show(file: &Path, trust: &Trust, session: &Session) -> Outcome {
-    session.out.page(&verify(file, trust)?)?;
-    Ok(Exit::Success)
+    session.finish(&verify(file, trust)?)
 }

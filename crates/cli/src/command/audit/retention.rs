@@ -11,11 +11,11 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::archived;
-use crate::client::{Client, retention};
+use crate::client::{Client, retention, rpc};
 use crate::events::retention::{class, kept_for};
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, json};
 use crate::reading::{read, read_in_silence};
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -28,7 +28,7 @@ const YEAR: u64 = 366 * 86_400;
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Args {
     /// Show how long each class of records is kept, and what was pruned.
-    Show(ShowArgs),
+    Show(StaleArgs),
     /// Set how long classes of records are kept; older ones are pruned for good.
     Set(SetArgs),
     /// Check a file of archived records against the record of its pruning.
@@ -39,19 +39,11 @@ pub(crate) enum Args {
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum StreamArgs {
     /// Show how far each stream to a SIEM has come.
-    List(ShowArgs),
+    List(StaleArgs),
     /// Forget the cursor of a stream, so that pruning no longer waits for it.
     Forget(ForgetArgs),
     /// Send the records of a stream again, to fill a gap in the SIEM.
     Rewind(RewindArgs),
-}
-
-/// Arguments of the commands that show.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ShowArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    pub(super) stale: bool,
 }
 
 /// Arguments of `audit retention set`.
@@ -144,8 +136,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Set(args) => set(args, session).await?,
         Args::VerifyArchive(args) => archived::verify(&args, session).await?,
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 /// Runs a command about streams.
@@ -155,13 +146,12 @@ pub(super) async fn run_for_streams(args: StreamArgs, session: &Session) -> Outc
         StreamArgs::Forget(args) => forget(args, session).await?,
         StreamArgs::Rewind(args) => rewind(args, session).await?,
     };
-    session.out.page(&page)?;
-    Ok(Exit::Success)
+    session.finish(&page)
 }
 
 fn rules_page(answer: &pb::GetRetentionResponse) -> Page {
     let kept = answer.retention.clone().unwrap_or_default();
-    let mut table = Table::new(["CLASS", "KEPT", "PRUNED", "PRUNED UP TO"].map(Column::new));
+    let mut table = Table::new(["CLASS", "KEPT", "PRUNED", "PRUNED UP TO"]);
     for number in RetentionClass::ALL.map(|one| one.to_proto()) {
         let rule = kept.rules.iter().find(|rule| rule.class == number).copied();
         let pruned = kept.pruned.iter().find(|pruned| pruned.class == number);
@@ -181,7 +171,7 @@ fn rules_page(answer: &pb::GetRetentionResponse) -> Page {
 
 fn streams_page(answer: &pb::GetRetentionResponse) -> Page {
     let streams = answer.retention.iter().flat_map(|kept| &kept.streams);
-    let mut table = Table::new(["STREAM", "SENT", "WAITING", "OLDEST", "PROBLEM"].map(Column::new));
+    let mut table = Table::new(["STREAM", "SENT", "WAITING", "OLDEST", "PROBLEM"]);
     for (cursor, lag) in streams.zip(&answer.lags) {
         table.row([
             Cell::new(&cursor.name),
@@ -223,22 +213,16 @@ async fn set(args: SetArgs, session: &Session) -> Result<Page, Failure> {
         reason: args.reason.unwrap_or_default(),
         ..Default::default()
     };
-    let answer = client.settle("set the retention", async |channel| {
-        retention(channel).set_retention(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle("set the retention"), retention.set_retention(message)).await?;
     let text = if answer.changed { "retention set" } else { "retention unchanged" };
     Ok(Page::line(json::of(&answer), text))
 }
 
 async fn preview(client: &Client, rules: Vec<pb::KeepRule>) -> Result<Page, Failure> {
     let message = pb::PreviewRetentionRequest { rules, ..Default::default() };
-    let answer = client.call("count the records to prune", async |channel| {
-        retention(channel).preview_retention(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
-    let titles = ["CLASS", "KEPT", "TO PRUNE", "HELD", "UNSENT", "STANDING"];
-    let mut table = Table::new(titles.map(Column::new));
+    let what = "count the records to prune";
+    let answer = rpc!(client.call(what), retention.preview_retention(message)).await?;
+    let mut table = Table::new(["CLASS", "KEPT", "TO PRUNE", "HELD", "UNSENT", "STANDING"]);
     for due in &answer.classes {
         let rule = due.rule.unwrap_or_default();
         let counts = [due.pruned, due.held, due.unsent, due.standing].map(Cell::new);
@@ -262,12 +246,10 @@ async fn forget(
         reason,
         ..Default::default()
     };
-    let answer = client.settle(what, async |channel| {
-        retention(channel).forget_stream(client.request(message.clone())).await
-    });
+    let answer = rpc!(client.settle(what), retention.forget_stream(message));
     let text =
         format!("stream {name} is forgotten; a leader that still has it sends all records again");
-    Ok(Page::line(json::of(&answer.await?.value), text))
+    Ok(Page::line(json::of(&answer.await?), text))
 }
 
 async fn rewind(
@@ -284,11 +266,9 @@ async fn rewind(
         reason,
         ..Default::default()
     };
-    let answer = client.settle(what, async |channel| {
-        retention(channel).rewind_stream(client.request(message.clone())).await
-    });
+    let answer = rpc!(client.settle(what), retention.rewind_stream(message)).await?;
     let text = format!("stream {name} continues at record {from}");
-    Ok(Page::line(json::of(&answer.await?.value), text))
+    Ok(Page::line(json::of(&answer), text))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use tonic::Streaming;
 use super::destination::Destination;
 use super::keys::Recipients;
 use super::{records, refused, staleness};
-use crate::client::{Client, backups};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
@@ -100,10 +100,7 @@ async fn ask(
     request: &pb::CreateBackupRequest,
 ) -> Result<Streaming<pb::CreateBackupResponse>, Failure> {
     client.begin_again();
-    let answer = client.call(WHAT, async |channel| {
-        backups(channel).create_backup(client.request(request.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.call(WHAT), backups.create_backup(request)).await
 }
 
 /// Asks first the addressed agent that has applied the most.
@@ -144,7 +141,7 @@ async fn receive(
 }
 
 fn page(name: &str, header: &BackupHeader, end: &pb::BackupEnd, client: &Client) -> Page {
-    let sha256: String = end.sha256.iter().map(|byte| format!("{byte:02x}")).collect();
+    let sha256 = data_encoding::HEXLOWER.encode(&end.sha256);
     let left_out = client.other_groups();
     let data = json!({
         "file": name, "size_bytes": end.size_bytes, "sha256": sha256, "backup": header,

@@ -11,6 +11,7 @@ use holdfast_backup::{BackupHeader, SeriesError};
 
 pub(crate) use self::keys::Keys;
 use crate::failure::Failure;
+use crate::options::StaleArgs;
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -24,7 +25,7 @@ pub(crate) enum BackupCommand {
     /// Pack keys, certificates and configuration files into one encrypted file. Needs no cluster.
     Bundle(bundle::Args),
     /// List the newest scheduled backups, and say which were rehearsed.
-    List(schedule::ListArgs),
+    List(StaleArgs),
     /// Show the schedule of backups, the last rehearsal, and what fails.
     Status(schedule::StatusArgs),
 }

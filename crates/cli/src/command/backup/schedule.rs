@@ -11,7 +11,8 @@ use crate::client::{Client, backups};
 use crate::events::backups::rehearsed;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, fact, json, shown};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, Tone, fact, json, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -21,14 +22,6 @@ pub(crate) const UNPLANNED: (&str, &str) = (
     "no backup is scheduled",
     "add [backup] to the configuration of the agents; they back up only a cluster that has a zone",
 );
-
-/// Arguments of `backup list`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ListArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
 
 /// Arguments of `backup status`.
 #[derive(Debug, clap::Args)]
@@ -70,11 +63,11 @@ async fn fetch(client: &Client, stale: bool) -> Result<pb::GetBackupsResponse, F
     answer.await
 }
 
-pub(super) async fn list(args: &ListArgs, session: &Session) -> Outcome {
+pub(super) async fn list(args: &StaleArgs, session: &Session) -> Outcome {
     let answer = fetch(&session.client()?, args.stale).await?;
     let (ledger, now) = record_in(&answer)?;
-    let titles = ["FILE", "AGE", "BYTES", "AUDIT", "REHEARSAL", "AGENT", "STORE"].map(Column::new);
-    let mut table = Table::new(titles.into_iter().chain([Column::wide("SHA256")]));
+    let titles = ["FILE", "AGE", "BYTES", "AUDIT", "REHEARSAL", "AGENT", "STORE"];
+    let mut table = Table::new(titles).wide(["SHA256"]);
     for entry in ledger.entries.iter().rev() {
         table.row([
             Cell::new(&entry.name),
@@ -93,11 +86,10 @@ pub(super) async fn list(args: &ListArgs, session: &Session) -> Outcome {
     }
     let entries = answer.ledger.iter().flat_map(|ledger| &ledger.entries);
     let page = Page::new(json!({ "backups": Vec::from_iter(entries.rev().map(json::of)) }));
-    session.out.page(&match table.is_empty() {
+    session.finish(&match table.is_empty() {
         true => page.text("there is no scheduled backup; see: holdfast backup status").rows(table),
         false => page.table(table),
-    })?;
-    Ok(Exit::Success)
+    })
 }
 
 pub(super) async fn status(args: &StatusArgs, session: &Session) -> Outcome {

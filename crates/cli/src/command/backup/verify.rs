@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use super::{Keys, records, refused, staleness};
 use crate::clock;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table};
+use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -58,8 +57,7 @@ pub(super) fn run(args: &Args, session: &Session) -> Outcome {
         "warnings": warnings,
     });
     let page = Page::line(data, summary(&series, header, &contents));
-    session.out.page(&page.table(table(&series)).warnings(warnings))?;
-    Ok(Exit::Success)
+    session.finish(&page.table(table(&series)).warnings(warnings))
 }
 
 /// The number of each kind of thing in a state.
@@ -100,7 +98,7 @@ fn summary(series: &Series, header: &BackupHeader, contents: &[(&str, usize)]) -
 }
 
 fn table(series: &Series) -> Table {
-    let mut table = Table::new(["FILE", "TAKEN", "AGENT", "INDEX", "RECORDS"].map(Column::new));
+    let mut table = Table::new(["FILE", "TAKEN", "AGENT", "INDEX", "RECORDS"]);
     for (file, header) in series.parts() {
         table.row([
             Cell::new(file.display()),

@@ -10,7 +10,7 @@ use super::store::{Store, read};
 use super::usage::Usage;
 use crate::clock;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json as told};
+use crate::output::{Page, Table, json as told};
 use crate::session::Session;
 use crate::words;
 
@@ -81,7 +81,7 @@ fn filed(store: Store<'_>) -> Vec<Row> {
 }
 
 fn page(rows: &[Row], usage: &Usage, now: Timestamp) -> Page {
-    let mut table = Table::new(["HOLDER", "STATE", "UNTIL", "SERIAL", "FILE"].map(Column::new));
+    let mut table = Table::new(["HOLDER", "STATE", "UNTIL", "SERIAL", "FILE"]);
     let mut data: Vec<Value> = Vec::new();
     for Row { info, file, is_marked } in rows {
         let revoked = usage.known.revoked.iter().find(|one| one.serial == info.serial);

@@ -14,7 +14,7 @@ use super::store::{Filed, Store, put, read};
 use super::{CERT_MODE, DAYS, KEY_MODE, load};
 use crate::clock;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table};
+use crate::output::{Page, Table};
 use crate::words;
 
 const DAY_MS: u64 = 86_400_000;
@@ -112,7 +112,7 @@ impl<'a> Renewer<'a> {
 
     /// Puts successors in the place of the old files, and tells of them.
     pub(super) fn replace(&self, successors: &[Successor]) -> Result<(Table, Value), Failure> {
-        let mut table = Table::new(["HOLDER", "UNTIL", "COPY", "OLD SERIAL"].map(Column::new));
+        let mut table = Table::new(["HOLDER", "UNTIL", "COPY", "OLD SERIAL"]);
         let mut data = Vec::new();
         for Successor { old, new, key_pem } in successors {
             let name = old.file.file_stem().unwrap_or_default().to_string_lossy();

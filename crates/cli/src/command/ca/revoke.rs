@@ -7,14 +7,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use holdfast_core::Timestamp;
-use holdfast_core::credentials::{Credentials, canonical_serial};
+use holdfast_core::credentials::canonical_serial;
+use holdfast_core::logic_version::MANAGED_CREDENTIALS;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 use serde_json::json;
 
 use super::store::{Filed, Store, read};
 use super::usage::{AgentUse, Usage};
-use crate::client::{Client, credentials, regions};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -54,7 +55,7 @@ fn serial(text: &str) -> Result<String, &'static str> {
 pub(super) type Chosen = BTreeMap<String, pb::CertificateInfo>;
 
 pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
-    let client = knowing(&session.client()?, Credentials::FROM).await?;
+    let client = knowing(&session.client()?, MANAGED_CREDENTIALS).await?;
     let own = client.connection().security.material().ok_or_else(|| {
         Failure::error("a cluster in plaintext has no certificates").next("leave out --plaintext")
     })?;
@@ -86,10 +87,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         own: args.own,
     };
     client.begin_again();
-    let answer = client.settle("revoke", async |channel| {
-        credentials(channel).revoke_certificates(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let answer = rpc!(client.settle("revoke"), credentials.revoke_certificates(message)).await?;
     let store = Store(&args.dir);
     for one in store.all().iter().filter(|one| chosen.contains_key(&one.facts.serial)) {
         let marked = store.mark_revoked(&one.facts.serial);
@@ -111,11 +109,9 @@ async fn region_groups(client: &Client) -> Result<Vec<pb::RegionGroup>, Failure>
     if client.other_groups().is_empty() {
         return Ok(Vec::new());
     }
-    let answer = client.call("list the region groups", async |channel| {
-        let request = client.request(pb::ListRegionGroupsRequest::default());
-        regions(channel).list_region_groups(request).await
-    });
-    Ok(answer.await?.value.groups)
+    let message = pb::ListRegionGroupsRequest::default();
+    let answer = rpc!(client.call("list the region groups"), regions.list_region_groups(message));
+    Ok(answer.await?.groups)
 }
 
 fn named(one: &pb::CertificateInfo) -> String {

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use holdfast_core::credentials::Credentials;
+use holdfast_core::logic_version::MANAGED_CREDENTIALS;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, credentials};
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::survey::{Member, survey};
 
@@ -40,12 +40,9 @@ impl Usage {
             |member: &&Member| node(member).is_some_and(|node| node.certificate.is_some());
         let asked = survey.members.iter().filter(is_able).map(async |member| {
             let client = client.only(&member.listed.api_address, client.timeout())?;
-            let answer = client.call("look at the certificates", async |channel| {
-                credentials(channel)
-                    .get_credentials(client.request(pb::GetCredentialsRequest {}))
-                    .await
-            });
-            Ok::<_, Failure>(answer.await?.value)
+            let message = pb::GetCredentialsRequest {};
+            let what = "look at the certificates";
+            rpc!(client.call(what), credentials.get_credentials(message)).await
         });
         let answers: Vec<_> = join_all(asked).await;
         if let Some(Err(failure)) = answers.first().filter(|_| answers.iter().all(Result::is_err)) {
@@ -88,7 +85,7 @@ fn agent(member: &Member) -> AgentUse {
         Err(failure) => {
             format!("does not answer ({})", failure.first_problem().unwrap_or(failure.message()))
         }
-        Ok(_) if node.logic_version < Credentials::FROM => "runs an older program".to_owned(),
+        Ok(_) if node.logic_version < MANAGED_CREDENTIALS => "runs an older program".to_owned(),
         Ok(_) if node.certificate.is_none() => "uses no certificate".to_owned(),
         Ok(_) => String::new(),
     };

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use holdfast_core::logic_version::MEMBER_UPDATES;
 use holdfast_core::{AgentName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 
 use super::members::{find, find_or};
-use crate::client::{Client, cluster};
-use crate::exit::Exit;
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::number;
 use crate::output::{Page, json as told};
@@ -84,17 +84,14 @@ pub(super) async fn add(args: AddArgs, session: &Session) -> Outcome {
         peer_address: args.peer.to_string(),
         api_address: args.api.to_string(),
     };
-    let answer = client.call(format!("add member {}", args.name), async |channel| {
-        cluster(channel).add_member(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("add member {}", args.name);
+    let answer = rpc!(client.call(what), cluster.add_member(message)).await?;
     let text = format!(
         "{} ({}) is a learner; once it has caught up: holdfast cluster promote {}",
         args.name, answer.id, args.name
     );
     let page = Page::line(told::of(&answer), text);
-    session.out.page(&page.warnings(blind_spots(&client).await))?;
-    Ok(Exit::Success)
+    session.finish(&page.warnings(blind_spots(&client).await))
 }
 
 /// Lets a learner vote.
@@ -105,15 +102,12 @@ pub(super) async fn promote(args: &MemberArgs, session: &Session) -> Outcome {
     client.renew();
     let message = pb::PromoteMemberRequest { request_id: client.request_id(), id: member.id };
     let answer = client.once_caught_up(async || {
-        let answer = client.call(format!("promote member {}", member.name), async |channel| {
-            cluster(channel).promote_member(client.request(message.clone())).await
-        });
-        answer.await
+        let what = format!("promote member {}", member.name);
+        rpc!(client.call(what), cluster.promote_member(message)).await
     });
-    let answer = answer.await?.value;
+    let answer = answer.await?;
     let page = Page::line(told::of(&answer), format!("{} votes", member.name));
-    session.out.page(&page.warnings(blind_spots(&client).await))?;
-    Ok(Exit::Success)
+    session.finish(&page.warnings(blind_spots(&client).await))
 }
 
 /// Checks that the API of this member answers at an address. Errors: nobody does in time, or another agent.
@@ -121,15 +115,14 @@ async fn check_api(client: &Client, member: &pb::Member, address: &str) -> Resul
     let next = "start it with this address as listen.api in its configuration, and a certificate that names it; then \
                 try again";
     let asked = client.only(address, MOVED_PATIENCE)?;
-    let answer = asked.call("look who answers", async |channel| {
-        cluster(channel).get_cluster(asked.request(pb::GetClusterRequest::default())).await
-    });
+    let what = "look who answers";
+    let answer = rpc!(asked.call(what), cluster.get_cluster(pb::GetClusterRequest::default()));
     let found = answer.await.map_err(|failure| {
         let why = failure.message();
         Failure::error(format!("{} does not answer clients at {address}: {why}", member.name))
             .next(next)
     })?;
-    let found = found.value.node.unwrap_or_default();
+    let found = found.node.unwrap_or_default();
     if found.id == member.id {
         return Ok(());
     }
@@ -141,7 +134,7 @@ async fn check_api(client: &Client, member: &pb::Member, address: &str) -> Resul
 /// Changes where a member is reached.
 pub(super) async fn update(args: &UpdateArgs, session: &Session) -> Outcome {
     session.confirm(&format!("change the addresses of member {}", args.member))?;
-    let mut client = knowing(&session.client()?, 2).await?;
+    let mut client = knowing(&session.client()?, MEMBER_UPDATES).await?;
     let member = find(&client, &args.member).await?;
     if let Some(address) = args.api {
         check_api(&client, &member, &address.to_string()).await?;
@@ -153,15 +146,12 @@ pub(super) async fn update(args: &UpdateArgs, session: &Session) -> Outcome {
         peer_address: args.peer.map(|address| address.to_string()),
         api_address: args.api.map(|address| address.to_string()),
     };
-    let answer = client.call(format!("update member {}", member.name), async |channel| {
-        cluster(channel).update_member(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("update member {}", member.name);
+    let answer = rpc!(client.call(what), cluster.update_member(message)).await?;
     let peer = message.peer_address.unwrap_or(member.peer_address);
     let api = message.api_address.unwrap_or(member.api_address);
     let text = format!("{} is reached at {peer}, and by clients at {api}", member.name);
-    session.out.page(&Page::line(told::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(told::of(&answer), text))
 }
 
 /// Removes a member.
@@ -172,17 +162,14 @@ pub(super) async fn remove(args: &MemberArgs, session: &Session) -> Outcome {
     crate::command::region::check_may_leave(&client, &member).await?;
     client.renew();
     let message = pb::RemoveMemberRequest { request_id: client.request_id(), id: member.id };
-    let answer = client.call(format!("remove member {}", member.name), async |channel| {
-        cluster(channel).remove_member(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("remove member {}", member.name);
+    let answer = rpc!(client.call(what), cluster.remove_member(message)).await?;
     let text = format!(
         "{} ({}) is no member any more; its number is never used again",
         member.name, member.id
     );
     let page = Page::line(told::of(&answer), text);
-    session.out.page(&page.warnings(blind_spots(&client).await))?;
-    Ok(Exit::Success)
+    session.finish(&page.warnings(blind_spots(&client).await))
 }
 
 /// Warns of a placement that one loss makes blind, where the members can be asked for it.
@@ -204,17 +191,13 @@ pub(super) async fn transfer(args: &TransferArgs, session: &Session) -> Outcome 
     client.renew();
     let message = pb::TransferLeadershipRequest { request_id: client.request_id(), to: to.id };
     let answer = client.once_caught_up(async || {
-        let answer = client.call("hand over leadership", async |channel| {
-            cluster(channel).transfer_leadership(client.request(message.clone())).await
-        });
-        answer.await
+        rpc!(client.call("hand over leadership"), cluster.transfer_leadership(message)).await
     });
-    let answer = answer.await?.value;
+    let answer = answer.await?;
     let text = match answer.leader {
         0 => "leadership is handed over; who leads: holdfast cluster members".to_owned(),
         id if id == to.id => format!("{} leads", to.name),
         id => format!("agent {id} leads"),
     };
-    session.out.page(&Page::line(told::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(told::of(&answer), text))
 }

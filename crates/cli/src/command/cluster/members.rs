@@ -3,9 +3,8 @@
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json as told};
+use crate::output::{Cell, Page, Table, json as told};
 use crate::placement::{duties, has_roles, roles_of};
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
@@ -14,24 +13,13 @@ use crate::words;
 /// Shows the members.
 pub(super) async fn run(session: &Session) -> Outcome {
     let answer = leader_view(&session.client()?).await?;
-    session.out.page(&page(&answer))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer))
 }
 
 fn page(answer: &pb::GetClusterResponse) -> Page {
-    let mut table = Table::new([
-        Column::new("ID"),
-        Column::new("NAME"),
-        Column::new("REGION"),
-        Column::new("VOTES"),
-        Column::new("LEADS"),
-        Column::new("PEER"),
-        Column::new("API"),
-        Column::wide("MATCHED"),
-        Column::wide("HEARD"),
-        Column::wide("OBSERVES"),
-        if has_roles(&answer.members) { Column::new("ROLES") } else { Column::wide("ROLES") },
-    ]);
+    let mut table = Table::new(["ID", "NAME", "REGION", "VOTES", "LEADS", "PEER", "API"])
+        .wide(["MATCHED", "HEARD", "OBSERVES"])
+        .wide_unless(has_roles(&answer.members), ["ROLES"]);
     let yes = |on: bool| Cell::new(if on { "yes" } else { "-" });
     let number = |number: Option<u64>| number.map_or_else(|| Cell::new("-"), Cell::new);
     for member in &answer.members {

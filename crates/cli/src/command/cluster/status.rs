@@ -12,7 +12,7 @@ use crate::command::cluster_upgrade::{left_behind, pending};
 use crate::events::membership;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json as told};
+use crate::output::{Cell, Page, Table, Tone, json as told};
 use crate::placement::{duties, has_roles, weakness};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, Member, Survey, dismissal, survey};
@@ -46,21 +46,18 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
 fn page(survey: &Survey, now: u64) -> Page {
     let listed = &survey.cluster.members;
     let mut table = Table::new([
-        Column::new("MEMBER"),
-        Column::new("ROLE"),
-        Column::new("STATE"),
-        Column::new("API"),
-        Column::new("RAFT(TERM/COMMIT/APPLIED)"),
-        Column::new("LAG"),
-        Column::new("CLOCK"),
-        Column::new("VERSION"),
-        Column::new("CERT"),
-        Column::wide("AUDIT"),
-        Column::wide("DNS AT"),
-        Column::wide("TASKS"),
-        Column::wide("REGION"),
-        if has_roles(listed) { Column::new("ROLES") } else { Column::wide("ROLES") },
-    ]);
+        "MEMBER",
+        "ROLE",
+        "STATE",
+        "API",
+        "RAFT(TERM/COMMIT/APPLIED)",
+        "LAG",
+        "CLOCK",
+        "VERSION",
+        "CERT",
+    ])
+    .wide(["AUDIT", "DNS AT", "TASKS", "REGION"])
+    .wide_unless(has_roles(listed), ["ROLES"]);
     let newest = committed(survey);
     for member in &survey.members {
         let roles = Cell::new(duties(&member.listed, listed));
@@ -392,7 +389,7 @@ mod tests {
     #[test]
     fn clocks_and_certificates_are_marked() {
         let text = |cell: Cell| {
-            let mut table = Table::new([Column::new("X")]);
+            let mut table = Table::new(["X"]);
             table.row([cell]);
             table.csv().lines().last().unwrap_or_default().to_owned()
         };

@@ -7,7 +7,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_core::credentials::{Credentials, Invitation};
+use holdfast_core::credentials::Invitation;
+use holdfast_core::logic_version::{AGENT_ROLES, MANAGED_CREDENTIALS};
 use holdfast_core::membership::Member;
 use holdfast_core::roles::AgentRoles;
 use holdfast_core::{AgentName, RegionName};
@@ -18,7 +19,7 @@ use holdfast_wire::tls::CertificateFacts;
 use holdfast_wire::token::JoinSecret;
 use serde_json::json;
 
-use crate::client::{Client, credentials};
+use crate::client::{Client, rpc};
 use crate::command::ca::renew::{facts_of, failed};
 use crate::command::ca::store::{Store, put};
 use crate::command::ca::{CERT_MODE, DAYS, KEY_MODE, load};
@@ -76,7 +77,7 @@ pub fn roles(text: &str) -> Result<AgentRoles, String> {
 }
 
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let needed = if args.roles == AgentRoles::ALL { Credentials::FROM } else { AgentRoles::FROM };
+    let needed = if args.roles == AgentRoles::ALL { MANAGED_CREDENTIALS } else { AGENT_ROLES };
     let client = knowing(&session.client()?, needed).await?;
     let (Some(region), Some(peer), Some(api)) = (&args.region, args.peer, args.api) else {
         return cancel(args, &client, session).await;
@@ -109,9 +110,8 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let request_id = uuid::Uuid::new_v4().to_string();
     let message =
         pb::CreateJoinTokenRequest { request_id, invitation: Some(invitation.to_proto()) };
-    let answer = client.settle(format!("make a token for {}", args.name), async |channel| {
-        credentials(channel).create_join_token(client.request(message.clone())).await
-    });
+    let what = format!("make a token for {}", args.name);
+    let answer = rpc!(client.settle(what), credentials.create_join_token(message));
     let id = answer
         .await
         .map_err(|failure| {
@@ -122,7 +122,6 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
                 failure
             }
         })?
-        .value
         .id;
     if let Err(failure) = file(store, &args.name, &certificate) {
         note(&format!(
@@ -131,10 +130,10 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             args.name
         ));
     }
-    tell(args, session, (&token, id), &address)
+    tell(args, session, &token, id, &address)
 }
 
-fn tell(args: &Args, session: &Session, (token, id): (&JoinSecret, u64), address: &str) -> Outcome {
+fn tell(args: &Args, session: &Session, token: &JoinSecret, id: u64, address: &str) -> Outcome {
     let until = clock::now() + args.lasting;
     let next = format!(
         "the token lets {} join once as agent {id}, until {}\nnext, on its machine: holdfast agent join {address} --token-file FILE",
@@ -156,8 +155,7 @@ fn tell(args: &Args, session: &Session, (token, id): (&JoinSecret, u64), address
             token.reveal()
         }
     };
-    session.out.page(&Page::line(data, text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text))
 }
 
 fn invite(
@@ -236,11 +234,8 @@ async fn cancel(args: &Args, client: &Client, session: &Session) -> Outcome {
     let name = args.name.to_string();
     let message =
         pb::CancelJoinTokenRequest { request_id: client.request_id(), name: name.clone() };
-    let answer = client.settle(format!("cancel the token of {name}"), async |channel| {
-        credentials(channel).cancel_join_token(client.request(message.clone())).await
-    });
-    answer.await?;
+    let what = format!("cancel the token of {name}");
+    rpc!(client.settle(what), credentials.cancel_join_token(message)).await?;
     let text = format!("the token of {name} has ended; a member of that name stays one");
-    session.out.page(&Page::line(json!({ "name": name, "cancelled": true }), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json!({ "name": name, "cancelled": true }), text))
 }

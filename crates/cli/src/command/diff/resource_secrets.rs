@@ -13,7 +13,8 @@ use crate::output::SECRET;
 ///
 /// `ask` says whether a dry run would change what is stored. Errors: those of `ask`.
 pub(super) async fn hidden(
-    (before, after): (&Resource, &Resource),
+    before: &Resource,
+    after: &Resource,
     ask: impl AsyncFn(Resource) -> Result<Option<bool>, Failure>,
 ) -> Result<(Resource, Resource), Failure> {
     let (stored, declared) = (texts(before), texts(after));
@@ -85,7 +86,7 @@ mod tests {
             assert_ne!(asked, before, "one secret is in clear");
             Ok(told)
         };
-        let (old, new) = hidden((&before, &declared), ask).await.expect("a member answers");
+        let (old, new) = hidden(&before, &declared, ask).await.expect("a member answers");
         let fields = |resource: &Resource| {
             let spec = serde_json::to_value(holdfast_wire::convert::spec_to_json(&resource.spec));
             let spec = spec.expect("plain data");
@@ -104,7 +105,7 @@ mod tests {
         };
         let (before, after) = (hook(STORED), hook("https://other.example"));
         let ask = async |asked: Resource| Ok((asked == before).then_some(false));
-        let (_, new) = hidden((&before, &after), ask).await.expect("a member answers");
+        let (_, new) = hidden(&before, &after, ask).await.expect("a member answers");
         assert_eq!(texts(&new)[0], ("url", CHANGED.to_owned()));
     }
 

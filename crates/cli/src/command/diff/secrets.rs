@@ -42,14 +42,15 @@ pub(super) async fn would_change(
     may_declare: &OnceCell<bool>,
 ) -> Result<Option<bool>, Failure> {
     let on = format!("service/{}", service.id);
-    would_be_changed(client, &Manifest::Service(service), (on, may_declare)).await
+    would_be_changed(client, &Manifest::Service(service), on, may_declare).await
 }
 
 /// As [`would_change`], for any declaration: `on` names it, such as `receiver/chat`.
 pub(super) async fn would_be_changed(
     client: &Client,
     declared: &Manifest,
-    (on, may_declare): (String, &OnceCell<bool>),
+    on: String,
+    may_declare: &OnceCell<bool>,
 ) -> Result<Option<bool>, Failure> {
     if !*may_declare.get_or_try_init(|| may_be_declared(client, on)).await? {
         return Ok(None);
@@ -75,7 +76,8 @@ async fn may_be_declared(client: &Client, on: String) -> Result<bool, Failure> {
 /// Both services without their secrets. Where one differs, the second service has other words in its place. `ask` is
 /// [`would_change`]. Errors: those of `ask`.
 pub(super) async fn hidden(
-    (before, after): (&Service, &Service),
+    before: &Service,
+    after: &Service,
     ask: impl AsyncFn(Service) -> Result<Option<bool>, Failure>,
 ) -> Result<(Service, Service), Failure> {
     let checks = before.checks.iter().chain(&after.checks);
@@ -85,7 +87,7 @@ pub(super) async fn hidden(
             secrets.map(move |(field, _)| (check.name.to_string(), field))
         })
         .collect();
-    let words = words((before, after), &fields, ask).await?;
+    let words = words(before, after, &fields, ask).await?;
     let (mut old, mut new) = (before.clone(), after.clone());
     replace(&mut old, &fields, |_, _| Some(SECRET.into()));
     replace(&mut new, &fields, |place, _| Some(words.get(place).copied().unwrap_or(SECRET).into()));
@@ -96,7 +98,8 @@ pub(super) async fn hidden(
 
 /// What is shown in place of each secret that both services have.
 async fn words(
-    (before, after): (&Service, &Service),
+    before: &Service,
+    after: &Service,
     fields: &Fields,
     ask: impl AsyncFn(Service) -> Result<Option<bool>, Failure>,
 ) -> Result<BTreeMap<Place, &'static str>, Failure> {
@@ -251,10 +254,11 @@ mod tests {
 
     /// What is told of the fields of two services, and of the whole.
     async fn told(
-        (before, after): (&Service, &Service),
+        before: &Service,
+        after: &Service,
         ask: impl AsyncFn(Service) -> Result<Option<bool>, Failure>,
     ) -> (Vec<String>, &'static str) {
-        let (before, after) = hidden((before, after), ask).await.expect("a member answers");
+        let (before, after) = hidden(before, after, ask).await.expect("a member answers");
         let spec = |service| -> Value { spec_of(&Manifest::Service(service)).expect("writable") };
         let changes = changes(&spec(before), &spec(after));
         let verdict = verdict(&changes, ["may differ", "differs"]);
@@ -282,10 +286,10 @@ mod tests {
         let ask = async |service: Service| Ok(Some(is_changed(&service)));
         let same = with("1m", ["Bearer hunter1", "hunter2"], "PRIVATE KEY");
         let ttl = "dns.ttl: \"30s\" → \"1m\"";
-        assert_eq!(told((&before, &same), &ask).await, (vec![ttl.to_owned()], "differs"));
+        assert_eq!(told(&before, &same, &ask).await, (vec![ttl.to_owned()], "differs"));
 
         let other = with("30s", ["Bearer hunter1", "hunter3"], "OTHER KEY");
-        let (lines, verdict) = told((&before, &other), &ask).await;
+        let (lines, verdict) = told(&before, &other, &ask).await;
         let expected = [
             "checks[tcp].headers.X-Shop: \"(secret)\" → \"(changed secret)\"",
             "checks[tcp].tls.client_pem: \"(secret)\" → \"(changed secret)\"",
@@ -299,14 +303,14 @@ mod tests {
         let after = with("30s", ["Bearer hunter1", STORED[1]], STORED[0]);
         let expected = vec!["checks[tcp].headers.Authorization: (secret, not compared)".to_owned()];
         let denied = async |_: Service| Ok(None);
-        assert_eq!(told((&before, &after), denied).await, (expected.clone(), "may differ"));
+        assert_eq!(told(&before, &after, denied).await, (expected.clone(), "may differ"));
         // It is stored in plain text, so that every declaration changes it.
         let asked = Cell::new(0);
         let unsealed = async |_: Service| {
             asked.set(asked.get() + 1);
             Ok(Some(true))
         };
-        assert_eq!(told((&before, &after), unsealed).await, (expected, "may differ"));
+        assert_eq!(told(&before, &after, unsealed).await, (expected, "may differ"));
         assert_eq!(asked.get(), 2);
     }
 
@@ -321,13 +325,13 @@ mod tests {
             "checks[tcp].headers.X-Shop: \"open\" → \"opened\"",
             "checks[tcp].tls.client_pem: \"(secret)\" → \"(secret, sealed anew)\"",
         ];
-        assert_eq!(told((&before, &after), &nobody).await.0, expected);
+        assert_eq!(told(&before, &after, &nobody).await.0, expected);
 
         let path = |path: &str| {
             service(&SERVICE.replace("type: tcp", &format!("type: http, path: \"{path}\"")))
         };
         let (before, after) = (path("/up?token=hunter1"), path("/up?token=hunter2"));
         let expected = "checks[tcp].path: \"/up?token=(secret)\" → \"/up?token=(changed secret)\"";
-        assert_eq!(told((&before, &after), &nobody).await.0, [expected]);
+        assert_eq!(told(&before, &after, &nobody).await.0, [expected]);
     }
 }

@@ -25,10 +25,7 @@ pub(super) fn judge(answer: &pb::GetStatusResponse) -> Vec<Finding> {
         findings.truncate(MOST);
         findings.push(Finding::bad(CHECK, more, "holdfast status -o json names all of them"));
     }
-    if findings.is_empty() {
-        findings.push(Finding::ok(CHECK, "no observer says that it cannot judge a check"));
-    }
-    findings
+    Finding::or_ok(findings, CHECK, "no observer says that it cannot judge a check")
 }
 
 #[cfg(test)]

@@ -14,8 +14,12 @@ use crate::words;
 /// Most alerts that a finding names.
 const MOST_NAMED: usize = 5;
 
-/// Finds the severe alerts that no route takes. Older members name none.
+/// Reports stopped monitoring, or else the severe alerts that no route takes. Older members name none.
 pub(super) fn judge(overview: &pb::GetStatusResponse) -> Option<Finding> {
+    if let Some(index) = overview.monitoring_stopped {
+        let text = format!("monitoring stopped at log index {index}: no alerts are raised or sent");
+        return Some(Finding::bad("alerts", text, "see docs/runbooks/monitoring-stopped.md"));
+    }
     let (text, next) = unheard(&overview.unheard_alerts, MOST_NAMED)?;
     Some(Finding::bad("alerts", text, next))
 }

@@ -63,10 +63,7 @@ pub(super) fn members(survey: &Survey) -> Vec<Finding> {
         let next = format!("stop {name}, and let it join anew: holdfast cluster add");
         Finding::bad("members", text, next)
     }));
-    if findings.is_empty() {
-        findings.push(Finding::ok("members", format!("all {} answer", survey.members.len())));
-    }
-    findings
+    Finding::or_ok(findings, "members", format!("all {} answer", survey.members.len()))
 }
 
 /// Is there a leader, and how many voters may fall away?
@@ -223,10 +220,7 @@ pub(super) fn readiness(survey: &Survey) -> Vec<Finding> {
             findings.push(Finding::bad("readiness", text, format!("look at the log of {name}")));
         }
     }
-    if findings.is_empty() {
-        findings.push(Finding::ok("readiness", "every part of every member is ready"));
-    }
-    findings
+    Finding::or_ok(findings, "readiness", "every part of every member is ready")
 }
 
 fn room_on(name: &str) -> String {
@@ -248,11 +242,8 @@ pub(super) fn disks(survey: &Survey) -> Vec<Finding> {
         };
         Some(Finding::warning("disks", text, room_on(name)))
     };
-    let mut findings: Vec<Finding> = answered(survey).filter_map(problem).collect();
-    if findings.is_empty() {
-        findings.push(Finding::ok("disks", "every data disk has room"));
-    }
-    findings
+    let findings: Vec<Finding> = answered(survey).filter_map(problem).collect();
+    Finding::or_ok(findings, "disks", "every data disk has room")
 }
 
 /// Do replicas agree where they can be compared, and is none far behind?
@@ -282,10 +273,7 @@ pub(super) fn replicas(survey: &Survey) -> Vec<Finding> {
     }
     findings.extend(disagreements("the state at index", &states));
     findings.extend(disagreements("the audit chain at record", &heads));
-    if findings.is_empty() {
-        findings.push(Finding::ok("replicas", "members agree wherever they can be compared"));
-    }
-    findings
+    Finding::or_ok(findings, "replicas", "members agree wherever they can be compared")
 }
 
 /// Names of members by the hash that they told.
@@ -332,10 +320,7 @@ pub(super) fn clocks(survey: &Survey, now: u64) -> Vec<Finding> {
             _ => {}
         }
     }
-    if findings.is_empty() {
-        findings.push(Finding::ok("clocks", "members and this machine agree to the second"));
-    }
-    findings
+    Finding::or_ok(findings, "clocks", "members and this machine agree to the second")
 }
 
 /// When do the members' certificates end?
@@ -467,14 +452,12 @@ fn judge_audit(verified: &[Verified<'_>]) -> Vec<Finding> {
     if is_denied {
         findings.push(Finding::unchecked("audit", Verb::Audit));
     }
-    if findings.is_empty() {
-        let length = heads.keys().max().copied().unwrap_or(0);
-        findings.push(Finding::ok(
-            "audit",
-            format!("the chains of {} members are intact, up to record {length}", verified.len()),
-        ));
-    }
-    findings
+    let length = heads.keys().max().copied().unwrap_or(0);
+    Finding::or_ok(
+        findings,
+        "audit",
+        format!("the chains of {} members are intact, up to record {length}", verified.len()),
+    )
 }
 
 #[cfg(test)]

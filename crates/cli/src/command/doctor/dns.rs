@@ -57,14 +57,12 @@ pub(super) async fn answers(client: &Client, survey: &Survey, limit: usize) -> V
     // What the caller may not see is the same at each.
     findings.dedup();
     findings.extend(dead_aliases(client, &aliases).await);
-    if findings.is_empty() {
-        let questions = words::count(names, "answer");
-        findings.push(Finding::ok(
-            "dns",
-            format!("{questions} of {members} members over UDP are what the API says"),
-        ));
-    }
-    findings
+    let questions = words::count(names, "answer");
+    Finding::or_ok(
+        findings,
+        "dns",
+        format!("{questions} of {members} members over UDP are what the API says"),
+    )
 }
 
 /// Which of these names are answered SERVFAIL, because their ALIAS leads to nothing.

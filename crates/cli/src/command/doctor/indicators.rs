@@ -4,7 +4,7 @@ use holdfast_core::resource::{Indicator, Verb};
 use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
-use crate::client::{Client, slos};
+use crate::client::{Client, rpc};
 use crate::command::slo::PAGE_SIZE;
 use crate::words;
 
@@ -18,11 +18,9 @@ pub(super) async fn judge(source: &Client, seen: &pb::GetClusterResponse) -> Opt
     }
     let consistency = pb::Consistency::Stale as i32;
     let message = pb::ListSlosRequest { consistency, page_size: PAGE_SIZE, ..Default::default() };
-    let answer = source.call("list objectives", async |channel| {
-        slos(channel).list_slos(source.request(message.clone())).await
-    });
+    let answer = rpc!(source.call("list objectives"), slos.list_slos(message));
     match answer.await {
-        Ok(answer) => finding(&answer.value.slos),
+        Ok(answer) => finding(&answer.slos),
         Err(failure) => failure.is_denied().then(|| Finding::unchecked(CHECK, Verb::Read)),
     }
 }

@@ -34,7 +34,7 @@ use serde_json::{Value, json};
 use crate::clock;
 use crate::command::{safety, zone};
 use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::survey::survey;
 use crate::words;
@@ -86,6 +86,11 @@ struct Finding {
 impl Finding {
     fn ok(check: &'static str, text: impl Into<String>) -> Self {
         Self { level: Level::Ok, check, text: text.into(), next: None }
+    }
+
+    /// Returns `problems`, or one passing finding if there are none.
+    fn or_ok(problems: Vec<Self>, check: &'static str, text: impl Into<String>) -> Vec<Self> {
+        if problems.is_empty() { vec![Self::ok(check, text)] } else { problems }
     }
 
     /// Nothing was looked at, because the caller lacks a right; that is no fault of the cluster.
@@ -189,8 +194,7 @@ fn exit(findings: &[Finding]) -> Exit {
 }
 
 fn page(cluster: &str, findings: &[Finding]) -> Page {
-    let mut table =
-        Table::new([Column::new("CHECK"), Column::new("RESULT"), Column::new("FINDING")]);
+    let mut table = Table::new(["CHECK", "RESULT", "FINDING"]);
     for finding in findings {
         let tone = match finding.level {
             Level::Ok => Tone::Good,

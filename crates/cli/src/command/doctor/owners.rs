@@ -6,16 +6,15 @@
 use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
-use crate::client::{Client, regions};
+use crate::client::{Client, rpc};
 
 /// Finds the zones whose data is lost. Other checks tell of a group that does not answer.
 pub(super) async fn judge(client: &Client) -> Vec<Finding> {
     let consistency = pb::Consistency::Stale.into();
     let message = pb::ListRegionGroupsRequest { consistency, group: 0, with_services: false };
-    let answer = client.call_harmless("list the owners of zones", async |channel| {
-        regions(channel).list_region_groups(client.request(message)).await
-    });
-    answer.await.map(|answer| lost(&answer.value.zones)).unwrap_or_default()
+    let what = "list the owners of zones";
+    let answer = rpc!(client.call_harmless(what), regions.list_region_groups(message));
+    answer.await.map(|answer| lost(&answer.zones)).unwrap_or_default()
 }
 
 fn lost(zones: &[pb::ZoneOwnership]) -> Vec<Finding> {

@@ -47,11 +47,8 @@ fn findings(services: &[pb::ServiceEntry]) -> Vec<Finding> {
         finding(shows_secret, "secrets of checks in plain text", NEXT),
         finding(has_secret_path, "what seems to be secrets in paths of checks", NEXT_OF_PATH),
     ];
-    let mut findings: Vec<Finding> = found.into_iter().flatten().collect();
-    if findings.is_empty() {
-        findings.push(Finding::ok(CHECK, "readers see no secret of a check in plain text"));
-    }
-    findings
+    let findings: Vec<Finding> = found.into_iter().flatten().collect();
+    Finding::or_ok(findings, CHECK, "readers see no secret of a check in plain text")
 }
 
 fn shows_secret(check: &Check) -> bool {

@@ -9,7 +9,7 @@ use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
-use crate::client::{Client, status};
+use crate::client::{Client, rpc};
 use crate::command::service;
 use crate::words;
 
@@ -68,10 +68,8 @@ pub(super) async fn overview(client: &Client) -> Result<pb::GetStatusResponse, F
         consistency: pb::Consistency::Stale.into(),
         ..pb::GetStatusRequest::default()
     };
-    let asked = client.call("show the services", async |channel| {
-        status(channel).get_status(client.request(message.clone())).await
-    });
-    asked.await.map(|answer| answer.value).map_err(|failure| {
+    let asked = rpc!(client.call("show the services"), status.get_status(message));
+    asked.await.map_err(|failure| {
         if failure.is_denied() {
             return Finding::unchecked("services", Verb::Read);
         }
@@ -149,12 +147,7 @@ fn finding(
     let with: Vec<String> = with
         .map(|id| causes.get(id).map_or_else(|| id.clone(), |cause| format!("{id} ({cause})")))
         .collect();
-    let named = with[..with.len().min(MOST_NAMED)].join(", ");
-    let more = match with.len().saturating_sub(MOST_NAMED) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    let text = format!("{what}: {named}{more}");
+    let text = format!("{what}: {}", words::first(&with, MOST_NAMED));
     let next = format!("holdfast service explain {first}");
     Some(if bad {
         Finding::bad("services", text, next)

@@ -61,12 +61,9 @@ fn keys(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
             Finding::warning("keys", missing_key(&zone.name, one), next)
         })
     });
-    let mut findings: Vec<Finding> = missing.collect();
-    if findings.is_empty() {
-        let zones = words::count(zones.len(), "zone");
-        findings.push(Finding::ok("keys", format!("no TSIG key is missing in {zones}")));
-    }
-    findings
+    let findings: Vec<Finding> = missing.collect();
+    let zones = words::count(zones.len(), "zone");
+    Finding::or_ok(findings, "keys", format!("no TSIG key is missing in {zones}"))
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use serde_json::json;
 use tokio_stream::StreamExt as _;
 
 use super::{get, report};
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::command::audit::{create, list, unwritable};
 use crate::events::detail_of;
 use crate::exit::Exit;
@@ -179,8 +179,7 @@ fn page(evidence: &Evidence) -> Page {
 
 /// Checks a file of evidence, and shows what it proves.
 pub(super) fn verify(path: &Path, trusted: Option<&str>, session: &Session) -> Outcome {
-    session.out.page(&page(&open(path, trusted)?))?;
-    Ok(Exit::Success)
+    session.finish(&page(&open(path, trusted)?))
 }
 
 /// Returns `true` if a record is the start, the end or a sign-off of a run.
@@ -235,10 +234,7 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
     let (mut client, what) = (session.client()?, "export the evidence");
     let (_, run) = get(&client, wanted, false).await?;
     let message = pb::ExportLogRequest { filter: Some(range_of(&mut client, &run).await?) };
-    let stream = client.call(what, async |channel| {
-        audit(channel).export_log(client.request(message.clone())).await
-    });
-    let mut stream = stream.await?.value;
+    let mut stream = rpc!(client.call(what), audit.export_log(message)).await?;
     let mut file = create(path)?;
     while let Some(part) = stream.next().await {
         let part = part.map_err(|status| Failure::refused(what, &status))?;
@@ -252,8 +248,7 @@ pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outco
         run.id
     );
     let data = json!({ "run": run.id, "records": records, "file": file, "head": hash });
-    session.out.page(&Page::line(data, text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use holdfast_wire::pb::v1 as pb;
 
 use super::report::TREND;
-use crate::output::{Cell, Column, Page, Table, json, shown};
+use crate::output::{Cell, Page, Table, json, shown};
 use crate::words;
 
 fn time(ms: Option<u64>) -> Cell {
@@ -24,8 +24,7 @@ fn ago(run: &pb::DrillRun, now: u64) -> Cell {
 
 /// Returns the declared drills, each with its last run and its last recovery times, the oldest first.
 pub(super) fn drills(answer: &pb::ListDrillsResponse, now: u64) -> Page {
-    let mut table =
-        Table::new(["DRILL", "NEXT", "RUN", "AGO", "OUTCOME", "TREND"].map(Column::new));
+    let mut table = Table::new(["DRILL", "NEXT", "RUN", "AGO", "OUTCOME", "TREND"]);
     for drill in &answer.drills {
         let runs = || answer.runs.iter().filter(|run| run.drill == drill.name);
         let trend = runs().filter_map(|run| run.recovery_ms).take(TREND);
@@ -51,7 +50,7 @@ pub(super) fn drills(answer: &pb::ListDrillsResponse, now: u64) -> Page {
 pub(super) fn runs(answer: &pb::ListDrillsResponse, now: u64) -> Page {
     let titles =
         ["RUN", "DRILL", "AGO", "BY", "OUTCOME", "RECOVERY", "RTO", "TARGET", "RPO", "NOTE"];
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(titles);
     for run in &answer.runs {
         table.row([
             Cell::new(run.id),
@@ -75,8 +74,7 @@ pub(super) fn overdue(answer: pb::ListDrillsResponse, all: bool, now: u64) -> Pa
     let mut answer = pb::ListDrillsResponse { drills: Vec::new(), runs: Vec::new(), ..answer };
     answer.services.retain(|one| all || one.overdue);
     answer.services.sort_by_key(|one| one.cadence_ms);
-    let titles = ["SERVICE", "TIER", "EVERY", "PASSED", "RECOVERY", "STATE"];
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(["SERVICE", "TIER", "EVERY", "PASSED", "RECOVERY", "STATE"]);
     for one in &answer.services {
         let passed = one.passed_at_ms.map(|at| format!("{} ago", words::since(now, at)));
         table.row([

@@ -6,7 +6,7 @@ use holdfast_core::drill::{DrillRun, DrillStage};
 use holdfast_core::time::millis;
 use serde_json::Value;
 
-use crate::output::{Cell, Column, Page, Table, shown};
+use crate::output::{Cell, Page, Table, shown};
 use crate::words;
 
 /// Most earlier recovery times in a trend.
@@ -35,7 +35,7 @@ pub(super) fn page(data: Value, run: &DrillRun, earlier: &[u64]) -> Page {
     lines.extend((!moved.is_empty()).then(|| format!("moved {}", words::first(&moved, NAMED))));
     lines.extend(run.runs.iter().map(|id| format!("plan: holdfast plan status {id}")));
 
-    let mut table = Table::new(["PHASE", "TOOK"].map(Column::new));
+    let mut table = Table::new(["PHASE", "TOOK"]);
     for (phase, took) in run.times.phases().into_iter().chain([("recovery", run.recovery())]) {
         table.row([Cell::new(phase), Cell::new(took.map_or_else(|| "-".to_owned(), time))]);
     }

@@ -3,7 +3,7 @@
 use holdfast_core::{EndpointName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, authorizations};
+use crate::client::{Client, authorizations, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json};
@@ -43,16 +43,16 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     session.confirm(&format!("{what}, which gives two writers unless it has stopped"))?;
     client.begin_again();
-    let answer = send(&client, (service, name), grant.epoch).await?;
+    let answer = send(&client, service, name, grant.epoch).await?;
     let text = format!("endpoint {name} of {service} released (epoch {})", grant.epoch);
-    session.out.page(&Page::line(json::of(&answer), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), text))
 }
 
 /// Tells the cluster that the endpoint no longer writes under this epoch.
 pub(crate) async fn send(
     client: &Client,
-    (service, name): (&ServiceId, &EndpointName),
+    service: &ServiceId,
+    name: &EndpointName,
     epoch: u64,
 ) -> Result<pb::ReleaseAuthorizationResponse, Failure> {
     let message = pb::ReleaseAuthorizationRequest {
@@ -62,8 +62,5 @@ pub(crate) async fn send(
         epoch,
     };
     let what = format!("release endpoint {name} of {service}");
-    let answer = client.call_harmless(&what, async |channel| {
-        authorizations(channel).release_authorization(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.call_harmless(&what), authorizations.release_authorization(message)).await
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
-use crate::client::{Client, audit};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::command::audit::list;
 use crate::events::line;
@@ -115,10 +115,9 @@ async fn stream(
         after_sequence: place.shown,
         last: if place.shown.is_some() { 0 } else { place.last },
     };
-    let answer = client.call("follow the audit chain", async |channel| {
-        audit(channel).tail_records(client.request(message.clone())).await
-    });
-    let mut records = answer.await.map_err(Interrupted::Refused)?.value;
+    let what = "follow the audit chain";
+    let mut records =
+        rpc!(client.call(what), audit.tail_records(message)).await.map_err(Interrupted::Refused)?;
     let mut behind = pin!(fallen_behind(client));
     loop {
         let next = tokio::select! {

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::{Args, uptime};
-use crate::client::{Client, authorizations};
+use crate::client::{Client, authorizations, rpc};
 use crate::command::endpoint::release;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -169,7 +169,7 @@ impl Lease {
         let Some(Grant { epoch, .. }) = self.releasable() else { return Ok(()) };
         let client =
             client.apart().numbered(holdfast_core::RequestId(uuid::Uuid::new_v4().as_u128()));
-        release::send(&client, (&args.service, &args.name), epoch).await?;
+        release::send(&client, &args.service, &args.name, epoch).await?;
         self.standing.send_modify(|standing| standing.is_owed = false);
         args.tell(&format!("acknowledged the end of epoch {epoch}"));
         Ok(())
@@ -183,12 +183,12 @@ impl Lease {
         };
         loop {
             client.begin_again();
-            let opened = client.call_harmless("watch the lease", async |channel| {
-                authorizations(channel).watch_authorization(client.request(message.clone())).await
-            });
+            let what = "watch the lease";
+            let opened =
+                rpc!(client.call_harmless(what), authorizations.watch_authorization(message));
             // The renewals meet the same problems, and tell them.
             if let Ok(opened) = opened.await {
-                self.follow(opened.value, &client).await;
+                self.follow(opened, &client).await;
             }
             tokio::time::sleep(LEAST_PAUSE.1).await;
         }

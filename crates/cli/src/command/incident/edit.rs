@@ -7,8 +7,7 @@ use holdfast_wire::pb::v1 as pb;
 use pb::incident_change::Change;
 
 use super::{SEVERITIES, ShowArgs, one, update};
-use crate::client::incidents;
-use crate::exit::Exit;
+use crate::client::rpc;
 use crate::failure::Failure;
 use crate::number;
 use crate::output::{Page, json, shown};
@@ -137,7 +136,7 @@ pub(super) async fn note(args: NoteArgs, session: &Session) -> Outcome {
         is_public: args.public,
         cause: cause(args.cause.as_deref()),
     };
-    send((args.id, Change::Note(note)), "add a note to", session, |number| {
+    send(args.id, Change::Note(note), "add a note to", session, |number| {
         format!("note {number} is added to incident {}{sent}", args.id)
     })
     .await
@@ -166,7 +165,7 @@ pub(super) async fn close(args: CloseArgs, session: &Session) -> Outcome {
         ..Default::default()
     };
     let id = args.id;
-    send((id, Change::Note(note)), "close", session, |_| {
+    send(id, Change::Note(note), "close", session, |_| {
         format!(
             "incident {id} is closed\ndraft of its postmortem: holdfast incident postmortem {id}\n\
              undo: holdfast incident note {id} TEXT --status monitoring"
@@ -177,8 +176,7 @@ pub(super) async fn close(args: CloseArgs, session: &Session) -> Outcome {
 
 /// Approves a text for the status page.
 pub(super) async fn approve(args: &ApproveArgs, session: &Session) -> Outcome {
-    let change = (args.id, Change::Approve(args.note));
-    send(change, "approve a text of", session, |_| {
+    send(args.id, Change::Approve(args.note), "approve a text of", session, |_| {
         format!("the status page shows note {} of incident {}", args.note, args.id)
     })
     .await
@@ -204,12 +202,13 @@ pub(super) async fn role(args: RoleArgs, session: &Session) -> Outcome {
     let who = if person.is_empty() { "nobody".to_owned() } else { person.clone() };
     let text = format!("{who} is {role} of incident {}", args.id);
     let change = Change::Assign(pb::IncidentRole { role, person });
-    send((args.id, change), "change a role of", session, |_| text).await
+    send(args.id, change, "change a role of", session, |_| text).await
 }
 
 /// Sends a change, and says with its number what came of it.
 pub(super) async fn send(
-    (id, change): (u64, Change),
+    id: u64,
+    change: Change,
     verb: &str,
     session: &Session,
     told: impl FnOnce(u64) -> String,
@@ -221,14 +220,11 @@ pub(super) async fn send(
         change: Some(pb::IncidentChange { change: Some(change) }),
         ..Default::default()
     };
-    let answer = client.settle(format!("{verb} incident {id}"), async |channel| {
-        incidents(channel).change_incident(client.request(message.clone())).await
-    });
-    let answer = answer.await?.value;
+    let what = format!("{verb} incident {id}");
+    let answer = rpc!(client.settle(what), incidents.change_incident(message)).await?;
     let text = told(answer.index);
     let lines: Vec<_> = text.lines().map(shown).collect();
-    session.out.page(&Page::line(json::of(&answer), lines.join("\n")))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json::of(&answer), lines.join("\n")))
 }
 
 #[cfg(test)]

@@ -11,10 +11,9 @@ use serde_json::{Value, json};
 
 use super::{date, edit, one_line};
 use crate::clock;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::number;
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -175,7 +174,7 @@ async fn add(args: AddArgs, session: &Session) -> Outcome {
     let AddArgs { id, text, owner, due } = args;
     due.map_or(Ok(()), |due| check_due(due, clock::now()))?;
     let task = pb::NewFollowUp { text, owner, due_ms: due.map(|at| at.0) };
-    edit::send((id, Change::FollowUp(task)), "add a task to", session, |number| {
+    edit::send(id, Change::FollowUp(task), "add a task to", session, |number| {
         format!(
             "follow-up {number} is added\n\
              when it is done: holdfast incident followup done {id} {number}"
@@ -185,30 +184,21 @@ async fn add(args: AddArgs, session: &Session) -> Outcome {
 }
 
 async fn finish(args: &DoneArgs, session: &Session) -> Outcome {
-    let change = (args.id, Change::Finish(args.number));
+    let change = Change::Finish(args.number);
     let text = format!("follow-up {} is done", args.number);
-    edit::send(change, "finish a task of", session, |_| text).await
+    edit::send(args.id, change, "finish a task of", session, |_| text).await
 }
 
 async fn list(args: &ListArgs, session: &Session) -> Outcome {
     let answer = super::all(&session.client()?, true, args.stale).await?;
     let mut all = open(&answer.incidents, clock::now().0);
     all.retain(|one| one.overdue_ms.is_some() || !args.overdue);
-    session.out.page(&page(&all))?;
-    Ok(Exit::Success)
+    session.finish(&page(&all))
 }
 
 fn page(all: &[Open<'_>]) -> Page {
-    let mut table = Table::new([
-        Column::new("INCIDENT"),
-        Column::new("NUMBER"),
-        Column::new("AGE"),
-        Column::new("DUE"),
-        Column::new("OVERDUE"),
-        Column::new("OWNER"),
-        Column::new("TASK"),
-        Column::wide("TITLE"),
-    ]);
+    let mut table = Table::new(["INCIDENT", "NUMBER", "AGE", "DUE", "OVERDUE", "OWNER", "TASK"])
+        .wide(["TITLE"]);
     for one in all {
         let late = one.overdue_ms.map(|late| Cell::toned(words::duration(late), Tone::Bad));
         table.row([
@@ -237,7 +227,7 @@ fn page(all: &[Open<'_>]) -> Page {
 }
 
 fn owners_table(loads: &[(&str, Load)]) -> Table {
-    let mut table = Table::new(["OWNER", "OPEN", "OVERDUE", "OLDEST"].map(Column::new));
+    let mut table = Table::new(["OWNER", "OPEN", "OVERDUE", "OLDEST"]);
     for (owner, load) in loads {
         let oldest = words::duration(load.oldest_ms);
         table.row([(*owner).into(), Cell::new(load.open), Cell::new(load.overdue), oldest.into()]);

@@ -16,7 +16,6 @@ use crate::clock;
 use crate::command::events::moment;
 use crate::command::{audit, planned};
 use crate::events;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json as data, shown};
 use crate::reading::read;
@@ -73,8 +72,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let lines = sections(&facts).iter().flat_map(Section::text).collect::<Vec<_>>();
     let (from, until) = facts.shift;
     let text = format!("shift from {from} to {until}\n{}", lines.join("\n"));
-    session.out.page(&Page::line(told(&facts), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(told(&facts), text))
 }
 
 async fn gather(client: &mut Client, args: &Args) -> Result<Facts, Failure> {
@@ -144,7 +142,7 @@ impl Facts {
     /// What begins or ends in the next shift, which lasts as long as this one.
     fn endings(&self) -> Vec<Ending> {
         let (from, now) = self.shift;
-        endings(&self.orders, &self.planned, (now, now + now.since(from)))
+        endings(&self.orders, &self.planned, now, now + now.since(from))
     }
 }
 

@@ -124,7 +124,7 @@ fn measured(answer: &pb::GetIncidentResponse) -> String {
 fn entries(answer: &pb::GetIncidentResponse, is_wanted: impl Fn(&Entry) -> bool) -> Vec<String> {
     let id = incident(answer).id;
     let wanted = answer.timeline.iter().filter(|one| one.entry.as_ref().is_some_and(&is_wanted));
-    wanted.map(|one| plain(&entry_line((id, one), NEVER))).collect()
+    wanted.map(|one| plain(&entry_line(id, one, NEVER))).collect()
 }
 
 fn decisions(answer: &pb::GetIncidentResponse) -> String {

@@ -7,7 +7,6 @@ use pb::incident_change::Change;
 
 use super::template::Template;
 use super::{ShowArgs, edit, one};
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, json};
 use crate::session::{Outcome, Session};
@@ -43,8 +42,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
     let answer = one(&args.incident, session).await?;
     let (draft, mut data) = (template.fill(&answer), json::of(&answer));
     data["draft"] = draft.as_str().into();
-    session.out.page(&Page::line(data, draft))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, draft))
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
@@ -70,8 +68,7 @@ async fn review(args: Args, session: &Session) -> Outcome {
     }));
     let text = format!("the postmortem of incident {id} {}", told.join(" and "));
     let change = pb::ReviewPostmortem { status: status as i32, owner: args.owner };
-    let change = (id, Change::Review(change));
-    edit::send(change, "change the postmortem of", session, |_| text).await
+    edit::send(id, Change::Review(change), "change the postmortem of", session, |_| text).await
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use holdfast_core::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
 use super::Scope;
-use crate::client::{Client, overrides};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::command::service;
 use crate::output::note;
@@ -28,11 +28,9 @@ pub(super) enum Deed<'a> {
 /// The service that an order is about, as the member asked has it.
 pub(super) async fn service_of(client: &Client, id: u64) -> Option<ServiceId> {
     let consistency = i32::from(pb::Consistency::Stale);
-    let answer = client.call("list overrides", async |channel| {
-        let message = pb::ListOverridesRequest { consistency, service: String::new() };
-        overrides(channel).list_overrides(client.request(message)).await
-    });
-    let listed = answer.await.ok()?.value.overrides;
+    let message = pb::ListOverridesRequest { consistency, service: String::new() };
+    let answer = rpc!(client.call("list overrides"), overrides.list_overrides(message));
+    let listed = answer.await.ok()?.overrides;
     listed.iter().find(|one| one.id == id)?.service.parse().ok()
 }
 

@@ -9,11 +9,11 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::preview::told;
-use crate::client::{Client, offline};
+use crate::client::{Client, rpc};
 use crate::context::MAX_MEMBERS;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json};
+use crate::output::{Page, Table, json};
 use crate::session::{Outcome, Session};
 use crate::survey::cluster_of;
 use crate::words;
@@ -80,7 +80,8 @@ impl Agents {
     /// Delivers an order. Errors: no agent took it, or one without a quorum refused it.
     pub(super) async fn deliver(
         self,
-        (order, signed): (&OfflineOrder, &pb::SignedOrder),
+        order: &OfflineOrder,
+        signed: &pb::SignedOrder,
         dry_run: bool,
         session: &Session,
     ) -> Outcome {
@@ -108,10 +109,7 @@ impl Agents {
 }
 
 async fn hand(client: &Client, name: &str, message: &pb::DeliverOrderRequest) -> Taken {
-    let answer = client.call(format!("hand the order to {name}"), async |channel| {
-        offline(channel).deliver_order(client.request(message.clone())).await
-    });
-    Ok(answer.await?.value)
+    rpc!(client.call(format!("hand the order to {name}")), offline.deliver_order(message)).await
 }
 
 /// Why an agent does not follow an order, the gravest first.
@@ -141,7 +139,7 @@ impl Fate {
 }
 
 fn page(order: &OfflineOrder, results: &[(String, Taken)], dry_run: bool) -> Page {
-    let mut table = Table::new(["AGENT", "RESULT", "ANSWERS", "FOR"].map(Column::new));
+    let mut table = Table::new(["AGENT", "RESULT", "ANSWERS", "FOR"]);
     let (mut agents, mut warnings) = (Vec::new(), Vec::new());
     let (took, id) = (if dry_run { "would take" } else { "taken" }, &order.service);
     for (name, taken) in results {

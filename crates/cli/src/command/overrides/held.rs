@@ -7,10 +7,10 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::deliver::Agents;
-use crate::client::{Client, offline};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json, shown};
+use crate::output::{Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -19,10 +19,8 @@ const MOST_NAMED: usize = 5;
 
 /// Asks one agent what it holds.
 pub(crate) async fn state_of(client: &Client) -> Result<pb::GetOfflineStateResponse, Failure> {
-    let answer = client.call("list offline orders", async |channel| {
-        offline(channel).get_offline_state(client.request(pb::GetOfflineStateRequest {})).await
-    });
-    Ok(answer.await?.value)
+    let message = pb::GetOfflineStateRequest {};
+    rpc!(client.call("list offline orders"), offline.get_offline_state(message)).await
 }
 
 /// A line for each order of an agent.
@@ -59,15 +57,7 @@ pub(super) async fn list(only: Option<&ServiceId>, session: &Session) -> Outcome
         let failure = failure.min_by_key(|failure| failure.exit() == Exit::Unavailable);
         return Err(failure.unwrap_or_else(|| Failure::error("no agent answered")));
     }
-    let mut table = Table::new([
-        Column::new("AGENT"),
-        Column::new("SERVICE"),
-        Column::new("ORDER"),
-        Column::new("BY"),
-        Column::new("LEFT"),
-        Column::new("REASON"),
-        Column::wide("KEY"),
-    ]);
+    let mut table = Table::new(["AGENT", "SERVICE", "ORDER", "BY", "LEFT", "REASON"]).wide(["KEY"]);
     let (mut states, mut silent, only) = (Vec::new(), Vec::new(), only.map(ToString::to_string));
     for (name, state) in answers {
         let Ok(mut state) = state else {
@@ -94,10 +84,9 @@ pub(super) async fn list(only: Option<&ServiceId>, session: &Session) -> Outcome
     let page = Page::new(json!({ "agents": states, "silent": silent }));
     let page =
         page.warnings(silent.iter().map(|name| format!("{name} did not say what it follows")));
-    session.out.page(&if table.is_empty() {
+    session.finish(&if table.is_empty() {
         page.text("no offline orders in force")
     } else {
         page.table(table)
-    })?;
-    Ok(Exit::Success)
+    })
 }

@@ -78,10 +78,7 @@ pub(super) fn new_key(args: &NewKeyArgs, session: &Session) -> Outcome {
          add this to the configuration of every agent, and replace or restart each:\n\
          [offline]\nkeys = [\"{public}\"]"
     );
-    session
-        .out
-        .page(&Page::line(json!({ "file": file, "public_key": public.to_string() }), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json!({ "file": file, "public_key": public.to_string() }), text))
 }
 
 pub(super) async fn set(args: SetArgs, session: &Session) -> Outcome {
@@ -142,8 +139,7 @@ async fn sign(
             "signed for {}: {order}\nnext: holdfast override deliver {file}",
             order.service
         );
-        session.out.page(&Page::line(json!({ "file": file, "expires_at": ends }), text))?;
-        return Ok(Exit::Success);
+        return session.finish(&Page::line(json!({ "file": file, "expires_at": ends }), text));
     }
     let agents = Agents::find(&session.client()?).await?;
     if args.cluster.is_none() {
@@ -151,7 +147,7 @@ async fn sign(
     }
     // Looking for the agents takes nothing off the order's time.
     order.signed_at = clock::now();
-    agents.deliver((&order, &key.sign(&order)), dry_run, session).await
+    agents.deliver(&order, &key.sign(&order), dry_run, session).await
 }
 
 pub(super) async fn deliver_file(args: &DeliverArgs, session: &Session) -> Outcome {
@@ -168,7 +164,7 @@ pub(super) async fn deliver_file(args: &DeliverArgs, session: &Session) -> Outco
         order.service, order.cluster
     ));
     let agents = Agents::find(&session.client()?).await?;
-    agents.deliver((&order, &signed), args.dry_run, session).await
+    agents.deliver(&order, &signed, args.dry_run, session).await
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, Failure> {

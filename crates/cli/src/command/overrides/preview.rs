@@ -5,7 +5,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, overrides};
 use crate::failure::Failure;
-use crate::output::{Column, Page, Table, json};
+use crate::output::{Page, Table, json};
 use crate::reading::read_in_silence;
 use crate::words;
 
@@ -15,7 +15,8 @@ const MAX_NAMED: usize = 5;
 /// Asks which answers an order would change. Errors: the order is refused, or the agent does not know the question.
 pub(super) async fn fetch(
     client: &Client,
-    (service, order): (&ServiceId, &pb::Order),
+    service: &ServiceId,
+    order: &pb::Order,
     lasting_ms: u64,
     override_rules: &[String],
 ) -> Result<pb::PreviewOverrideResponse, Failure> {
@@ -44,7 +45,7 @@ pub(super) fn lines(answer: &pb::PreviewOverrideResponse) -> Vec<String> {
 
 /// The preview alone, for `--dry-run`.
 pub(super) fn page(answer: &pb::PreviewOverrideResponse) -> Page {
-    let mut table = Table::new([Column::new("NAME"), Column::new("NOW"), Column::new("THEN")]);
+    let mut table = Table::new(["NAME", "NOW", "THEN"]);
     for one in &answer.changes {
         table.row([
             one.name.as_str().into(),

@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 use crate::client::{Client, plans};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::output::{Cell, Page, Table, Tone, json};
 use crate::polling::Polling;
 use crate::reading::{read, read_in_silence};
 use crate::session::{Outcome, Session};
@@ -83,9 +83,8 @@ fn page(answer: &pb::CheckPlansResponse) -> Page {
     if answer.checks.is_empty() {
         return page.text("no plans; declare one with `kind: Plan`");
     }
-    let titles = ["PLAN", "STATE", "TIER", "SERVICES", "PREDICTED", "RTO", "LAG"];
-    let mut table = Table::new(titles.map(Column::new));
-    let mut findings = Table::new(["PLAN", "CONCERN", "FINDING"].map(Column::new));
+    let mut table = Table::new(["PLAN", "STATE", "TIER", "SERVICES", "PREDICTED", "RTO", "LAG"]);
+    let mut findings = Table::new(["PLAN", "CONCERN", "FINDING"]);
     for check in &answer.checks {
         let tone = match check.state.as_str() {
             "ready" => Tone::Good,

@@ -5,25 +5,14 @@ use std::collections::BTreeMap;
 use holdfast_wire::pb::v1 as pb;
 
 use super::MOST_NAMED;
-use crate::output::{Cell, Column, Format, Page, Table, Tone, fact, json, shown};
+use crate::output::{Cell, Format, Page, Table, Tone, fact, json, shown};
 use crate::words;
 
 /// Returns a table of runs, or the text `none`.
 pub(super) fn list(answer: &pb::ListRunsResponse, none: &str) -> Page {
-    let mut table = Table::new([
-        Column::new("RUN"),
-        Column::new("PLAN"),
-        Column::new("STATE"),
-        Column::new("STARTED"),
-        Column::new("TIME"),
-        Column::new("RTO"),
-        Column::new("WAVE"),
-        Column::new("BY"),
-        Column::wide("SERVICES"),
-        Column::wide("LAG"),
-        Column::wide("REASON"),
-        Column::new("NOTE"),
-    ]);
+    let mut table = Table::new(["RUN", "PLAN", "STATE", "STARTED", "TIME", "RTO", "WAVE", "BY"])
+        .wide(["SERVICES", "LAG", "REASON"])
+        .columns(["NOTE"]);
     let or_dash = |ms: Option<u64>| Cell::new(ms.map_or_else(|| "-".to_owned(), words::duration));
     for run in &answer.runs {
         let late = if overrun(run).is_some() { Tone::Warn } else { Tone::Plain };
@@ -95,8 +84,8 @@ pub(super) fn brief(answer: &pb::GetRunResponse) -> Page {
 
 /// Returns a run with its steps; in the wide format also with each service.
 pub(super) fn whole(answer: &pb::GetRunResponse, format: Format) -> Page {
-    let titles = ["WAVE", "STEP", "TYPE", "STATE", "TIME", "NOTE"].map(Column::new);
-    let mut table = Table::new(titles.into_iter().chain(["BEGAN", "DEADLINE"].map(Column::wide)));
+    let titles = ["WAVE", "STEP", "TYPE", "STATE", "TIME", "NOTE"];
+    let mut table = Table::new(titles).wide(["BEGAN", "DEADLINE"]);
     for step in &answer.steps {
         table.row([
             Cell::new(step.wave),
@@ -118,7 +107,7 @@ pub(super) fn whole(answer: &pb::GetRunResponse, format: Format) -> Page {
 
 /// Returns what each step would do, with a warning if something would hold the run.
 pub(super) fn preview(answer: &pb::PreviewRunResponse) -> Page {
-    let mut table = Table::new(["WAVE", "STEP", "WOULD", "PROBLEM"].map(Column::new));
+    let mut table = Table::new(["WAVE", "STEP", "WOULD", "PROBLEM"]);
     for step in &answer.steps {
         let tone = if step.problem.is_empty() { Tone::Plain } else { Tone::Warn };
         table.row([
@@ -190,7 +179,7 @@ fn moves(services: &[pb::RunService]) -> Vec<String> {
 }
 
 fn services(services: &[pb::RunService]) -> Table {
-    let mut table = Table::new(["SERVICE", "WAVE", "FROM", "TO", "LAG"].map(Column::new));
+    let mut table = Table::new(["SERVICE", "WAVE", "FROM", "TO", "LAG"]);
     for one in services {
         table.row([
             one.service.as_str().into(),

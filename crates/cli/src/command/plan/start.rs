@@ -4,9 +4,8 @@ use holdfast_core::overrides::with_ticket;
 use holdfast_wire::pb::v1 as pb;
 
 use super::{afterwards, check, pages};
-use crate::client::{Client, plans};
+use crate::client::{Client, plans, rpc};
 use crate::command::safety::Overriding;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
 use crate::reading::read;
@@ -37,15 +36,15 @@ pub(crate) struct StartArgs {
 /// Starts a run. `what` completes "cannot …".
 pub(crate) async fn start(
     session: &Session,
-    (of, what): (pb::run_terms::Of, &str),
+    of: pb::run_terms::Of,
+    what: &str,
     args: StartArgs,
 ) -> Outcome {
     let client = session.client()?;
     let override_rules = args.overriding.names();
     let terms = pb::RunTerms { of: Some(of), ungraceful: args.ungraceful, override_rules };
     if args.dry_run {
-        session.out.page(&preview(&client, what, &terms).await?)?;
-        return Ok(Exit::Success);
+        return session.finish(&preview(&client, what, &terms).await?);
     }
     // With `--yes` nobody reads a preview. It would also refuse a repeated request, whose run is open.
     if !session.options.yes {
@@ -60,10 +59,7 @@ pub(crate) async fn start(
         ..Default::default()
     };
     client.begin_again();
-    let answer = client.settle(what, async |channel| {
-        plans(channel).start_run(client.request(message.clone())).await
-    });
-    let id = answer.await?.value.id;
+    let id = rpc!(client.settle(what), plans.start_run(message)).await?.id;
     if args.wait {
         note(&format!("run {id} has started; it goes on if you end this command"));
     }

@@ -7,6 +7,7 @@ use tonic::{Request, Response, Status};
 
 use super::*;
 use crate::cli::Command;
+use crate::exit::Exit;
 use crate::output::Format;
 use crate::testing::{answer_some, command, serve};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_wire::pb::v1 as pb;
 
 use super::pages;
-use crate::client::{Client, plans};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::output::note;
 use crate::polling::Polling;
@@ -27,11 +27,9 @@ pub(super) async fn follow(
     let (what, mut told, mut is_silent) = (format!("follow run {id}"), Vec::new(), false);
     loop {
         client.begin_again();
-        let looked = client.call_harmless(&what, async |channel| {
-            let message = pb::GetRunRequest { id, ..Default::default() };
-            plans(channel).get_run(client.request(message)).await
-        });
-        match looked.await.map(|answer| answer.value) {
+        let message = pb::GetRunRequest { id, ..Default::default() };
+        let looked = rpc!(client.call_harmless(&what), plans.get_run(message));
+        match looked.await {
             Ok(answer) => {
                 news(&answer.steps, &mut told).iter().for_each(|line| note(line));
                 if let Some(exit) = answer.run.as_ref().and_then(|run| ending(run, wanted)) {

@@ -5,7 +5,7 @@ use holdfast_core::{RegionName, ServiceId};
 use holdfast_wire::Convert as _;
 use serde_json::{Value, json};
 
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Page, Table, Tone};
 use crate::words;
 
 /// What came of the replay of one service.
@@ -117,8 +117,7 @@ fn row(id: &ServiceId, (was, would): MovePair<'_>) -> Option<[Cell; 5]> {
 
 /// The moves of all services, then what is to be said of each.
 pub(super) fn page(all: &[Comparison]) -> Page {
-    let columns = ["SERVICE", "AT", "CAUSE", "HAPPENED", "WOULD HAPPEN"];
-    let mut table = Table::new(columns.map(Column::new));
+    let mut table = Table::new(["SERVICE", "AT", "CAUSE", "HAPPENED", "WOULD HAPPEN"]);
     for one in all {
         one.pairs().into_iter().filter_map(|pair| row(&one.id, pair)).for_each(|it| table.row(it));
     }

@@ -12,7 +12,8 @@ const MOST_NAMED: usize = 8;
 
 /// All doubts about the replay of a changed service, beside that of the stored one.
 pub(super) fn all(
-    (changed, found): (&Service, &ReplayedPolicy),
+    changed: &Service,
+    found: &ReplayedPolicy,
     stored: Option<&(Service, ReplayedPolicy)>,
     has_holes: bool,
 ) -> Vec<String> {

@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::command::zone_move;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, note};
+use crate::output::{Cell, Page, Table, note};
 use crate::polling::Polling;
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
@@ -47,7 +47,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
         register.leader_view(&client, region).await
     });
     let titles = ["REGION", "AGENTS", "GLOBAL VOTES", "GROUP", "VOTERS", "LEADER", "ZONES"];
-    let (mut table, mut data) = (Table::new(titles.map(Column::new)), Vec::new());
+    let (mut table, mut data) = (Table::new(titles), Vec::new());
     for (region, seen) in regions.iter().zip(join_all(asked).await) {
         let state = match &seen {
             _ if register.group(region).is_none() => "none",
@@ -73,8 +73,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
             "voters": voters, "leader": leader, "zones": zones,
         }));
     }
-    session.out.page(&Page::new(json!({ "regions": data })).table(table))?;
-    Ok(Exit::Success)
+    session.finish(&Page::new(json!({ "regions": data })).table(table))
 }
 
 fn voters(seen: &pb::GetClusterResponse) -> Vec<&str> {
@@ -101,8 +100,7 @@ pub(super) async fn add(region: &RegionName, session: &Session) -> Outcome {
     let seen = formed(&client, &register, region).await?;
     let next = format!("give it a zone: holdfast zone move ZONE --to {region}");
     let page = formed_page(region, &seen, register.zones_of(region).is_empty().then_some(&next));
-    session.out.page(&page.warnings(vote_advice(&register, region)))?;
-    Ok(Exit::Success)
+    session.finish(&page.warnings(vote_advice(&register, region)))
 }
 
 /// Advises a vote for a third region, which lets the global group outlive any one region.
@@ -230,6 +228,5 @@ pub(super) async fn remove(args: &RemoveArgs, session: &Session) -> Outcome {
         ),
     };
     let data = json!({ "region": region, "zones": zones, "removed_agents": agents });
-    session.out.page(&Page::line(data, text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, text))
 }

@@ -2,7 +2,7 @@
 
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, alerts};
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::output::{note, shown};
 use crate::survey::PATIENCE;
@@ -28,16 +28,12 @@ pub(super) async fn warn(group: &Client) {
 
 async fn collect(group: &Client, open: &mut Vec<String>) -> Result<(), Failure> {
     let consistency: i32 = pb::Consistency::Stale.into();
-    let listed = group.call_harmless("list alerts", async |channel| {
-        let message = pb::ListAlertsRequest { consistency, ended: true, ..Default::default() };
-        alerts(channel).list_alerts(group.request(message)).await
-    });
-    for alert in listed.await?.value.alerts {
+    let message = pb::ListAlertsRequest { consistency, ended: true, ..Default::default() };
+    let listed = rpc!(group.call_harmless("list alerts"), alerts.list_alerts(message)).await?;
+    for alert in listed.alerts {
         let message = pb::GetAlertRequest { consistency, key: alert.key.clone(), group: 0 };
-        let answer = group.call_harmless("read an alert", async |channel| {
-            alerts(channel).get_alert(group.request(message.clone())).await
-        });
-        if !answer.await?.value.told.is_empty() {
+        let answer = rpc!(group.call_harmless("read an alert"), alerts.get_alert(message)).await?;
+        if !answer.told.is_empty() {
             open.push(alert.key);
         }
     }

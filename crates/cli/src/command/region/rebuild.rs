@@ -156,8 +156,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         } else {
             steps.join("\n")
         };
-        session.out.page(&Page::line(json!({ "region": region, "steps": steps }), text))?;
-        return Ok(Exit::Success);
+        return session.finish(&Page::line(json!({ "region": region, "steps": steps }), text));
     }
     if !steps.is_empty() {
         session.confirm_in_full(
@@ -183,8 +182,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             "holdfast cluster restore BACKUP --in {region}, or apply the region's manifests again"
         )
     });
-    session.out.page(&formed_page(region, &seen, next.as_ref()))?;
-    Ok(Exit::Success)
+    session.finish(&formed_page(region, &seen, next.as_ref()))
 }
 
 #[cfg(test)]

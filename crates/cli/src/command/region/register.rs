@@ -8,7 +8,7 @@ use holdfast_core::RequestId;
 use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, cluster, regions};
+use crate::client::{Client, rpc};
 use crate::failure::Failure;
 use crate::output::note;
 use crate::survey::{cluster_of, leader_view};
@@ -34,10 +34,8 @@ impl Register {
         let client = client.apart();
         let message =
             pb::ListRegionGroupsRequest { consistency: consistency.into(), ..Default::default() };
-        let listed = client.call("list the region groups", async |channel| {
-            regions(channel).list_region_groups(client.request(message)).await
-        });
-        let listed = listed.await?.value;
+        let what = "list the region groups";
+        let listed = rpc!(client.call(what), regions.list_region_groups(message)).await?;
         Ok(Self { cluster: leader_view(&client).await?, listed })
     }
 
@@ -127,10 +125,8 @@ pub(super) async fn change(
         change: change.into(),
         ..Default::default()
     };
-    let answer = client.settle(format!("change the group of region {region}"), async |channel| {
-        regions(channel).change_region_group(client.request(message.clone())).await
-    });
-    answer.await.map(drop)
+    let what = format!("change the group of region {region}");
+    rpc!(client.settle(what), regions.change_region_group(message)).await.map(drop)
 }
 
 /// Removes agents from the global group, learners first, through the agents that stay.
@@ -144,10 +140,8 @@ pub(super) async fn remove_members(
     for member in &members {
         let client = fresh(&staying);
         let message = pb::RemoveMemberRequest { request_id: client.request_id(), id: member.id };
-        let answer = client.settle(format!("remove member {}", member.name), async |channel| {
-            cluster(channel).remove_member(client.request(message.clone())).await
-        });
-        answer.await?;
+        let what = format!("remove member {}", member.name);
+        rpc!(client.settle(what), cluster.remove_member(message)).await?;
         note(&format!("{} is no member any more", member.name));
     }
     Ok(())

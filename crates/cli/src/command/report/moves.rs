@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_core::event::Event;
+use holdfast_core::logic_version::ZONE_MOVE_SERVICES;
 use holdfast_core::regions::OwnershipStep;
 
 use super::scope::MOST_NAMED;
@@ -22,7 +23,7 @@ pub(super) struct MovedZones {
 impl MovedZones {
     pub(super) fn see(&mut self, event: &Event) {
         if let Event::LogicVersionRaised { version } = event {
-            self.names_services = *version >= OwnershipStep::NAMES_SERVICES;
+            self.names_services = *version >= ZONE_MOVE_SERVICES;
         }
         let Event::Ownership(news) = event else { return };
         let zones = match news.step {
@@ -71,7 +72,7 @@ mod tests {
         moved.see(&event(OwnershipStep::ZoneForgotten));
         let told = moved.warnings().concat();
         assert!(told.contains("have left this group") && told.ends_with(": eu.test"), "{told}");
-        moved.see(&Event::LogicVersionRaised { version: OwnershipStep::NAMES_SERVICES });
+        moved.see(&Event::LogicVersionRaised { version: ZONE_MOVE_SERVICES });
         moved.see(&event(OwnershipStep::ZoneAcquired));
         assert_eq!(moved.warnings().concat(), told, "the report follows that one");
     }

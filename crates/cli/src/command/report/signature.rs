@@ -15,7 +15,6 @@ use serde_json::json;
 use super::{read, refused, save};
 use crate::clock;
 use crate::context::ContextTls;
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Page, shown};
@@ -67,8 +66,7 @@ pub(super) fn run(args: &SignArgs, session: &Session) -> Outcome {
     let (file, signer) = (path.display().to_string(), by.identity().to_string());
     let text = format!("signature of {signer} written to {file}");
     let data = json!({ "file": file, "signed_by": signer, "signed_at_ms": now.0 });
-    session.out.page(&Page::line(data, shown(&text)))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(data, shown(&text)))
 }
 
 /// Returns who signed a report, and when. Errors: nobody did for whom the authority vouches.

@@ -49,7 +49,7 @@ struct Findings {
 pub(super) fn run(args: &VerifyArgs, session: &Session) -> Outcome {
     let (written, name) = (read(&args.report)?, args.report.display().to_string());
     let mut found = match &args.audit {
-        Some(audit) => recomputed(&written, &name, (audit, &args.group_audit))?,
+        Some(audit) => recomputed(&written, &name, audit, &args.group_audit)?,
         None => Findings {
             data: json!({ "verified": true }),
             lines: Vec::new(),
@@ -139,7 +139,8 @@ impl Findings {
 fn recomputed(
     written: &str,
     name: &str,
-    (audit, files): (&Path, &[GroupFile]),
+    audit: &Path,
+    files: &[GroupFile],
 ) -> Result<Findings, Failure> {
     let recipe = ReportRecipe::of(written).map_err(refused)?;
     let followed = followed(&recipe, audit)?;

@@ -12,7 +12,6 @@ use holdfast_core::state::Snapshot;
 use super::Args;
 use crate::command::resources::Kind;
 use crate::command::{apply, diff, history};
-use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
 use crate::session::{Outcome, Session};
@@ -73,7 +72,8 @@ fn manifest_in(state: &Snapshot, key: &DeclarationKey) -> Result<Manifest, Failu
 pub(super) async fn run(
     args: &Args,
     Wanted(key): &Wanted,
-    (header, state): (&BackupHeader, &State),
+    header: &BackupHeader,
+    state: &State,
     session: &Session,
 ) -> Outcome {
     let manifest = manifest_in(state.snapshot(), key)?;
@@ -87,8 +87,7 @@ pub(super) async fn run(
     let (differences, _) = diff::compared(&mut client, documents).await?;
     let changes = apply::would_change(&client, &manifest).await?;
     if args.dry_run {
-        session.out.page(&differences)?;
-        return Ok(Exit::Success);
+        return session.finish(&differences);
     }
     session.out.aside(&differences);
     let backup = format!("the backup of {}", words::moment(header.known_until.0));

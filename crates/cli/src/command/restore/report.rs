@@ -28,7 +28,8 @@ pub(super) enum Ending {
 pub(super) fn page(
     offer: &Offer,
     state: &Snapshot,
-    (ending, answer): (Ending, &pb::StageRestoreResponse),
+    ending: Ending,
+    answer: &pb::StageRestoreResponse,
     members: &[pb::Member],
 ) -> Page {
     let (header, place) = (offer.header(), answer.place.unwrap_or_default());

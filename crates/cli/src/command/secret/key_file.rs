@@ -32,7 +32,8 @@ pub(super) fn add(path: &Path) -> Result<String, Failure> {
 
 /// Moves a key from a file to a new one. `stays` is the key that seals.
 pub(super) fn take_out(
-    (key, stays): (SealingKeyId, &str),
+    key: SealingKeyId,
+    stays: &str,
     from: &Path,
     to: &Path,
 ) -> Result<(), Failure> {
@@ -93,10 +94,10 @@ mod tests {
         let new = add(&file).expect("added");
         assert_eq!(ids(&file), [&*old, &*new]);
         let key = old.parse().expect("an id");
-        take_out((key, "0000000000000000"), &file, &former).expect_err("the file would be useless");
-        take_out((key, &new), &file, &file).expect_err("nothing is overwritten");
+        take_out(key, "0000000000000000", &file, &former).expect_err("the file would be useless");
+        take_out(key, &new, &file, &file).expect_err("nothing is overwritten");
         assert_eq!(ids(&file), [&*old, &*new]);
-        take_out((key, &new), &file, &former).expect("moved");
+        take_out(key, &new, &file, &former).expect("moved");
         assert_eq!((ids(&file), ids(&former)), (vec![new], vec![old]));
         assert_eq!(fs::metadata(&file).expect("there").mode() & 0o777, 0o640);
     }
@@ -112,7 +113,7 @@ mod tests {
         let both = fs::read(&from).expect("readable");
         for _ in 0..2 {
             fs::write(&from, &both).expect("written");
-            take_out((old, &stays), &from, &to).expect("it is retired");
+            take_out(old, &stays, &from, &to).expect("it is retired");
             assert_eq!(read(&from).expect("keys").ids().count(), 1);
         }
     }

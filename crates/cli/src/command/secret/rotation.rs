@@ -8,11 +8,11 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::key_file;
-use crate::client::{Client, secrets};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::groups::{in_all, unanswered};
-use crate::output::{Cell, Column, Page, Table, json as data};
+use crate::output::{Cell, Page, Table, json as data};
 use crate::polling::Polling;
 use crate::session::{Outcome, Session};
 use crate::words;
@@ -53,10 +53,8 @@ pub(crate) struct RetireArgs {
 }
 
 async fn ask(client: &Client) -> Result<pb::GetSealingResponse, Failure> {
-    let answer = client.call("read the sealing keys", async |channel| {
-        secrets(channel).get_sealing(client.request(pb::GetSealingRequest::default())).await
-    });
-    Ok(answer.await?.value)
+    let message = pb::GetSealingRequest::default();
+    rpc!(client.call("read the sealing keys"), secrets.get_sealing(message)).await
 }
 
 /// The keys, with what every group has sealed under them. Errors: a group does not say, and may need any key.
@@ -85,15 +83,14 @@ async fn ask_all(client: &Client) -> Result<pb::GetSealingResponse, Failure> {
 /// Shows which agent has which key, and what is sealed under which.
 pub(super) async fn status(session: &Session) -> Outcome {
     let answer = ask(&session.client()?).await?;
-    session.out.page(&described(Page::new(data::of(&answer)), &answer.keys))?;
-    Ok(Exit::Success)
+    session.finish(&described(Page::new(data::of(&answer)), &answer.keys))
 }
 
 fn described(page: Page, keys: &[pb::SealingKeyUse]) -> Page {
     if keys.is_empty() {
         return page.text("no agent has a sealing key: holdfast secret new-key FILE");
     }
-    let mut table = Table::new(["KEY", "SEALS", "AGENTS", "LACKING", "SEALED"].map(Column::new));
+    let mut table = Table::new(["KEY", "SEALS", "AGENTS", "LACKING", "SEALED"]);
     for key in keys {
         table.row([
             Cell::new(&key.key),
@@ -140,8 +137,7 @@ pub(super) async fn rotate(args: RotateArgs, session: &Session) -> Outcome {
     let mut client = session.client()?.of_all_groups();
     let mut answer = ask(&client).await?;
     let Some(key) = args.id.map(|key| key.to_string()) else {
-        session.out.page(&described(Page::new(data::of(&answer)), &answer.keys).text(STEPS))?;
-        return Ok(Exit::Success);
+        return session.finish(&described(Page::new(data::of(&answer)), &answer.keys).text(STEPS));
     };
     let mut polling = Polling::within(TAKEN_WITHIN);
     while !answer.keys.iter().any(|one| one.key == key && one.lacking.is_empty())
@@ -153,10 +149,7 @@ pub(super) async fn rotate(args: RotateArgs, session: &Session) -> Outcome {
     }
     let message =
         pb::UseSealingKeyRequest { request_id: client.request_id(), key: key.clone(), group: 0 };
-    let used = client.settle(format!("seal with key {key}"), async |channel| {
-        secrets(channel).use_sealing_key(client.request(message.clone())).await
-    });
-    used.await?;
+    rpc!(client.settle(format!("seal with key {key}")), secrets.use_sealing_key(message)).await?;
     let (mut resealed, mut problems) = reseal(&mut client).await?;
     // After the global group, whose secrets they inherit.
     for group in client.other_groups() {
@@ -181,11 +174,9 @@ async fn reseal(client: &mut Client) -> Result<(usize, Vec<String>), Failure> {
         client.renew();
         let message =
             pb::ResealSecretsRequest { request_id: client.request_id_of_part(round), group: 0 };
-        let answer = client.settle("seal the secrets anew", async |channel| {
-            secrets(channel).reseal_secrets(client.request(message.clone())).await
-        });
+        let answer = rpc!(client.settle("seal the secrets anew"), secrets.reseal_secrets(message));
         let again = "run the same command again; until then all keys must stay";
-        let answer = answer.await.map_err(|failure| failure.also(again))?.value;
+        let answer = answer.await.map_err(|failure| failure.also(again))?;
         if answer.resealed == 0 && answer.left == 0 {
             return Ok((resealed, answer.problems));
         }
@@ -208,9 +199,8 @@ pub(super) async fn retire(
                 .next(format!("holdfast secret rotate {seals}")),
         });
     }
-    key_file::take_out((key, seals), &from, &to)?;
+    key_file::take_out(key, seals, &from, &to)?;
     let (from, to) = (from.display().to_string(), to.display().to_string());
     let text = format!("key {id} is now in {to}; {STILL_NEEDED}\nnext: copy {from} to every agent");
-    session.out.page(&Page::line(json!({ "key": id, "from": from, "to": to }), text))?;
-    Ok(Exit::Success)
+    session.finish(&Page::line(json!({ "key": id, "from": from, "to": to }), text))
 }

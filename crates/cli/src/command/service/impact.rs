@@ -12,7 +12,7 @@ use super::urgency::{Burn, Burns};
 use crate::command::slo::figures;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone};
+use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -106,7 +106,7 @@ fn effect(one: &AffectedService<'_>) -> &'static str {
 fn page_of(all: &Dependencies<'_>, id: &ServiceId, burns: &Burns) -> Page {
     let columns =
         ["SERVICE", "EFFECT", "DEPTH", "THROUGH", "TIER", "TEAM", "PRIORITY", "BURN", "BUDGET"];
-    let mut table = Table::new(columns.map(Column::new));
+    let mut table = Table::new(columns);
     let affected = all.impact(id);
     let mut rows = Vec::new();
     let services = affected.iter().map(|one| {
@@ -155,7 +155,7 @@ fn page_of(all: &Dependencies<'_>, id: &ServiceId, burns: &Burns) -> Page {
 
 /// Every needed service, the one with the widest impact first.
 fn page(all: &Dependencies<'_>) -> Page {
-    let mut table = Table::new(["SERVICE", "DIRECT", "ALL"].map(Column::new));
+    let mut table = Table::new(["SERVICE", "DIRECT", "ALL"]);
     let needed = all.needed().map(|(id, direct)| (all.impact(id).len(), direct, id));
     let mut needed: Vec<(usize, usize, &ServiceId)> = needed.collect();
     needed.sort_by(|a, b| (b.0, a.2).cmp(&(a.0, b.2)));

@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 use super::urgency::{Burn, Burns};
 use crate::command::slo::figures;
 use crate::command::status;
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, fact};
+use crate::output::{Cell, Page, Table, fact};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -53,8 +52,7 @@ pub(super) async fn run(session: &Session, stale: bool) -> Outcome {
         true => Burns::default(),
         false => Burns::read(&session.client()?, stale).await,
     };
-    session.out.page(&page(&hits, &burns))?;
-    Ok(Exit::Success)
+    session.finish(&page(&hits, &burns))
 }
 
 fn is_out(state: &str) -> bool {
@@ -98,7 +96,7 @@ fn page(hits: &[Hit<'_>], burns: &Burns) -> Page {
     let mut ranked: Vec<(usize, &Hit<'_>)> =
         burns.priorities(&tiers).into_iter().zip(hits).collect();
     ranked.sort_by_key(|(priority, _)| *priority);
-    let mut table = Table::new(COLUMNS.map(Column::new));
+    let mut table = Table::new(COLUMNS);
     let mut rows: Vec<Value> = Vec::new();
     for (priority, hit) in ranked {
         let (Burn { rate, remaining }, details) = (burns.of_service(hit.id), hit.details);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::clock;
 use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table};
+use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -60,7 +60,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
 fn page(services: &[Service], now: Timestamp) -> Page {
     let columns =
         ["SERVICE", "TIER", "TEAM", "ESCALATION", "RUNBOOK", "CHAT", "STEWARD", "REVIEWED"];
-    let mut table = Table::new(columns.map(Column::new));
+    let mut table = Table::new(columns);
     let (mut rows, mut warnings) = (Vec::new(), Vec::new());
     for service in services {
         let (id, tier) = (service.id.to_string(), service.dns.tier.map(Tier::number));

@@ -5,9 +5,8 @@ use holdfast_core::resource::Indicator;
 use holdfast_wire::pb::v1 as pb;
 
 use super::figures::{amount, burn, condition_cell, percent, share};
-use crate::client::{Client, slos};
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table, Tone, json, note, shown};
+use crate::client::{Client, rpc, slos};
+use crate::output::{Cell, Page, Table, Tone, json, note, shown};
 use crate::reading::read;
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
@@ -56,8 +55,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             None => note("! no leader says whether Prometheus answers; see `holdfast doctor`"),
         }
     }
-    session.out.page(&page(&answer))?;
-    Ok(Exit::Success)
+    session.finish(&page(&answer))
 }
 
 /// Returns why Prometheus gives the leader no events, or an empty text; `None` without a leader.
@@ -67,10 +65,8 @@ async fn problem_at_leader(client: &Client, name: &str) -> Option<String> {
     let leader = client.only(&node.api_address, client.timeout()).ok()?;
     let consistency = pb::Consistency::Stale as i32;
     let message = pb::GetSloRequest { consistency, name: name.to_owned(), ..Default::default() };
-    let answer = leader.call("ask the leader", async |channel| {
-        slos(channel).get_slo(leader.request(message.clone())).await
-    });
-    Some(answer.await.ok()?.value.slo?.indicator_problem)
+    let answer = rpc!(leader.call("ask the leader"), slos.get_slo(message));
+    Some(answer.await.ok()?.slo?.indicator_problem)
 }
 
 fn page(answer: &pb::GetSloResponse) -> Page {
@@ -103,19 +99,18 @@ fn doubts(window: &pb::SloWindowFigures) -> Option<String> {
 
 fn windows(slo: &pb::SloSummary) -> Table {
     let mut table = Table::new([
-        Column::new("WINDOW"),
-        Column::new("CONDITION"),
-        Column::new("RAW"),
-        Column::new("ADJUSTED"),
-        Column::new("RAW LEFT"),
-        Column::new("ADJUSTED LEFT"),
-        Column::new("BAD"),
-        Column::new("BUDGET"),
-        Column::new("COVERAGE"),
-        Column::new("EXHAUSTED AT"),
-        Column::wide("FROM"),
-        Column::wide("UNTIL"),
-    ]);
+        "WINDOW",
+        "CONDITION",
+        "RAW",
+        "ADJUSTED",
+        "RAW LEFT",
+        "ADJUSTED LEFT",
+        "BAD",
+        "BUDGET",
+        "COVERAGE",
+        "EXHAUSTED AT",
+    ])
+    .wide(["FROM", "UNTIL"]);
     for window in &slo.windows {
         let (raw, adjusted) = (window.raw.unwrap_or_default(), window.adjusted.unwrap_or_default());
         let young = if window.immature { "(young)" } else { "" };
@@ -140,8 +135,7 @@ fn windows(slo: &pb::SloSummary) -> Table {
 }
 
 fn rules(rules: &[pb::SloBurnRule]) -> Table {
-    let titles = ["BURN RULE", "SEVERITY", "STATE", "FIRES AT", "LONG", "SHORT"];
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(["BURN RULE", "SEVERITY", "STATE", "FIRES AT", "LONG", "SHORT"]);
     for rule in rules {
         let over = |rate, ms| format!("{} in {}", burn(rate), words::duration(ms));
         table.row([
@@ -158,7 +152,7 @@ fn rules(rules: &[pb::SloBurnRule]) -> Table {
 
 fn exclusions(exclusions: &[pb::SloExclusion]) -> Table {
     let titles = ["EXCLUSION", "TYPE", "FROM", "LASTS", "AUTHOR", "APPROVED BY", "REASON"];
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(titles);
     for one in exclusions {
         let afterwards = if one.retroactive { " (retroactive)" } else { "" };
         table.row([
@@ -175,8 +169,7 @@ fn exclusions(exclusions: &[pb::SloExclusion]) -> Table {
 }
 
 fn series(points: &[pb::SloPoint]) -> Table {
-    let titles = ["UNTIL", "AVAILABILITY", "RAW LEFT", "ADJUSTED LEFT"];
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(["UNTIL", "AVAILABILITY", "RAW LEFT", "ADJUSTED LEFT"]);
     for point in points {
         table.row([
             words::moment(point.at_ms).into(),

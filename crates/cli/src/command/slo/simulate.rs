@@ -14,8 +14,7 @@ use super::figures::{amount, percent, share};
 use crate::command::events::moment;
 use crate::command::records;
 use crate::command::report::refused;
-use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table};
+use crate::output::{Cell, Page, Table};
 use crate::reading::{known_until, report_age};
 use crate::session::{Outcome, Session};
 
@@ -68,14 +67,13 @@ pub(super) async fn run(args: Args, session: &Session) -> Outcome {
     let same = OtherTerms { window: calendar.clone(), ..OtherTerms::default() };
     let other = OtherTerms { target, window: window.or(calendar), slice_target: threshold };
     let [declared, tried] = [same, other].map(|terms| what_if.outcome(&terms).map_err(refused));
-    session.out.page(&page(&name, &declared?, &tried?))?;
-    Ok(Exit::Success)
+    session.finish(&page(&name, &declared?, &tried?))
 }
 
 fn page(name: &ResourceName, declared: &SloOutcome, tried: &SloOutcome) -> Page {
     let titles = ["TERMS", "TARGET", "WINDOW", "RAW", "ADJUSTED", "COVERAGE", "BUDGET"];
     let titles = titles.into_iter().chain(["BUDGET LEFT", "PAGES", "TICKETS"]);
-    let mut table = Table::new(titles.map(Column::new));
+    let mut table = Table::new(titles);
     for (terms, outcome) in [("declared", declared), ("tried", tried)] {
         let (raw, adjusted) = (outcome.attainment.raw, outcome.attainment.adjusted);
         let count = |pages| outcome.alerts.iter().filter(|alert| alert.pages == pages).count();
@@ -92,7 +90,7 @@ fn page(name: &ResourceName, declared: &SloOutcome, tried: &SloOutcome) -> Page 
             Cell::new(count(false)),
         ]);
     }
-    let mut alerts = Table::new(["WOULD FIRE", "AT", "FOR"].map(Column::new));
+    let mut alerts = Table::new(["WOULD FIRE", "AT", "FOR"]);
     for alert in &tried.alerts[tried.alerts.len().saturating_sub(MOST_LISTED)..] {
         let lasted = alert.until.map_or("still".into(), |until| spelled(until.since(alert.from)));
         alerts.row([Cell::new(kind(alert)), Cell::new(alert.from), Cell::new(lasted)]);

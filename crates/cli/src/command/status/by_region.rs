@@ -12,9 +12,8 @@ use serde_json::{Value, json};
 
 use super::{Args, fetch};
 use crate::command::service;
-use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, Tone, json};
+use crate::output::{Cell, Page, Table, Tone, json};
 use crate::session::{Outcome, Session};
 use crate::words;
 
@@ -42,17 +41,16 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             return Err(Failure::error("no service matches").next("holdfast service owners"));
         }
     }
-    session.out.page(&page(&services))?;
-    Ok(Exit::Success)
+    session.finish(&page(&services))
 }
 
 fn page(services: &[Standing]) -> Page {
     let endpoints = services.iter().flat_map(|(_, status)| &status.endpoints);
     let regions: BTreeSet<&str> =
         endpoints.flat_map(|one| &one.regions).map(|one| one.region.as_str()).collect();
-    let named = ["SERVICE", "ENDPOINT", "VERDICT"].map(Column::new);
-    let seen = regions.iter().map(|region| Column::new(format!("FROM {region}")));
-    let mut table = Table::new(named.into_iter().chain(seen).chain([Column::new("NOTES")]));
+    let named = ["SERVICE", "ENDPOINT", "VERDICT"];
+    let seen = regions.iter().map(|region| format!("FROM {region}"));
+    let mut table = Table::new(named).columns(seen).columns(["NOTES"]);
     for (id, status) in services {
         for endpoint in &status.endpoints {
             let verdict = Cell::state(&words::verdict(endpoint.verdict));

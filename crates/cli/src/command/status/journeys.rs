@@ -2,7 +2,7 @@
 
 use holdfast_wire::pb::v1 as pb;
 
-use crate::output::{Cell, Column, Table};
+use crate::output::{Cell, Table};
 use crate::words;
 
 /// Most failing services that a row names.
@@ -10,13 +10,7 @@ const MAX_FAILING: usize = 5;
 
 /// The table of the journeys; `None` without any.
 pub(super) fn table(journeys: &[pb::JourneyLine], now: u64) -> Option<Table> {
-    let mut table = Table::new([
-        Column::new("JOURNEY"),
-        Column::new("STATE"),
-        Column::new("SERVICES"),
-        Column::new("FOR"),
-        Column::new("FAILING"),
-    ]);
+    let mut table = Table::new(["JOURNEY", "STATE", "SERVICES", "FOR", "FAILING"]);
     for line in journeys {
         let working = (line.services as usize).saturating_sub(line.failing.len());
         let failing = match line.failing.as_slice() {

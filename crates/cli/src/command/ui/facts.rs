@@ -31,7 +31,7 @@ pub(super) async fn facts(
     let client = &mut client.apart().about(Some(format!("service/{id}")));
     let entry = service::get(client, &id, false).await?.service.unwrap_or_default();
     let (spec, status) = (entry.spec.unwrap_or_default(), entry.status.unwrap_or_default());
-    let reason = service::explained(client, (&id, None), false).await?.reason.unwrap_or_default();
+    let reason = service::explained(client, &id, None, false).await?.reason.unwrap_or_default();
     let (selection, dns) =
         (status.selection.clone().unwrap_or_default(), spec.dns.clone().unwrap_or_default());
     let mut facts = ServiceFacts {
@@ -60,7 +60,7 @@ pub(super) async fn facts(
         }
     }
     if history {
-        let past = add_past(client, (&id, &spec), &mut facts.endpoints).await;
+        let past = add_past(client, &id, &spec, &mut facts.endpoints).await;
         facts.gap = past
             .unwrap_or_else(|failure| Some(format!("The past is missing: {}", failure.message())));
     }
@@ -150,7 +150,8 @@ fn flatten(reason: &pb::Reason, depth: usize, lines: &mut Vec<ExplainedLine>) {
 /// Adds the recorded changes; returns why older ones are missing, if any are.
 async fn add_past(
     client: &mut Client,
-    (id, spec): (&ServiceId, &pb::Service),
+    id: &ServiceId,
+    spec: &pb::Service,
     endpoints: &mut [EndpointFacts],
 ) -> Result<Option<String>, Failure> {
     let mut gap = None;

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::facts::facts;
 use crate::cli::{Cli, Command};
-use crate::client::{Client, resources};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::command::audit::recent::Searches;
 use crate::command::{
@@ -230,11 +230,9 @@ async fn progress_of_regions(client: &Client) -> (u64, Vec<(String, bool)>) {
 /// Returns the name that agents read from our certificate: empty if they do not say, `None` if none answers.
 async fn own_name(client: &Client) -> Option<String> {
     let message = pb::CheckAccessRequest { verb: "read".to_owned(), ..Default::default() };
-    let answer = client.call("check what is allowed", async |channel| {
-        resources(channel).check_access(client.request(message.clone())).await
-    });
+    let answer = rpc!(client.call("check what is allowed"), resources.check_access(message));
     match answer.await {
-        Ok(answer) => Some(answer.value.name),
+        Ok(answer) => Some(answer.name),
         Err(failure) => (failure.exit() != Exit::Unavailable).then(String::new),
     }
 }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_core::logic_version::BACKUP_RESTORE;
 use holdfast_core::stored::LOGIC_VERSION;
 use holdfast_core::time::millis;
 use serde_json::{Value, json};
 
-use super::facts::{BACKUPS_SINCE, Facts};
+use super::facts::Facts;
 use super::{Conditions, version};
 use crate::command::cluster_upgrade::left_behind;
 use crate::groups::Told;
@@ -242,7 +243,7 @@ fn backup(facts: &Facts, within_ms: u64) -> Found {
         "take one with `holdfast backup create FILE`, and add --backup FILE with its key";
     let cluster = &facts.survey.cluster;
     let Some(saved) = &facts.saved else {
-        if cluster.logic_version < BACKUPS_SINCE {
+        if cluster.logic_version < BACKUP_RESTORE {
             let text = format!("logic version {} records no backups", cluster.logic_version);
             return (Level::Warn, text, "save the declarations: holdfast export");
         }

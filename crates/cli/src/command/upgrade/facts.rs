@@ -4,23 +4,19 @@ use std::collections::BTreeMap;
 
 use holdfast_backup::Series;
 use holdfast_core::Timestamp;
+use holdfast_core::logic_version::{BACKUP_RESTORE, CHANGE_FREEZES, RECOVERY_PLANS};
 use holdfast_core::regions::GLOBAL_NAME;
 use holdfast_core::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
 
 use super::Conditions;
-use crate::client::{self, Client};
+use crate::client::{Client, rpc};
 use crate::clock;
 use crate::command::backup::refused;
 use crate::command::planned;
 use crate::failure::Failure;
 use crate::groups::in_all;
 use crate::survey::{Survey, survey};
-
-/// First logic version with freezes, with runs and drills, and with backups.
-const FREEZES_SINCE: u32 = 9;
-const RUNS_SINCE: u32 = 13;
-pub(super) const BACKUPS_SINCE: u32 = 14;
 
 /// The state of a group. Without a quorum it has only the survey.
 #[derive(Debug)]
@@ -109,7 +105,7 @@ impl Facts {
         // An older program lacks the methods of rules that are not in force.
         let in_force = facts.survey.cluster.logic_version;
         let mut client = facts.survey.source(client).unwrap_or_else(|_| client.apart());
-        if in_force >= FREEZES_SINCE {
+        if in_force >= CHANGE_FREEZES {
             for (freeze, _) in planned::all(&mut client, ResourceKind::Freeze, false).await? {
                 let (standing, _) = planned::told(&freeze, now);
                 if standing.starts_with("now") {
@@ -117,10 +113,10 @@ impl Facts {
                 }
             }
         }
-        if in_force >= RUNS_SINCE {
+        if in_force >= RECOVERY_PLANS {
             facts.under_way = under_way(&client).await?;
         }
-        if in_force >= BACKUPS_SINCE && given.is_none() {
+        if in_force >= BACKUP_RESTORE && given.is_none() {
             facts.saved = scheduled(&client).await?;
         }
         Ok(facts)
@@ -129,14 +125,12 @@ impl Facts {
 
 async fn under_way(client: &Client) -> Result<Vec<String>, Failure> {
     client.begin_again();
-    let runs = client.call("list the runs", async |channel| {
-        client::plans(channel).list_runs(client.request(pb::ListRunsRequest::default())).await
-    });
-    let runs = runs.await?.value.runs.into_iter().filter(|run| run.ended_at_ms.is_none());
-    let drills = client.call("list the drills", async |channel| {
-        client::drills(channel).list_drills(client.request(pb::ListDrillsRequest::default())).await
-    });
-    let drills = drills.await?.value.runs.into_iter();
+    let what = "list the runs";
+    let runs = rpc!(client.call(what), plans.list_runs(pb::ListRunsRequest::default())).await?;
+    let runs = runs.runs.into_iter().filter(|run| run.ended_at_ms.is_none());
+    let message = pb::ListDrillsRequest::default();
+    let drills = rpc!(client.call("list the drills"), drills.list_drills(message)).await?;
+    let drills = drills.runs.into_iter();
     let drills = drills.filter(|run| run.stage() != pb::DrillStage::Ended);
     let runs = runs.map(|run| format!("run {} of plan {}", run.id, run.plan));
     Ok(runs.chain(drills.map(|run| format!("drill {}", run.drill))).collect())
@@ -144,11 +138,9 @@ async fn under_way(client: &Client) -> Result<Vec<String>, Failure> {
 
 /// The newest backup that a schedule has taken.
 async fn scheduled(client: &Client) -> Result<Option<Saved>, Failure> {
-    let answer = client.call("list the backups", async |channel| {
-        let request = client.request(pb::GetBackupsRequest::default());
-        client::backups(channel).get_backups(request).await
-    });
-    let mut ledger = answer.await?.value.ledger.unwrap_or_default();
+    let message = pb::GetBackupsRequest::default();
+    let answer = rpc!(client.call("list the backups"), backups.get_backups(message));
+    let mut ledger = answer.await?.ledger.unwrap_or_default();
     let rehearsal =
         ledger.rehearsal.map(|last| last.failure.map_or(Ok(Timestamp(last.at_ms)), Err));
     Ok(ledger.entries.pop().map(|newest| Saved {

@@ -20,7 +20,7 @@ use self::checks::{Check, Finding, Level};
 use self::facts::{Facts, Saved};
 use super::backup::Keys;
 use crate::exit::Exit;
-use crate::output::{Cell, Column, Page, Table};
+use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
 use crate::survey::{Member, Survey};
 use crate::words::parse_duration;
@@ -97,7 +97,7 @@ fn host(member: &Member) -> &str {
 }
 
 fn page(survey: &Survey, findings: &[Finding]) -> Page {
-    let mut table = Table::new(["CHECK", "RESULT", "DETAIL"].map(Column::new));
+    let mut table = Table::new(["CHECK", "RESULT", "DETAIL"]);
     for finding in findings {
         let (check, level) = (finding.check.name(), finding.level.cell());
         table.row([Cell::new(check), level, Cell::new(&finding.text)]);

@@ -14,7 +14,7 @@ use tokio::process::Command;
 use super::checks::{self, Finding, Level};
 use super::facts::{Facts, Given, Saved};
 use super::{Conditions, exit, host, leads, order, page, version};
-use crate::client::{Client, cluster};
+use crate::client::{Client, rpc};
 use crate::command::cluster_upgrade::pending;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -163,10 +163,7 @@ impl Rolling<'_> {
         let message =
             pb::TransferLeadershipRequest { request_id: client.request_id(), to: to.listed.id };
         let answer = client.once_caught_up(async || {
-            let answer = client.call("hand over leadership", async |channel| {
-                cluster(channel).transfer_leadership(client.request(message.clone())).await
-            });
-            answer.await
+            rpc!(client.call("hand over leadership"), cluster.transfer_leadership(message)).await
         });
         answer.await?;
         self.settled().await.map(drop)

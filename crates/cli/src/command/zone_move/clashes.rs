@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::regions::OwnershipStep;
+use holdfast_core::logic_version::ZONE_MOVE_SERVICES;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::client::{Client, registry};
+use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
 
@@ -16,7 +16,7 @@ pub(super) fn check_versions(
 ) -> Result<(), Failure> {
     groups.sort_by_key(|(_, version)| *version);
     let [(behind, old), (ahead, new)] = groups;
-    let needed = OwnershipStep::NAMES_SERVICES;
+    let needed = ZONE_MOVE_SERVICES;
     // An older agent names no version.
     if ours.services.is_empty() || !(1..needed).contains(&old) || new < needed {
         return Ok(());
@@ -51,10 +51,9 @@ pub(super) fn check_services(
 /// The names of a group's TSIG keys.
 pub(super) async fn keys_of(client: &Client) -> Result<Vec<String>, Failure> {
     let message = pb::ListTsigKeysRequest { consistency: pb::Consistency::Linearizable.into() };
-    let answer = client.call_harmless("list TSIG keys", async |channel| {
-        registry(channel).list_tsig_keys(client.request(message)).await
-    });
-    Ok(answer.await?.value.keys.into_iter().map(|key| key.name).collect())
+    let what = "list TSIG keys";
+    let answer = rpc!(client.call_harmless(what), registry.list_tsig_keys(message)).await?;
+    Ok(answer.keys.into_iter().map(|key| key.name).collect())
 }
 
 /// Errors: a key of the zone would replace one of the group's `keys`.

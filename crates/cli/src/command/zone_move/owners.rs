@@ -9,7 +9,8 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, regions};
 use crate::failure::Failure;
-use crate::output::{Cell, Column, Page, Table, json};
+use crate::options::StaleArgs;
+use crate::output::{Cell, Page, Table, json};
 use crate::reading::read;
 use crate::session::Session;
 use crate::words;
@@ -17,16 +18,8 @@ use crate::words;
 /// How long an owner may take to say which of its apexes are declared; the list does without.
 const GLANCE: Duration = Duration::from_secs(1);
 
-/// Arguments of `zone owners`.
-#[derive(Debug, clap::Args)]
-pub(crate) struct OwnersArgs {
-    /// Show the asked agent's own state, which may be old; works without a quorum.
-    #[arg(long)]
-    stale: bool,
-}
-
 /// Shows the owner of each zone.
-pub(crate) async fn owners(args: &OwnersArgs, session: &Session) -> Result<(), Failure> {
+pub(crate) async fn owners(args: &StaleArgs, session: &Session) -> Result<(), Failure> {
     let client = session.client()?;
     let answer =
         read(&client, "list the owners of zones", args.stale, async |channel, consistency| {
@@ -48,7 +41,7 @@ pub(crate) async fn owners(args: &OwnersArgs, session: &Session) -> Result<(), F
         true => undeclared_in(&answer).collect(),
         false => ask_owners(&client, &answer).await,
     };
-    let mut table = Table::new(["ZONE", "OWNER", "EPOCH", "NOTE"].map(Column::new));
+    let mut table = Table::new(["ZONE", "OWNER", "EPOCH", "NOTE"]);
     for zone in &answer.zones {
         let (name, owner) = (zone.zone.as_str().into(), zone.owner.as_str().into());
         table.row([name, owner, Cell::new(zone.epoch), note_on(zone, &undeclared).into()]);

@@ -52,7 +52,12 @@ fn service_for(row: &Row) -> Value {
     let check = match of_one_type {
         "dns" => json!({ "name": "c", "type": "dns", "query": "a.test" }),
         _ if row.key.contains(".tls.") => json!({ "name": "c", "type": "https" }),
-        _ => json!({ "name": "c", "type": "http" }),
+        _ => examples::manifests()
+            .iter()
+            .filter_map(|manifest| manifest["spec"]["checks"].as_array())
+            .flatten()
+            .find(|check| check["type"] == of_one_type)
+            .map_or_else(|| json!({ "name": "c", "type": "http" }), Value::clone),
     };
     let endpoint = json!({ "name": "e1", "address": "192.0.2.1:80" });
     let mut spec = json!({

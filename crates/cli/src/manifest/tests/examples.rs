@@ -2,10 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_core::spec::Service;
+use holdfast_core::stored;
+use holdfast_wire::Convert as _;
 use serde_json::Value;
 
 use super::defaults;
 use super::documented::{blocks, plain};
+use crate::manifest::{Format, Manifest, export, parse};
 
 const PAGE: &str = include_str!("../../../../../docs/examples.md");
 
@@ -48,4 +52,26 @@ fn every_key_of_every_kind_has_an_example() {
         let missing: Vec<&str> = keys.filter(|key| !found.contains(*key)).collect();
         assert!(missing.is_empty(), "docs/examples.md has no {missing:?} of {kind}");
     }
+}
+
+/// Every key has an example, so this finds a field that one of the representations drops.
+#[test]
+fn example_services_survive_storage_protobuf_and_export() {
+    // The certificates that the examples name are there.
+    let files = crate::released::root().join("7adf2b14");
+    let read = |text: &str| parse(text, Format::Yaml, &files).expect("a valid manifest");
+    let mut count = 0;
+    for manifest in blocks(PAGE).iter().flat_map(|(_, text)| read(text)) {
+        let Manifest::Service(service) = &manifest else { continue };
+        let encoded = stored::encode(service, stored::LOGIC_VERSION);
+        let decoded: Option<Service> = stored::decode(&encoded.bytes, encoded.version);
+        assert_eq!(decoded.as_ref(), Some(service), "shapes.rs lacks a field");
+        let received = Service::from_proto(service.to_proto()).expect("a valid message");
+        assert_eq!(&received, service, "protobuf drops a field");
+        let alone = std::slice::from_ref(&manifest);
+        let exported = export(alone, Format::Yaml).expect("it can be exported");
+        assert_eq!(read(&exported), alone, "the export drops a field");
+        count += 1;
+    }
+    assert!(count > 1, "{count} services were found");
 }

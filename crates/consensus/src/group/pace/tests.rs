@@ -4,7 +4,7 @@ use crate::testing_net::Cluster;
 /// The better heartbeat in milliseconds, of a group whose shortest is 50 ms.
 fn better_ms(now: u64, members: &[(bool, Option<u64>)]) -> Option<u128> {
     let members: Vec<_> = members.iter().map(|(votes, trip)| (*votes, trip.map(ms))).collect();
-    better((ms(50), ms(now)), &members).map(|step| step.as_millis())
+    better(ms(50), ms(now), &members).map(|step| step.as_millis())
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn faster_timers_need_twice_the_room_and_every_member() {
     assert_eq!(better_ms(500, &[(true, Some(160))]), None, "near the edge it would flap");
     assert_eq!(better_ms(500, &[(true, Some(80))]), Some(250));
     assert_eq!(better_ms(500, &[(true, Some(80)), (true, None)]), None, "the far one is off");
-    assert_eq!(better((ms(250), ms(250)), &[(true, Some(ms(1)))]), None, "never below the default");
+    assert_eq!(better(ms(250), ms(250), &[(true, Some(ms(1)))]), None, "never below the default");
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Panics in the state machine stop the group and leave the state from before them.
+//! Panics in the state machine stop the group, or only monitoring, and leave no half-applied state.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use holdfast_core::State;
 use tokio::time::{sleep, timeout};
 
 use crate::state_machine::Stage;
-use crate::testing::{FAILPOINT, person};
+use crate::testing::{FAILPOINT, MONITORING_FAILS_FROM, person};
 use crate::testing_net::{Cluster, declaration};
 
 /// Enough simulated time for elections and retries.
@@ -113,4 +113,83 @@ async fn a_member_that_panics_alone_follows_the_state_of_the_others() {
     assert!(cluster.status(alone).halted.is_some());
     assert_eq!(cluster.view(alone).zones.len(), 30);
     assert_eq!(cluster.group(alone).relayed().borrow().zones.len(), 31);
+}
+
+/// Returns a cluster at the newest logic version, its leader, and the index of its next entry.
+async fn with_isolated_monitoring() -> (Cluster, u64, u64) {
+    let (cluster, leader) = with_zones(10_000).await;
+    cluster.raise_rules(leader).await;
+    cluster.agree().await;
+    let next = cluster.group(leader).state_hash().0 + 1;
+    (cluster, leader, next)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fixed_member_that_missed_the_stop_of_monitoring_gets_the_same_state() {
+    let (mut cluster, leader, next) = with_isolated_monitoring().await;
+    let behind = leader % 3 + 1;
+    cluster.stop(behind).await;
+    MONITORING_FAILS_FROM.set(next);
+    assert!(cluster.declare(leader, 31).await.result.is_ok());
+    sleep(SETTLE).await;
+    MONITORING_FAILS_FROM.set(u64::MAX);
+    cluster.start(behind).await;
+    cluster.agree().await;
+    assert_eq!(cluster.view(behind).monitoring_stopped, Some(next));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fixed_version_replays_the_stop_of_monitoring() {
+    let (mut cluster, leader, next) = with_isolated_monitoring().await;
+    // No snapshot is taken while its audit records are not durable.
+    cluster.nodes.values().for_each(|node| node.audit.set_durable(0));
+    MONITORING_FAILS_FROM.set(next);
+    cluster.declare(leader, 31).await;
+    cluster.agree().await;
+    assert!(cluster.status(leader).snapshot_index < next);
+    MONITORING_FAILS_FROM.set(u64::MAX);
+    restart(&mut cluster).await;
+    sleep(SETTLE).await;
+    cluster.agree().await;
+    assert_eq!(cluster.view(leader).monitoring_stopped, Some(next));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_whose_monitoring_panics_alone_halts() {
+    let (mut cluster, leader, next) = with_isolated_monitoring().await;
+    let alone = leader % 3 + 1;
+    let before = cluster.group(alone).state_hash();
+    cluster.stop(alone).await;
+    cluster.declare(leader, 31).await;
+    sleep(SETTLE).await;
+    MONITORING_FAILS_FROM.set(next);
+    cluster.start(alone).await;
+    cluster.wait_status(alone, |status| status.halted.is_some()).await;
+    assert_eq!(cluster.group(alone).state_hash(), before);
+    assert_eq!(cluster.view(leader).monitoring_stopped, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn monitoring_is_not_stopped_at_an_entry_that_was_applied_before() {
+    let (mut cluster, leader, next) = with_isolated_monitoring().await;
+    cluster.declare(leader, 31).await;
+    sleep(SETTLE).await;
+    for id in 1..=3 {
+        cluster.stop(id).await;
+    }
+    MONITORING_FAILS_FROM.set(next);
+    for id in 1..=3 {
+        cluster.start(id).await;
+    }
+    sleep(SETTLE).await;
+    assert!(cluster.status(leader).halted.is_some());
+    assert!(!cluster.group(leader).renewal().is_cancelled());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_in_monitoring_halts_the_group_at_an_older_logic_version() {
+    let (cluster, leader) = with_zones(10_000).await;
+    MONITORING_FAILS_FROM.set(cluster.group(leader).state_hash().0 + 1);
+    assert!(cluster.group(leader).propose(None, person(), declaration(31)).await.is_err());
+    cluster.wait_status(leader, |status| status.halted.is_some()).await;
 }

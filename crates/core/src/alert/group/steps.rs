@@ -37,7 +37,7 @@ impl<'a> Before<'a> {
     pub(super) fn ready_at(&self, alert: &Candidate<'_>, after: Duration) -> Option<Timestamp> {
         let Some(steps) = self.0 else { return Some(alert.ready_at) };
         let pause = after.saturating_sub(steps.after);
-        escalates_at(alert, (after, pause), (steps.first?, steps.last?))
+        escalates_at(alert, after, pause, steps.first?, steps.last?)
     }
 }
 
@@ -48,8 +48,10 @@ impl<'a> Before<'a> {
 /// reached, the next is told sooner.
 fn escalates_at(
     alert: &Candidate<'_>,
-    (after, pause): (Duration, Duration),
-    (first, before): (&LastNotice, &LastNotice),
+    after: Duration,
+    pause: Duration,
+    first: &LastNotice,
+    before: &LastNotice,
 ) -> Option<Timestamp> {
     let told_at = first.firing.get(alert.key);
     let told_at = told_at.filter(|_| first.knows(alert) && !alert.acknowledged)?;

@@ -5,7 +5,7 @@
 //! says that it is never stored.
 //!
 //! Invariant: entries of a released version never change. A new part goes to the end of its type,
-//! with `@` and the present value of [`State::LOGIC_VERSION`](crate::State::LOGIC_VERSION).
+//! with `@` and the present value of [`LOGIC_VERSION`](crate::stored::LOGIC_VERSION).
 
 /// A part of a stored type: a field, or a variant with its fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -226,7 +226,7 @@ const SHAPES: &[Shape] = shapes! {
         Inherit @15
         ChangeRegion @15 MoveZone @15
         DeclareRoles @15 { agent roles }
-        RecordAddresses @18 { agent lookups } ]
+        RecordAddresses @18 { agent lookups } ResumeMonitoring @18 { reason } ]
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
     ContentType [ json form text ]
@@ -307,7 +307,7 @@ const SHAPES: &[Shape] = shapes! {
         Backup @14
         Ownership @15
         ReachChanged @15 { region endpoint check reachable evidence } Rerouted @15 { epoch region to held_by }
-        ObserverCertified @15 { agent certificates } ]
+        ObserverCertified @15 { agent certificates } MonitoringChanged @18 { running reason } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -486,7 +486,7 @@ const SHAPES: &[Shape] = shapes! {
         { what limit } Signing { problem next_step } Update Membership { problem next_step } Denied @5 { problem next_step }
         Frozen @9 { problem next_step } Unsafe @13 { problem next_step }
         Run @13 { problem next_step }
-        Ownership @15 { problem next_step } RequestIdReused @18 QuotaExceeded @18 ]
+        Ownership @15 { problem next_step } RequestIdReused @18 QuotaExceeded @18 MonitoringStopped @18 ]
     ReleaseProof { from generation index apex to epoch parcel }
     Removals { times panic_since }
     Reply [ Done Stored { revision changed } Ordered { id expires_at } ]
@@ -574,7 +574,7 @@ const SHAPES: &[Shape] = shapes! {
         audit_base @14
         ownership @15
         inheritance @15
-        removals @15 writers @18 }
+        removals @15 writers @18 monitoring_stopped @18 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -631,7 +631,7 @@ const SHAPES: &[Shape] = shapes! {
     Withdrawal { since agents endpoint fence overdue restored @14 }
     WriteOutage { since cause alerts }
     Writer { endpoint state published unknown previous revertible switchover refusal standbys call retry outage
-        generation fence fence_after stopped needs_promotion }
+        generation fence fence_after stopped needs_promotion fence_error }
     WriterAction [ Lag Demote Promote Verify Detach Rejoin ]
     WriterCall { id action other marked revertible }
     WriterHistory { former lost incomplete restored_at }

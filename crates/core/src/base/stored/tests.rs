@@ -4,10 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::*;
-use crate::command::Actor;
-use crate::id::GroupId;
-use crate::spec::tests::{service, zone};
-use crate::state::State;
+use crate::spec::tests::service;
 
 /// Under the names that the table has, as a later program would declare them. `note` is not listed; `upgrade_after` came
 /// with version 2.
@@ -96,23 +93,6 @@ fn a_variant_that_no_version_knows_is_told_as_such() {
     assert_eq!(needed_for(&tomorrow()), 1);
     let noted = later::Failure { more: Some(1), ..tomorrow() };
     assert_eq!(needed_for(&noted), LOGIC_VERSION);
-}
-
-/// Whether in one pass or several: the bytes of a released version never change.
-#[test]
-fn a_pass_without_empty_parts_gives_the_same_bytes() {
-    let specs = (service(), zone());
-    let state = State::new(GroupId(1));
-    // Someone in a group needs version 5, and so all parts of the others up to that.
-    for groups in [Vec::new(), Vec::from(["ops".into()])] {
-        let actor = Actor { groups, ..Actor::system() };
-        let first = (&actor, &specs, state.snapshot());
-        let last = (&specs, state.snapshot(), &actor);
-        for version in (1..=LOGIC_VERSION).chain([u32::MAX]) {
-            assert_eq!(encode(&first, version), encode_whole(&first, version), "{version}");
-            assert_eq!(encode(&last, version), encode_whole(&last, version), "{version}");
-        }
-    }
 }
 
 #[test]

@@ -11,7 +11,8 @@ use serde::{Serialize, Serializer};
 
 use super::shapes::{LOOSE, Part, Shape, shape_of};
 use super::{Context, Emptiness, Pass, version_of_empty};
-use crate::name::{ANY_BYTE, UNUSUAL};
+use crate::logic_version::BINARY_LABELS;
+use crate::name::UNUSUAL;
 
 /// Serializer of a format that writes only listed parts.
 pub(super) struct Writer<'c, S> {
@@ -118,8 +119,10 @@ impl<'c, S: Serializer> Serializer for Writer<'c, S> {
         value: &T,
     ) -> Result<S::Ok, S::Error> {
         if name == UNUSUAL {
-            self.context.holds(ANY_BYTE);
-            self.context.beyond.set(self.context.beyond.get() || self.context.version < ANY_BYTE);
+            self.context.holds(BINARY_LABELS);
+            self.context
+                .beyond
+                .set(self.context.beyond.get() || self.context.version < BINARY_LABELS);
         }
         self.inner.serialize_newtype_struct(name, &Inner { value, context: self.context })
     }

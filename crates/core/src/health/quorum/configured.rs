@@ -24,7 +24,7 @@ pub fn tally<'a>(rule: &Quorum, voices: impl Iterator<Item = Voice<'a>>) -> Tall
     let needed = needed(rule.regions, count);
     let (up_votes, down_votes) = votes(&regions);
     let veto = is_vetoed(rule, &regions);
-    let result = ruling((up_votes, down_votes), needed, veto);
+    let result = ruling(up_votes, down_votes, needed, veto);
     let heard = regions.iter().filter(|r| (r.up + r.down) * 2 > r.observers).count();
     let stale = u32::try_from(heard).unwrap_or(u32::MAX) < needed;
     let partial = result != Some(Verdict::Down) && down_votes > 0 && !stale;

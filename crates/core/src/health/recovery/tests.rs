@@ -11,10 +11,10 @@ fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)
 }
 
-fn check(name: &str, (interval, timeout): (u64, u64), fall: u16, confirm: u64) -> Check {
+fn check(name: &str, interval: u64, timeout: u64, fall: u16, confirm: u64) -> Check {
     Check {
         name: name.parse().expect("a label"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: seconds(interval),
         timeout: seconds(timeout),
         rise: 2,
@@ -56,7 +56,7 @@ fn the_worked_examples_come_out() {
     for (what, confirm, detection, total) in
         [("without confirm", 10, 34, 67), ("with confirm", 1, 20, 53)]
     {
-        let declared = service(Vec::from([check("http", (10, 4), 3, confirm)]));
+        let declared = service(Vec::from([check("http", 10, 4, 3, confirm)]));
         let recovery = predict(&declared, seconds(30), GROUP);
         let worst = recovery.terms.map(|term| term.worst);
         assert_eq!(worst, [seconds(detection), seconds(2), seconds(1), seconds(30)], "{what}");
@@ -66,7 +66,7 @@ fn the_worked_examples_come_out() {
 
 #[test]
 fn an_exclusive_service_waits_for_its_lease_and_for_no_cache() {
-    let mut declared = service(Vec::from([check("http", (2, 1), 1, 1)]));
+    let mut declared = service(Vec::from([check("http", 2, 1, 1, 1)]));
     declared.failover.exclusive = Some(crate::spec::Exclusive::default());
     let recovery = predict(&declared, seconds(30), GROUP);
     assert_eq!(recovery.terms.map(|term| term.worst.as_millis()), [3000, 2000, 11_200, 0]);
@@ -81,7 +81,7 @@ fn the_tiers_come_out() {
         (30, 5, 3, 30, 60, 158),
         (60, 10, 3, 60, 300, 493),
     ] {
-        let declared = service(Vec::from([check("up", (interval, timeout), fall, confirm)]));
+        let declared = service(Vec::from([check("up", interval, timeout, fall, confirm)]));
         let recovery = predict(&declared, seconds(ttl), GROUP);
         assert_eq!(recovery.total().worst, seconds(worst), "ttl {ttl}");
     }
@@ -89,7 +89,7 @@ fn the_tiers_come_out() {
 
 #[test]
 fn the_median_is_half_an_interval_and_half_a_ttl_less() {
-    let declared = service(Vec::from([check("http", (10, 4), 3, 10)]));
+    let declared = service(Vec::from([check("http", 10, 4, 3, 10)]));
     let recovery = predict(&declared, seconds(30), GROUP);
     let median = recovery.terms.map(|term| term.median);
     assert_eq!(median, [seconds(29), Duration::from_millis(10), seconds(1), seconds(15)]);
@@ -97,8 +97,8 @@ fn the_median_is_half_an_interval_and_half_a_ttl_less() {
 
 #[test]
 fn the_slowest_check_counts_and_the_longest_part_is_named() {
-    let quick = check("quick", (1, 0), 1, 1);
-    let slow = check("slow", (60, 10), 3, 60);
+    let quick = check("quick", 1, 0, 1, 1);
+    let slow = check("slow", 60, 10, 3, 60);
     let recovery = predict(&service(Vec::from([quick.clone(), slow])), seconds(30), GROUP);
     assert_eq!(recovery.check.as_ref().map(CheckName::as_str), Some("slow"));
     assert_eq!(recovery.dominant(), Part::Detection);
@@ -109,16 +109,16 @@ fn the_slowest_check_counts_and_the_longest_part_is_named() {
 #[test]
 fn a_heartbeat_is_missed_after_its_ttl() {
     let kind = CheckKind::Heartbeat(HeartbeatCheck { ttl: seconds(15) });
-    let beat = Check { kind, ..check("beat", (10, 4), 3, 1) };
+    let beat = Check { kind, ..check("beat", 10, 4, 3, 1) };
     let recovery = predict(&service(Vec::from([beat])), seconds(30), GROUP);
     assert_eq!(recovery.terms[0].worst, seconds(15));
 }
 
 #[test]
 fn a_slow_detection_is_mended_by_the_settings_that_count_for_its_check() {
-    let probed = check("up", (60, 10), 3, 60);
+    let probed = check("up", 60, 10, 3, 60);
     let kind = CheckKind::Heartbeat(HeartbeatCheck { ttl: seconds(60) });
-    let beat = Check { kind, ..check("beat", (10, 4), 3, 1) };
+    let beat = Check { kind, ..check("beat", 10, 4, 3, 1) };
     for (check, remedy) in [
         (probed, "a shorter interval, timeout or confirm, or a smaller fall"),
         (beat, "a shorter ttl of the check"),
@@ -131,7 +131,7 @@ fn a_slow_detection_is_mended_by_the_settings_that_count_for_its_check() {
 #[test]
 fn an_objective_that_cannot_be_reached_comes_with_its_arithmetic() {
     let missed = |rto, floor| {
-        let mut declared = service(Vec::from([check("http", (10, 4), 3, 1)]));
+        let mut declared = service(Vec::from([check("http", 10, 4, 3, 1)]));
         declared.context.objectives.rto = Some(seconds(rto));
         shortfall(&declared, seconds(floor), GROUP).map(|missed| alloc::format!("{missed}"))
     };

@@ -18,10 +18,15 @@ use crate::spec::{Address, Endpoint, Failback, Pool, Service};
 use crate::time::Timestamp;
 
 /// All that decides the route of one region.
+#[derive(Debug)]
 pub(crate) struct Router<'a> {
+    /// Declaration of the service.
     pub(crate) spec: &'a Service,
+    /// Current selection of the service.
     pub(crate) selection: &'a Selection,
+    /// State of the automatic selection.
     pub(crate) automatic: &'a Automatic,
+    /// Health of each endpoint, as selection sees it.
     pub(crate) footings: &'a BTreeMap<EndpointName, Footing>,
     /// Endpoints on which the region has a blind spot in force.
     pub(crate) blind: BTreeSet<&'a EndpointName>,
@@ -44,7 +49,9 @@ pub(crate) struct Router<'a> {
 /// The route of a region, and the one that a brake holds back; empty stands for the selection.
 #[derive(Debug, Default)]
 pub(crate) struct RouteChoice {
+    /// Endpoints that the clients of the region get.
     pub(crate) route: Vec<Served>,
+    /// Route that is blocked, with the reason.
     pub(crate) held: Option<(BlockReason, Vec<Served>)>,
 }
 

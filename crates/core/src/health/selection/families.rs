@@ -19,9 +19,6 @@ use crate::quorum::Verdict;
 use crate::spec::AddressFamily::{self, Ipv4, Ipv6};
 use crate::spec::{Address, AllDown, Endpoint, Pool, Service};
 
-/// Logic version from which each address family fails over by itself.
-pub const PER_FAMILY: u32 = 18;
-
 /// What a decision knows of the address families of a service's endpoints.
 #[derive(Debug, Clone, Copy)]
 pub struct Families<'a> {

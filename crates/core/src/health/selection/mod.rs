@@ -57,7 +57,7 @@ use crate::removals::RemovalRoom;
 use crate::spec::Service;
 use crate::time::Timestamp;
 pub use departures::Departures;
-pub use families::{Families, PER_FAMILY};
+pub use families::Families;
 pub(crate) use project::serve;
 use selector::Selector;
 
@@ -118,7 +118,7 @@ pub struct Inputs<'a> {
     ///
     /// The group's budget then also holds a move to a pool that recovers in the same entry.
     pub version_15: bool,
-    /// Address families of the endpoints; `None` before logic version [`PER_FAMILY`].
+    /// Address families of the endpoints; `None` before logic version `DUAL_STACK`.
     pub families: Option<Families<'a>>,
     /// Brakes that can block a move.
     pub brakes: Brakes<'a>,

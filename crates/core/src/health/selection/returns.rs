@@ -29,7 +29,7 @@ impl Selector<'_> {
             if self.footing(&endpoint.name).known() == Verdict::Up {
                 let rescues_ipv4 =
                     course.selection.is_all_down_in(Ipv4) && self.has(&endpoint.address, Ipv4);
-                self.readmit(course, (pool, endpoint), rescue || rescues_ipv4);
+                self.readmit(course, pool, endpoint, rescue || rescues_ipv4);
             }
         }
         // A second primary is no reason to leave the one that has the latest writes.
@@ -69,7 +69,7 @@ impl Selector<'_> {
         self.take_unseen(course, next);
     }
 
-    fn readmit(&self, course: &mut Course, (pool, endpoint): (&Pool, &Endpoint), rescue: bool) {
+    fn readmit(&self, course: &mut Course, pool: &Pool, endpoint: &Endpoint, rescue: bool) {
         let standing = course.automatic.admission.get(&endpoint.name).copied();
         if standing == Some(Admission::In) {
             return;

@@ -18,9 +18,6 @@ use crate::resource::{
     RoleBinding, Verb,
 };
 
-/// Logic version from which teams own resources, and indirect effects on other teams need a right.
-pub const TEAMS: u32 = 18;
-
 /// Returns how a resource is confined to some services; `None` if its kind cannot be.
 fn how_to_confine(kind: ResourceKind) -> Option<&'static str> {
     use ResourceKind as K;
@@ -32,31 +29,6 @@ fn how_to_confine(kind: ResourceKind) -> Option<&'static str> {
         K::Plan => Some("list only your own services under `services`, also in plans that it runs"),
         K::Slo => Some("name one of your own services"),
         _ => None,
-    }
-}
-
-/// Returns the matchers that bound the effect of a resource.
-fn matchers_of(spec: &ResourceSpec) -> Option<&[String]> {
-    Some(match spec {
-        ResourceSpec::Silence(one) => &*one.matchers,
-        ResourceSpec::Maintenance(one) => &*one.matchers,
-        ResourceSpec::AlertRoute(one) => &*one.matchers,
-        ResourceSpec::Exclusion(one) => &*one.matchers,
-        _ => return None,
-    })
-}
-
-impl ResourceSpec {
-    /// Returns the namespace that owns the resource: the only one whose services it selects.
-    pub fn namespace(&self) -> Option<String> {
-        match self {
-            Self::Slo(slo) => Some(slo.service.namespace().into()),
-            Self::Plan(plan) => {
-                let first = plan.services.first()?.namespace();
-                plan.services.iter().all(|id| id.namespace() == first).then(|| first.into())
-            }
-            _ => Matchers::required(matchers_of(self)?, "namespace"),
-        }
     }
 }
 
@@ -94,7 +66,7 @@ pub(super) fn asks_of(verb: Verb, spec: &ResourceSpec, resources: &Resources) ->
         }
         _ => {
             let namespace = spec.namespace()?;
-            let service = Matchers::required(matchers_of(spec)?, "service").unwrap_or_default();
+            let service = Matchers::required(spec.scope()?, "service").unwrap_or_default();
             return Some(Vec::from([Ask::of_labels(verb, &namespace, &service)?]));
         }
     };
@@ -165,7 +137,8 @@ impl Rights {
         &self,
         actor: &Actor,
         ask: &Ask,
-        (resources, new): (&Resources, Option<&ResourceSpec>),
+        resources: &Resources,
+        new: Option<&ResourceSpec>,
     ) -> Result<Option<&ResourceName>, Rejection> {
         let direct = self.require(actor, ask);
         let Ok(key) = ask.on.parse::<ResourceKey>() else { return direct };

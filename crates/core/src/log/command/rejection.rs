@@ -141,6 +141,9 @@ pub enum Rejection {
     /// The change would take a namespace above its quota.
     #[error("{0}")]
     QuotaExceeded(String),
+    /// The command needs monitoring, which stopped at this log index.
+    #[error("monitoring stopped after a panic at log index {0}; failover continues")]
+    MonitoringStopped(u64),
 }
 
 impl Rejection {
@@ -157,6 +160,7 @@ impl Rejection {
             Self::Superseded(_) => "SUPERSEDED",
             Self::LimitReached { .. } => "LIMIT_REACHED",
             Self::QuotaExceeded(_) => "QUOTA_EXCEEDED",
+            Self::MonitoringStopped(_) => "MONITORING_STOPPED",
             Self::Denied { .. } => "PERMISSION_DENIED",
             Self::Frozen { .. } => "FROZEN",
             Self::Run { .. } => "RUN",

@@ -59,6 +59,7 @@ impl Event {
             Self::TermBegan { .. } => "term.began",
             Self::SettingsChanged { .. } => "settings.changed",
             Self::LogicVersionRaised { .. } => "logic_version.raised",
+            Self::MonitoringChanged { .. } => "monitoring.changed",
             Self::GroupRecovered { .. } => "group.recovered",
             Self::GroupRestored(_) => "group.restored",
             Self::CommandRefused { .. } => "command.refused",

@@ -120,6 +120,7 @@ impl RetentionClass {
             | E::TermBegan { .. }
             | E::SettingsChanged { .. }
             | E::LogicVersionRaised { .. }
+            | E::MonitoringChanged { .. }
             | E::CommandRefused { .. }
             | E::MembershipRequested(_)
             | E::PartPaused { .. }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 
 use super::{Reason, agent_name};
 use crate::decision::Basis;
-use crate::hosts::FLATTENS;
+use crate::logic_version::CNAME_FLATTENING;
 use crate::spec::AddressFamily;
 use crate::view::{ServiceStatus, View};
 
@@ -49,7 +49,7 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
 
 /// Returns a node for each host name.
 pub(super) fn hosts(view: &View, status: &ServiceStatus) -> Vec<Reason> {
-    let names = status.spec.host_names().filter(|_| view.answers.logic_version >= FLATTENS);
+    let names = status.spec.host_names().filter(|_| view.answers.logic_version >= CNAME_FLATTENING);
     let reason = |name| {
         let Some(host) = status.hosts.0.get(name) else {
             let text =

@@ -42,7 +42,8 @@ pub(super) fn reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Ve
 
 /// Returns who leads an ordered answer, as the end of a sentence; `None` if operators may.
 pub(super) fn leader(
-    (view, status): (&View, &ServiceStatus),
+    view: &View,
+    status: &ServiceStatus,
     selection: &Selection,
 ) -> Option<&'static str> {
     let is_ordered = view.overrides.values().any(|order| order.service == status.spec.id);

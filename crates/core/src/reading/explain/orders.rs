@@ -84,7 +84,8 @@ pub fn forced_by<'a, 'b>(
 /// Returns why drained endpoints serve, as the end of a sentence; `None` if others do, or a pin
 /// decides.
 pub(super) fn although_drained(
-    (view, status): (&View, &ServiceStatus),
+    view: &View,
+    status: &ServiceStatus,
     selection: &Selection,
 ) -> Option<&'static str> {
     let drains = orders_on(view, &status.spec.id).filter_map(|one| match &one.order {
@@ -106,11 +107,7 @@ pub(super) fn although_drained(
 }
 
 /// Returns `true` if a pool has too few endpoints only because orders take some out.
-pub(super) fn empties(
-    (view, status): (&View, &ServiceStatus),
-    name: &PoolName,
-    min_up: u16,
-) -> bool {
+pub(super) fn empties(view: &View, status: &ServiceStatus, name: &PoolName, min_up: u16) -> bool {
     let taken = orders_on(view, &status.spec.id).filter_map(|one| match &one.order {
         Order::Drain(scope) | Order::ForceDown(scope) => Some(scope),
         _ => None,

@@ -16,11 +16,11 @@ use crate::decision::{Cause, Served};
 use crate::event::Event;
 use crate::guidance::GuidanceChange;
 use crate::id::{EndpointName, OverrideId, PoolName, ServiceId};
+use crate::logic_version::POOL_MOVES_ONLY;
 use crate::overrides::{Order, Override};
 use crate::plan::under_way;
 use crate::quorum::Verdict;
 use crate::resource::{Effect, ResourceSpec};
-use crate::state::MOVES_CHANGE_POOLS;
 use crate::time::Timestamp;
 use crate::view::View;
 
@@ -85,11 +85,12 @@ impl Budget {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
                             || self.is_unfit(
-                                (view, at),
+                                view,
+                                at,
                                 service,
                                 &Vec::from_iter(from.left_by(to).cloned()),
                             ))
-                            && view.answers.logic_version >= MOVES_CHANGE_POOLS;
+                            && view.answers.logic_version >= POOL_MOVES_ONLY;
                         self.count_service(view, service, at, left)?;
                     }
                     if sequence > rules.settings {
@@ -138,12 +139,7 @@ impl Budget {
     }
 
     /// Returns `true` if all of these served endpoints are down or drained.
-    fn is_unfit(
-        &self,
-        (view, at): (&View, Timestamp),
-        service: &ServiceId,
-        served: &[Served],
-    ) -> bool {
+    fn is_unfit(&self, view: &View, at: Timestamp, service: &ServiceId, served: &[Served]) -> bool {
         let down = |one: &Served| self.down.contains(&(service.clone(), one.endpoint.clone()));
         let drained = |one: &Served| {
             self.orders.values().filter(|order| order.service == *service).any(|order| {

@@ -17,10 +17,10 @@ use crate::audit::Record;
 use crate::decision::{Basis, Cause, Selection};
 use crate::event::Event;
 use crate::id::{CheckName, EndpointName, RegionName, ServiceId};
+use crate::logic_version::QUORUM_OF_OPINIONS;
 use crate::observation::ObserverState;
 use crate::quorum::{self, Verdict};
 use crate::spec::{CheckKind, Quorum, RegionRule};
-use crate::state::HEARD_DECIDE;
 use crate::view::View;
 
 /// Verdicts that one node's records have established.
@@ -86,7 +86,7 @@ impl Evidence {
                     if rules.still_hold(service, record.content.index) {
                         let what =
                             |why| format!("{service}/{endpoint} {} by {check}: {why}", to.label());
-                        let counted = recount(view, (service, check), *to, evidence);
+                        let counted = recount(view, service, check, *to, evidence);
                         counted.map_err(|why| broken(Property::S3, what(why)))?;
                     }
                     self.verdicts.insert((service.clone(), endpoint.clone()), Some(*to));
@@ -100,7 +100,7 @@ impl Evidence {
                     self.verdicts.remove(&(service.clone(), endpoint.clone()));
                 }
                 Event::SelectionChanged { from, to, cause, .. } => {
-                    self.check_move(service, *cause, (from, to))?;
+                    self.check_move(service, *cause, from, to)?;
                 }
                 _ => {}
             }
@@ -132,7 +132,8 @@ impl Evidence {
         &self,
         service: &ServiceId,
         cause: Cause,
-        (from, to): (&Selection, &Selection),
+        from: &Selection,
+        to: &Selection,
     ) -> Result<(), Violation> {
         let any = |of: &Selection, wanted| {
             of.served.iter().any(|s| self.verdict(service, &s.endpoint).is_none_or(|v| v == wanted))
@@ -180,7 +181,8 @@ struct Region {
 /// Counts the evidence again. Errors: the reason why it does not support the verdict.
 fn recount(
     view: &View,
-    (service, check): (&ServiceId, &CheckName),
+    service: &ServiceId,
+    check: &CheckName,
     verdict: Verdict,
     evidence: &[quorum::Evidence],
 ) -> Result<(), &'static str> {
@@ -215,7 +217,7 @@ fn recount(
             ObserverState::Unknown => {}
         }
     }
-    let heard_decide = view.answers.logic_version >= HEARD_DECIDE;
+    let heard_decide = view.answers.logic_version >= QUORUM_OF_OPINIONS;
     if heard_decide && !view.voters.is_empty() && !is_majority(view, voters, opinions) {
         return Err("it is not a majority of the voters that has an opinion");
     }

@@ -16,9 +16,9 @@ use super::{Property, Violation, broken};
 use crate::answer::{Answer, Code, Kind, answer};
 use crate::decision::Basis;
 use crate::id::ServiceId;
+use crate::logic_version::DUAL_STACK;
 use crate::name::DnsName;
 use crate::quorum::Verdict;
-use crate::selection::PER_FAMILY;
 use crate::spec::{Address, AddressFamily, AllDown};
 use crate::steer::Client;
 use crate::view::{ServiceStatus, View};
@@ -60,7 +60,7 @@ fn check_service(view: &View, status: &ServiceStatus) -> Result<(), String> {
     });
     match gone {
         Some(gone) => Err(format!("it serves {} as it is no longer declared", gone.endpoint)),
-        None if view.answers.logic_version >= PER_FAMILY && !spec.is_exclusive() => {
+        None if view.answers.logic_version >= DUAL_STACK && !spec.is_exclusive() => {
             check_types(view, status)
         }
         None => Ok(()),

@@ -41,7 +41,7 @@ impl Ruled {
         for id in ids {
             let own = records.iter().filter(|one| one.content.service.as_ref() == Some(id));
             let events: Vec<&Event> = own.map(|one| &one.content.event).collect();
-            check_service((&before, view), id, &events)
+            check_service(&before, view, id, &events)
                 .map_err(|what| broken(Property::S8, format!("service {id}: {what}")))?;
         }
         Ok(())
@@ -56,7 +56,8 @@ fn rules(view: &View) -> impl Iterator<Item = (&ResourceName, &SafetyRule)> {
 }
 
 fn check_service(
-    (before, after): (&View, &View),
+    before: &View,
+    after: &View,
     id: &ServiceId,
     events: &[&Event],
 ) -> Result<(), String> {
@@ -74,7 +75,7 @@ fn check_service(
         }
         _ => false,
     });
-    let left = regions_left((before, after), status, events);
+    let left = regions_left(before, after, status, events);
     for (name, rule) in rules(before) {
         if is_overridden(name) || !rule.covers().is_ok_and(|covers| covers.matches(&labels)) {
             continue;
@@ -98,7 +99,8 @@ fn is_off(view: &View, switch: &ResourceName) -> bool {
 
 /// Returns the most regions that can be on, if an order or a declaration certainly turned one off.
 fn regions_left(
-    (before, after): (&View, &View),
+    before: &View,
+    after: &View,
     status: &ServiceStatus,
     events: &[&Event],
 ) -> Option<usize> {

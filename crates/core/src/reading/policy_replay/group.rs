@@ -45,7 +45,7 @@ fn judged_by_one(service: &Service) -> Service {
     let second = Duration::from_secs(1);
     let check = Check {
         name: LABEL.parse().expect("a label"),
-        kind: CheckKind::Tcp(TcpCheck { port: None, send: Vec::new(), expect: Vec::new() }),
+        kind: CheckKind::Tcp(TcpCheck::default()),
         interval: 2 * second,
         timeout: second,
         rise: 1,

@@ -100,7 +100,8 @@ pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
 /// Heartbeats of those endpoints end only if a group is left to notice it.
 pub(super) fn after_loss(
     service: &ServiceState,
-    (lost, others): (&[AgentId], &[AgentId]),
+    lost: &[AgentId],
+    others: &[AgentId],
     dead: &[&EndpointName],
     decidable: bool,
 ) -> Opinions {

@@ -60,9 +60,9 @@ impl ContentType {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WebhookRequest {
-    /// Template of the body.
+    /// webhook: the template for an alert in this state, in place of `body`. Default: needed in this table.
     pub body: String,
-    /// Template of a path and query, which are appended to the URL.
+    /// webhook: a path and query that are appended to `url`; it may contain `{{.alias}}`.
     #[serde(default)]
     pub path: String,
 }
@@ -73,16 +73,17 @@ serialize_briefly! { WebhookRequest { "body": body; "path": path } }
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MailOauth {
-    /// URL of the token endpoint.
+    /// smtp: the token endpoint for [OAuth](guides/outbound-connections.md#send-mail-with-oauth), in place of
+    /// `password`. Value: URL. Default: needed in this table.
     pub token_url: String,
-    /// Id of the application.
+    /// smtp: the id of the application. Default: needed in this table.
     pub client_id: String,
-    /// Secret of the application.
+    /// smtp: its secret. Default: needed in this table.
     pub client_secret: String,
-    /// Scope of the token.
+    /// smtp: the scope of the token.
     #[serde(default)]
     pub scope: String,
-    /// A user's refresh token. Without one, the application uses its own credentials.
+    /// smtp: a user's refresh token; without one, the grant is `client_credentials`.
     #[serde(default)]
     pub refresh_token: String,
 }

@@ -152,76 +152,78 @@ pub enum Ungraceful {
 pub struct PlanStep {
     /// What the step does.
     pub r#type: StepType,
-    /// Name of the step, unique in its plan; its type if absent.
+    /// Its name, unique in the plan. Default: the type.
     #[serde(default)]
     pub name: Option<ResourceName>,
-    /// `true` if the step begins together with the one before.
+    /// Whether it begins together with the step before.
     #[serde(default)]
     pub with_previous: bool,
-    /// `true` if the step is taken in one wave only, and once for all services.
+    /// hook, wait, notify, approval: whether it is taken once for all services: in the last wave if it follows a move,
+    /// else in the first.
     #[serde(default)]
     pub once: bool,
-    /// Services that take the step; all of the plan if empty.
+    /// The services that take it, such as a canary name. Value: list of names of services. Default: all.
     #[serde(default, deserialize_with = "takers")]
     pub services: Vec<ServiceId>,
-    /// Time after which the step fails.
+    /// When it fails. Value: duration, at most 7d. Default: its own length and 10m; 2d for hook, approval, wait_ttl and
+    /// plan.
     #[serde(default)]
     pub timeout: Option<Period>,
-    /// What the run does when the step fails.
+    /// What the run does when it fails; `ask` waits for a person. Default: rollback for ramp and bake, else stop.
     #[serde(default)]
     pub on_failure: Option<OnFailure>,
-    /// What the step does for a service whose old place cannot answer.
+    /// What it does if `from` is down, or the run is ungraceful; `try` ignores a failure. Default: `same`.
     #[serde(default)]
     pub ungraceful: Ungraceful,
-    /// Hook that the step calls.
+    /// The hook that it calls. Value: name of a hook.
     #[serde(default)]
     pub hook: Option<ResourceName>,
-    /// Hook that it calls instead for a service whose old place cannot answer.
+    /// The hook that it calls if `from` is down. Value: name of a hook. Default: the same hook.
     #[serde(default)]
     pub ungraceful_hook: Option<ResourceName>,
-    /// Action of the call; the name of the step if absent.
+    /// hook: the action. Value: name. Default: the step's name.
     #[serde(default)]
     pub action: Option<String>,
-    /// Parameters of the calls.
+    /// Parameters of its calls.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
-    /// Action that a rollback calls, with both places swapped.
+    /// hook: the action that a rollback calls, with `from` and `to` swapped. Value: name.
     #[serde(default)]
     pub undo: Option<String>,
-    /// Hook that a rollback calls; `hook` if absent.
+    /// hook: the hook that a rollback calls. Value: name of a hook. Default: the same hook.
     #[serde(default)]
     pub undo_hook: Option<ResourceName>,
-    /// Longest replication lag; the service's RPO if absent.
+    /// lag: the longest replication lag. Default: the service's RPO.
     #[serde(default)]
     pub max_lag: Option<Period>,
-    /// Headroom that the target needs, in percent of the service's load; 100 if absent.
+    /// capacity: the headroom that `to` needs, in percent of the service's load. Default: 100.
     #[serde(default)]
     pub needs: Option<u16>,
-    /// Headroom of the target if neither a hook nor a report gives it.
+    /// capacity: the headroom of `to`, without a hook and without a report of the last 5 min.
     #[serde(default)]
     pub headroom: Option<u16>,
-    /// Percentage of answers that lead to the target; 100 if absent.
+    /// switch: the percentage of answers that lead to `to`. Value: number, 1 to 100. Default: 100.
     #[serde(default)]
     pub share: Option<u8>,
-    /// Percentages of answers that lead to the target, ascending.
+    /// ramp: the percentages of answers that lead to `to`, ascending; needed. Value: list of numbers, 1 to 100.
     #[serde(default)]
     pub shares: Vec<u8>,
-    /// Time for which each share is watched.
+    /// ramp: how long each share is watched. Default: 1m.
     #[serde(default)]
     pub every: Option<Period>,
-    /// Most by which the hook's number may exceed that of an earlier check.
+    /// ramp, bake: by how much the hook's number may exceed that of an earlier check, or else 0; needed with a hook.
     #[serde(default)]
     pub max_errors: Option<HookNumber>,
-    /// Time for which the step waits or watches.
+    /// bake, wait: how long; needed. drain: the longest wait for clients; needed with a hook.
     #[serde(default)]
     pub duration: Option<Period>,
-    /// Text for people.
+    /// notify, approval: the text for people; notify needs it.
     #[serde(default)]
     pub message: Option<String>,
-    /// `true` if whoever started the run cannot approve.
+    /// approval: whether it needs a person other than the starter.
     #[serde(default)]
     pub by_other: bool,
-    /// Plan that the step runs.
+    /// plan: the plan that it runs, which runs no plans itself; needed. Value: name of a plan.
     #[serde(default)]
     pub plan: Option<ResourceName>,
 }

@@ -29,36 +29,36 @@ const WINDOW: [&str; 2] = [PrometheusSource::WINDOW, "{{ .window }}"];
 pub struct PrometheusSource {
     /// URL of the server, without `/api/v1`.
     pub url: String,
-    /// Query for all events.
+    /// The query for all events.
     pub total: String,
-    /// Query for the good events; it excludes `bad`.
+    /// The query for good events; in place of `bad`.
     #[serde(default)]
     pub good: Option<String>,
-    /// Query for the bad events; it excludes `good`.
+    /// The query for bad events.
     #[serde(default)]
     pub bad: Option<String>,
-    /// `true` if the queries give counters, and not the events of one slice.
+    /// Whether the queries give counters, and not the events of one slice.
     #[serde(default)]
     pub counter: bool,
-    /// Time between two scrapes of the series; 15 s if absent.
+    /// Time between two scrapes; a slice needs four. Default: `15s`.
     #[serde(default)]
     pub scrape: Option<Period>,
-    /// Value of the header `X-Scope-OrgID`.
+    /// The header `X-Scope-OrgID`.
     #[serde(default)]
     pub tenant: Option<String>,
-    /// Bearer token, which is a secret.
+    /// A bearer token; the cluster seals it.
     #[serde(default)]
     pub token: Option<String>,
-    /// User for basic authentication; it excludes `token`.
+    /// The user for basic authentication, in place of a token.
     #[serde(default)]
     pub user: Option<String>,
-    /// Password of that user, which is a secret.
+    /// That user's password; the cluster seals it.
     #[serde(default)]
     pub password: Option<String>,
-    /// Trusted certificate authorities in PEM; those of the agent's machine if absent.
+    /// The trusted certificate authorities, in PEM. Default: the authorities of the agent's machine.
     #[serde(default)]
     pub ca_pem: Option<String>,
-    /// Additional wait before a slice is queried, for samples that arrive late.
+    /// Additional wait before a slice is queried, for samples that arrive late; at most 4m.
     #[serde(default)]
     pub delay: Option<Period>,
 }

@@ -36,7 +36,9 @@ pub(super) struct Nearness {
 /// Endpoints with the same address share a record.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Placed<'a> {
+    /// The endpoint.
     pub(crate) served: &'a Served,
+    /// Index of its record in the set.
     pub(crate) record: u16,
 }
 
@@ -93,6 +95,7 @@ pub(crate) struct Compiled<'a> {
 }
 
 impl<'a> Compiled<'a> {
+    /// Compiles the steering rules of a service.
     pub(crate) fn new(spec: &'a Steered, pools: &'a [Pool], latencies: &'a Latencies) -> Self {
         let geo = Rules::new(spec.geo.iter().map(|rule| (&rule.matches[..], None)));
         let regions = spec.nearest.iter().flatten();

@@ -5,11 +5,12 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use super::Used;
-use crate::access::{Ask, TEAMS};
+use crate::access::Ask;
 use crate::command::{Actor, Command, Rejection};
 use crate::drill::DrillChange;
 use crate::id::{EndpointName, IncidentId, ServiceId};
 use crate::incident::{ChangeReport, IncidentChange};
+use crate::logic_version::TEAM_OWNERSHIP;
 use crate::name::DnsName;
 use crate::resource::{DeclarationKey, Resource, ResourceKind, Verb};
 use crate::spec::Service;
@@ -30,7 +31,7 @@ fn to_manage_incidents() -> Ask {
 impl State {
     /// Checks the rights to the indirect effects of a command.
     pub(super) fn may_affect(&self, actor: &Actor, command: &Command) -> Used<'_> {
-        if self.data.logic_version < TEAMS {
+        if self.data.logic_version < TEAM_OWNERSHIP {
             return Ok(None);
         }
         self.may_join_set(actor, command)?;

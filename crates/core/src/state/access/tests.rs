@@ -7,7 +7,6 @@ use core::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::access::TEAMS;
 use crate::alert::Severity;
 use crate::call::HookTest;
 use crate::command::{Actor, ActorKind, Command, Entry, Rejection};
@@ -17,6 +16,7 @@ use crate::id::{ChangeId, GroupId, IncidentId, RequestId};
 use crate::incident::{
     ChangeDetails, ChangeReport, IncidentChange, IncidentStatus, NewIncident, NewNote,
 };
+use crate::logic_version::TEAM_OWNERSHIP;
 use crate::resource::{Resource, ResourceKey, ResourceSpec};
 use crate::revision::{Note, Provisional};
 use crate::run::{RunOf, RunRequest};
@@ -130,7 +130,7 @@ fn resources_of(team: &str) -> [(&'static str, Value); 5] {
 #[test]
 fn a_team_manages_its_own_resources_and_no_others() {
     for ((key, own), (_, foreign)) in resources_of("a").into_iter().zip(resources_of("b")) {
-        let mut cluster = Cluster::at(TEAMS);
+        let mut cluster = Cluster::at(TEAM_OWNERSHIP);
         let id = RequestId(1);
         let provisional = Some(Provisional { id, within: Duration::from_secs(60) });
         let note = Note { provisional, ..Note::default() };
@@ -149,7 +149,7 @@ fn a_team_manages_its_own_resources_and_no_others() {
 
 #[test]
 fn older_rules_give_teams_no_resources_and_no_new_places() {
-    let mut cluster = Cluster::at(TEAMS - 1);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP - 1);
     for (key, own) in resources_of("a") {
         cluster.denies("a", declare(key, own), "to bind user:a to a role with");
     }
@@ -159,7 +159,7 @@ fn older_rules_give_teams_no_resources_and_no_new_places() {
 
 #[test]
 fn only_an_equal_namespace_confines_matchers() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     for wide in ["service=shop", "namespace=~a|b", "namespace!=b", "namespace=a/x"] {
         cluster.denies("a", declare("silence/x", silence(wide)), "namespace=NAME");
     }
@@ -173,7 +173,7 @@ fn only_an_equal_namespace_confines_matchers() {
 
 #[test]
 fn a_plan_reaches_only_the_services_and_hooks_of_its_team() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     let (command, wait) =
         (json!({ "type": "command", "command": "pg" }), json!({ "type": "approval" }));
     cluster.allows("root", declare("hook/db", command.clone()));
@@ -199,7 +199,7 @@ fn a_plan_reaches_only_the_services_and_hooks_of_its_team() {
 
 #[test]
 fn routes_and_windows_do_not_reach_other_teams() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     cluster.allows("root", bind("b", &["receiver/b-*"]));
     cluster.allows("b", declare("receiver/b-chat", receiver()));
     let all_events = json!({ "type": "pagerduty", "change_events": true });
@@ -224,7 +224,7 @@ fn an_endpoint_takes_no_name_of_the_zone() {
         let (service, pool) = (id.parse().expect("an id"), "eu".parse().expect("a name"));
         Command::RegisterEndpoint { service, pool, endpoint }
     };
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     cluster.allows("root", serve("a/home", "example.test"));
     cluster.allows("a", serve("a/home", "example.test"));
     cluster.denies("a", register("a/home", "pay"), "name/pay.example.test");
@@ -243,7 +243,7 @@ fn an_endpoint_takes_no_name_of_the_zone() {
 
 #[test]
 fn a_prefix_gives_no_name_below_the_service_of_another_team() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     let nested = serve("a/one", "a-1.b-shop.example.test");
     cluster.denies("a", nested.clone(), "add name/a-1.b-shop.example.test");
     cluster.allows("a", serve("a/two", "a-2.a-shop.example.test"));
@@ -253,7 +253,7 @@ fn a_prefix_gives_no_name_below_the_service_of_another_team() {
 
 #[test]
 fn a_team_joins_no_set_of_another() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     let set = |owner: &str| Note { owner: owner.into(), ..Note::default() };
     cluster.allows("b", serve("b/shop", "b-shop.example.test").noted(set("b")));
     cluster.denies("a", serve("a/shop", "a-shop.example.test").noted(set("b")), "--owner");
@@ -262,7 +262,7 @@ fn a_team_joins_no_set_of_another() {
 
 #[test]
 fn another_team_does_not_change_the_status_page() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     let open = Command::OpenIncident(NewIncident {
         title: "Payments fail".into(),
         severity: Severity::Critical,
@@ -287,7 +287,7 @@ fn another_team_does_not_change_the_status_page() {
 
 #[test]
 fn another_team_does_not_end_a_deployment() {
-    for version in [TEAMS - 1, TEAMS] {
+    for version in [TEAM_OWNERSHIP - 1, TEAM_OWNERSHIP] {
         let mut cluster = Cluster::at(version);
         let begin = ChangeReport::Begin {
             service: "b/shop".parse().ok(),
@@ -299,14 +299,15 @@ fn another_team_does_not_end_a_deployment() {
         };
         let change = ChangeId(cluster.allows("b", Command::ReportChange(begin)));
         let end = Command::ReportChange(ChangeReport::End { change });
-        assert_eq!(cluster.apply("a", end.clone()).is_ok(), version < TEAMS);
+        assert_eq!(cluster.apply("a", end.clone()).is_ok(), version < TEAM_OWNERSHIP);
         cluster.allows("b", end);
     }
 }
 
 #[test]
 fn a_global_silence_does_not_replace_that_of_another_team_in_a_region() {
-    let (mut global, mut region) = (Cluster::at(TEAMS), Cluster::empty(GroupId(2), TEAMS));
+    let (mut global, mut region) =
+        (Cluster::at(TEAM_OWNERSHIP), Cluster::empty(GroupId(2), TEAM_OWNERSHIP));
     let inherit = |global: &mut Cluster, region: &mut Cluster| {
         let heritage = Heritage::due(&global.0.view(), &region.0.view()).expect("there is news");
         let at = region.0.data.at;
@@ -322,7 +323,7 @@ fn a_global_silence_does_not_replace_that_of_another_team_in_a_region() {
 
 #[test]
 fn a_team_acknowledges_the_alert_of_a_run_of_its_services() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     cluster.allows("a", serve("a/cart", "a-cart.example.test"));
     let both = json!({ "services": ["a/cart", "a/shop"], "steps": [{ "type": "approval" }] });
     cluster.allows("a", declare("plan/a", both));
@@ -345,7 +346,7 @@ fn a_team_acknowledges_the_alert_of_a_run_of_its_services() {
 #[test]
 fn an_approver_with_limited_reads_grants_no_role() {
     for limit_reads in [true, false] {
-        let mut cluster = Cluster::at(TEAMS);
+        let mut cluster = Cluster::at(TEAM_OWNERSHIP);
         let on = Vec::from([String::from("service/a/*")]);
         let lead = json!({ "role": "admin", "subjects": ["user:lead"], "on": on, "limit_reads": limit_reads });
         cluster.allows("root", declare("binding/lead", lead));
@@ -360,7 +361,7 @@ fn an_approver_with_limited_reads_grants_no_role() {
 
 #[test]
 fn a_team_tests_its_hooks_with_its_own_services() {
-    let mut cluster = Cluster::at(TEAMS);
+    let mut cluster = Cluster::at(TEAM_OWNERSHIP);
     cluster.allows("root", declare("hook/db", json!({ "type": "command", "command": "pg" })));
     cluster.allows("root", bind("a", &["hook/db"]));
     let test = |service: Option<&str>| {

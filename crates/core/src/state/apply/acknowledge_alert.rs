@@ -9,14 +9,15 @@ use crate::alert::{Acknowledgement, Alert, AlertKey};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::overrides::LONGEST_REASON;
-use crate::state::{State, Work};
+use crate::state::{Monitor, Work};
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn acknowledge_alert(
         &mut self,
         work: &mut Work<'_>,
         key: &AlertKey,
-        (comment, withdraw): (&str, bool),
+        comment: &str,
+        withdraw: bool,
     ) -> Result<Reply, Rejection> {
         if comment.len() > LONGEST_REASON {
             return Err(Rejection::InvalidOrder("the comment is longer than 500 bytes".into()));

@@ -18,7 +18,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         id: AgentId,
-        (name, region): (&AgentName, &RegionName),
+        name: &AgentName,
+        region: &RegionName,
         observer: bool,
     ) -> Result<Reply, Rejection> {
         let stored = self.data.agents.get(&id);

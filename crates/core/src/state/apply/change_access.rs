@@ -260,7 +260,7 @@ fn check_time_box(reason: &str, lasting: Duration) -> Result<(), Rejection> {
     if !(least..=most).contains(&lasting) {
         return Err(Rejection::InvalidOrder("a grant or a lockdown must last 1s to 24h".into()));
     }
-    check_order((reason, ""), lasting)
+    check_order(reason, "", lasting)
 }
 
 fn check_comment(comment: &str) -> Result<(), Rejection> {

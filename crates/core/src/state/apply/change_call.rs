@@ -28,7 +28,8 @@ impl State {
     pub(in crate::state) fn change_call(
         &mut self,
         work: &mut Work<'_>,
-        (agent, id): (AgentId, CallId),
+        agent: AgentId,
+        id: CallId,
         change: &CallChange,
     ) -> Result<Reply, Rejection> {
         let superseded = |what: &str| Rejection::Superseded(format!("call {id} {what}"));

@@ -7,11 +7,11 @@ use crate::command::{ActorKind, Rejection, Reply};
 use crate::event::Event;
 use crate::id::IncidentId;
 use crate::incident::{Incident, IncidentChange, NewIncident, Written};
-use crate::state::alerts::WARNS_EARLY;
+use crate::logic_version::EARLY_WARNINGS;
 use crate::state::follow_ups::happened;
-use crate::state::{State, Work};
+use crate::state::{Monitor, State, Work};
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn open_incident(
         &mut self,
         work: &mut Work<'_>,
@@ -45,7 +45,7 @@ impl State {
             by_person: actor.kind == ActorKind::Person,
             at: self.data.at,
             index: work.index,
-            keeps_room: self.data.logic_version >= WARNS_EARLY,
+            keeps_room: self.data.logic_version >= EARLY_WARNINGS,
         };
         let description = incident.change(change, written).map_err(Rejection::InvalidSpec)?;
         let task = happened([stored, &incident], change, work.index);
@@ -55,12 +55,14 @@ impl State {
         let event = Event::IncidentChanged { incident: id, change: description };
         work.say(incident.only_service(), event);
         self.put_incident(id, incident);
-        if let Some(task) = task {
-            self.tell_follow_up(work, id, task);
+        if let Some((event, task)) = task {
+            self.queue_follow_up(work, id, event, task);
         }
         Ok(Reply::Done)
     }
+}
 
+impl State {
     /// Checks that there is room for another open incident.
     fn check_open_incidents(&self) -> Result<(), Rejection> {
         if self.has_room_for_incident() {

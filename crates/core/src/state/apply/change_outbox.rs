@@ -9,12 +9,12 @@ use alloc::sync::Arc;
 use crate::alert::{AttemptResult, Destination, GroupState, OutboxChange};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
-use crate::state::{State, Work};
+use crate::state::{Monitor, Work};
 
 /// Longest text of a receiver that the state keeps, in characters.
 const LONGEST_TEXT: usize = 500;
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn change_outbox(
         &mut self,
         work: &mut Work<'_>,
@@ -27,7 +27,7 @@ impl State {
             OutboxChange::End(..) | OutboxChange::Retry => {}
         }
         let (at, change) = (self.data.at, bounded(change));
-        let outbox = Arc::make_mut(self.data.unindexed().outbox);
+        let outbox = Arc::make_mut(self.data_mut().outbox);
         let refused = |why: &str| Rejection::Superseded(why.into());
         outbox.apply(at, to, change.clone()).map_err(refused)?;
         if let OutboxChange::Begin(_) = change {
@@ -71,7 +71,7 @@ impl State {
                 told.firing.retain(|key, _| place.known.contains(key));
             }
             self.put_group(&to.group, Some(state));
-            self.unchecked.groups.insert(to.group.clone());
+            self.data_mut().unchecked.groups.insert(to.group.clone());
         }
     }
 }

@@ -31,7 +31,7 @@ impl State {
                 signing.add(ZoneKey { created: now, ..key.clone() }, cached_until);
             }
             SigningChange::NoteParent { records, ttl } => {
-                told = signing.note_parent((records, *ttl), delays, now);
+                told = signing.note_parent(records, *ttl, delays, now);
             }
             SigningChange::FinishRollover { .. } => signing.remove_old(),
             SigningChange::AbandonRollover { .. } => signing.remove_new(),

@@ -17,6 +17,7 @@ use super::not_found;
 use crate::command::{Rejection, Reply};
 use crate::copied::is_newer;
 use crate::event::Event;
+use crate::logic_version::DELETED_ZONE_SERIALS;
 use crate::name::DnsName;
 use crate::revision::{Declaration, DeclarationKey};
 use crate::state::{State, Work};
@@ -24,8 +25,6 @@ use crate::time::Timestamp;
 
 /// Most deleted zones whose data caches may still hold.
 const MAX_DELETED: usize = 10_000;
-/// Logic version from which the serials of a deleted zone continue when it is declared again.
-pub(in crate::state) const KEEPS_SERIALS: u32 = 7;
 
 impl State {
     pub(in crate::state) fn delete_zone(
@@ -67,7 +66,7 @@ impl State {
         deleted.retain(|_, until| *until > now);
         deleted.insert(apex.clone(), kept_until);
         self.remove_zone(apex);
-        if self.data.logic_version >= KEEPS_SERIALS {
+        if self.data.logic_version >= DELETED_ZONE_SERIALS {
             self.keep_serial(apex, serial);
         }
         work.say(None, Event::ZoneDeleted { zone: apex.clone() });

@@ -11,12 +11,13 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::access::{TEAMS, is_of_other_team};
+use crate::access::is_of_other_team;
 use crate::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::elevation::Lockdown;
 use crate::event::Event;
 use crate::heritage::{Descent, Heritage, Inheritance};
 use crate::id::GroupId;
+use crate::logic_version::TEAM_OWNERSHIP;
 use crate::membership::MembershipChange;
 use crate::resource::{Resource, ResourceKey, ResourceKind};
 use crate::revision::DeclarationKey;
@@ -52,7 +53,7 @@ impl State {
             let key = resource.key();
             let stored = self.data.resources.get(&key);
             // The global group cannot know that another team uses the name here.
-            if self.data.logic_version >= TEAMS
+            if self.data.logic_version >= TEAM_OWNERSHIP
                 && had.as_ref().is_some_and(|had| !had.keys.contains(&key))
                 && stored.is_some_and(|stored| is_of_other_team(&resource.spec, &stored.spec))
             {

@@ -50,7 +50,6 @@ mod zone;
 use alloc::string::{String, ToString};
 use core::time::Duration;
 
-pub(super) use self::delete_zone::KEEPS_SERIALS;
 pub(super) use self::service::MAX_SERVICES;
 pub(super) use self::set_override::MAX_OVERRIDES;
 pub(super) use self::zone::MAX_ZONES;
@@ -80,7 +79,7 @@ impl From<Declared> for Reply {
 }
 
 /// Checks that an order has a reason, a valid duration and no long ticket.
-fn check_order((reason, ticket): (&str, &str), lasting: Duration) -> Result<(), Rejection> {
+fn check_order(reason: &str, ticket: &str, lasting: Duration) -> Result<(), Rejection> {
     let invalid = |text: &str| Err(Rejection::InvalidOrder(text.to_string()));
     if reason.trim().is_empty() {
         return invalid("an order needs a reason: whoever is on call next must know why");

@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use crate::command::Rejection;
 use crate::id::ServiceId;
+use crate::logic_version::CNAME_FLATTENING;
 use crate::name::DnsName;
 use crate::spec::{Address, Record, RecordData, Service, SpecError, Zone};
 use crate::state::index::{have_same_names, names_of_service};
@@ -29,7 +30,7 @@ impl State {
             });
         };
         let alias = service.endpoints().any(|(_, e)| matches!(e.address, Address::Name(_)));
-        if *name == zone && alias && self.data.logic_version < crate::hosts::FLATTENS {
+        if *name == zone && alias && self.data.logic_version < CNAME_FLATTENING {
             return Err(Rejection::NameInUse {
                 name: name.to_string(),
                 owner: String::from(

@@ -27,10 +27,11 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         part: Option<&PausedPart>,
-        (reason, ticket): (&str, &str),
+        reason: &str,
+        ticket: &str,
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
-        check_order((reason, ticket), lasting)?;
+        check_order(reason, ticket, lasting)?;
         let pause = overrides::Pause {
             actor: work.entry.actor.name.clone(),
             reason: reason.into(),

@@ -6,14 +6,14 @@
 
 use alloc::collections::BTreeSet;
 
-use super::recover_group::SKIPS_SERIALS;
-use crate::access::ROLES;
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
+use crate::logic_version::{
+    ALERTING, CNAME_FLATTENING, DURABLE_WRITERS, EARLY_WARNINGS, ENDPOINT_EXCLUSIONS, RBAC,
+    RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
+};
 use crate::name::DnsName;
-use crate::state::alerts::{ALERTS, WARNS_EARLY};
-use crate::state::objectives::EXCLUDES_BY_ENDPOINT;
-use crate::state::publish::{HINTS_ONCE, zone_of};
+use crate::state::publish::zone_of;
 use crate::state::{State, Work};
 use crate::stored;
 
@@ -35,30 +35,30 @@ impl State {
         let before = self.data.logic_version;
         *self.data.unindexed().logic_version = version;
         let comes = |rule: u32| (before + 1..=version).contains(&rule);
-        if comes(ROLES) {
+        if comes(RBAC) {
             self.bind_everybody(work, before);
         }
-        if comes(HINTS_ONCE) {
+        if comes(UNIQUE_HTTPS_HINTS) {
             self.touch_zones_with(work.index, |service| service.dns.https.is_some());
         }
-        if comes(crate::hosts::FLATTENS) {
+        if comes(CNAME_FLATTENING) {
             self.touch_zones_with(work.index, |service| service.host_names().next().is_some());
         }
-        if comes(crate::writer::DURABLE_WRITERS) {
+        if comes(DURABLE_WRITERS) {
             self.adopt_writers();
         }
-        if comes(SKIPS_SERIALS) && self.data.generation > 0 {
+        if comes(RECOVERY_SERIAL_SKIP) && self.data.generation > 0 {
             // By older rules, a recovery skips no serials.
             self.skip_serials(work.index);
         }
-        if comes(ALERTS) || comes(WARNS_EARLY) {
+        if comes(ALERTING) || comes(EARLY_WARNINGS) {
             self.uncheck_all();
         }
-        if comes(WARNS_EARLY) {
+        if comes(EARLY_WARNINGS) {
             // By older rules, causes hid alerts from people whom they do not reach.
             self.touch_groups();
         }
-        self.unchecked.exclusions |= comes(EXCLUDES_BY_ENDPOINT);
+        self.unchecked.exclusions |= comes(ENDPOINT_EXCLUSIONS);
         work.say(None, Event::LogicVersionRaised { version });
         self.touch_all(work);
         Ok(Reply::Done)

@@ -19,7 +19,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         term: u64,
-        (id, convergence): (&ServiceId, &Convergence),
+        id: &ServiceId,
+        convergence: &Convergence,
     ) -> Result<Reply, Rejection> {
         self.check_term(term)?;
         check(self.service(id)?, convergence)?;

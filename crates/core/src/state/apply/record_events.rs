@@ -11,10 +11,10 @@ use crate::id::ResourceName;
 use crate::objective::{EventCount, LedgerEntry, Objective, SliceCount};
 use crate::resource::Indicator;
 use crate::spec::{SpecError, spec_error};
-use crate::state::{State, Work};
+use crate::state::{Monitor, Work};
 use crate::time::Timestamp;
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn record_events(
         &mut self,
         work: &mut Work<'_>,

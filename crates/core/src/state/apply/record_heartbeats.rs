@@ -26,7 +26,7 @@ impl State {
                 Some(core::mem::replace(&mut check.verdict, verdict))
             });
             if let Some(before) = before.flatten().filter(|before| *before != verdict) {
-                self.note_opinion(target, None, (before.into(), verdict.into()));
+                self.note_opinion(target, None, before.into(), verdict.into());
                 work.touch(&target.service, Touch::Observed);
             }
         }

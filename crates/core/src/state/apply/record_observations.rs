@@ -17,13 +17,9 @@ use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::{AgentId, CheckName, EndpointName, ServiceId};
 use crate::latency::{band, micros};
+use crate::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE};
 use crate::observation::{Extent, Observation, ObserverState, Report, Target};
 use crate::state::{AgentState, CheckState, OpinionState, State, Touch, Work};
-
-/// Logic version from which a new cause of failure replaces the recorded one, with its detail.
-const FOLLOWS_CAUSES: u32 = 5;
-/// Logic version from which an opinion has its latency, and not only the band.
-const KEEPS_LATENCY: u32 = 12;
 
 impl State {
     pub(in crate::state) fn record_observations(
@@ -87,8 +83,8 @@ impl State {
             .filter(|check| check.fingerprint == observation.fingerprint);
         let Some(check) = check else { return false };
         let known = check.opinions.get(&report.agent);
-        let follows_causes = self.data.logic_version >= FOLLOWS_CAUSES;
-        let keeps_latency = self.data.logic_version >= KEEPS_LATENCY;
+        let follows_causes = self.data.logic_version >= LATEST_FAILURE_CAUSE;
+        let keeps_latency = self.data.logic_version >= EXACT_LATENCY;
         let latency_us = keeps_latency.then(|| micros(observation.latency));
         let same_detail = |known: &OpinionState| {
             known.latency_us == latency_us
@@ -101,7 +97,7 @@ impl State {
             return true;
         }
         let before = known.map(|known| known.state).unwrap_or_default();
-        self.note_opinion(target, Some(report.agent), (before, observation.state));
+        self.note_opinion(target, Some(report.agent), before, observation.state);
         let opinion = OpinionState {
             state: observation.state,
             failure: observation.failure.clone(),
@@ -183,7 +179,7 @@ impl State {
             work.touch(id, Touch::Observed);
         }
         for (target, before) in voided {
-            self.note_opinion(&target, Some(agent), (before, ObserverState::Unknown));
+            self.note_opinion(&target, Some(agent), before, ObserverState::Unknown);
         }
     }
 }

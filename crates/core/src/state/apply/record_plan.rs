@@ -12,7 +12,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         term: u64,
-        (key, plan): (&ResourceKey, &Plan),
+        key: &ResourceKey,
+        plan: &Plan,
     ) -> Result<Reply, Rejection> {
         self.check_term(term)?;
         plan.validate().map_err(Rejection::InvalidSpec)?;

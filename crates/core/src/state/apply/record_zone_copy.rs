@@ -10,8 +10,9 @@ use alloc::sync::Arc;
 
 use super::not_found;
 use crate::command::{Rejection, Reply};
-use crate::copied::{Copied, Fetched, LEAVES_OUT, LONGEST_PROBLEM, Problem, is_newer, merged};
+use crate::copied::{Copied, Fetched, LONGEST_PROBLEM, Problem, is_newer, merged};
 use crate::event::Event;
+use crate::logic_version::PARTIAL_ZONE_COPIES;
 use crate::name::DnsName;
 use crate::spec::SpecError;
 use crate::state::{State, Work, ZoneState};
@@ -22,7 +23,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         term: u64,
-        (apex, declared): (&DnsName, u64),
+        apex: &DnsName,
+        declared: u64,
         fetched: &Fetched,
     ) -> Result<Reply, Rejection> {
         self.check_term(term)?;
@@ -69,7 +71,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         term: u64,
-        (apex, declared): (&DnsName, u64),
+        apex: &DnsName,
+        declared: u64,
         problem: Option<&str>,
     ) -> Result<Reply, Rejection> {
         self.check_term(term)?;
@@ -120,7 +123,7 @@ impl State {
 
     /// Splits a copy's problem into its parts.
     pub(super) fn parts<'a>(&self, problem: Option<&'a str>) -> Problem<'a> {
-        match self.data.logic_version >= LEAVES_OUT {
+        match self.data.logic_version >= PARTIAL_ZONE_COPIES {
             true => Problem::of(problem),
             false => Problem { failure: problem, left_out: None },
         }

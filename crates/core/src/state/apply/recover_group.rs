@@ -15,11 +15,10 @@ use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::generation::Generation;
 use crate::id::AgentId;
+use crate::logic_version::RECOVERY_SERIAL_SKIP;
 use crate::name::DnsName;
 use crate::state::{State, Work};
 
-/// Logic version from which zones skip serials at a recovery.
-pub(super) const SKIPS_SERIALS: u32 = 7;
 /// Number of serials that each zone skips at a recovery.
 ///
 /// A group that writes one log entry per second writes as many in 12 days. A secondary that missed
@@ -42,7 +41,7 @@ impl State {
             )));
         }
         *self.data.unindexed().generation = generation;
-        if self.data.logic_version >= SKIPS_SERIALS {
+        if self.data.logic_version >= RECOVERY_SERIAL_SKIP {
             self.skip_serials(work.index);
         }
         self.doubt_authorizations(work, left_out);
@@ -73,7 +72,8 @@ impl State {
     ///
     /// Lost agents may have served such a zone.
     pub(in crate::state) fn skipped_if_unknown(&self) -> u32 {
-        let may_be_lost = self.data.logic_version >= SKIPS_SERIALS && self.data.generation > 0;
+        let may_be_lost =
+            self.data.logic_version >= RECOVERY_SERIAL_SKIP && self.data.generation > 0;
         if may_be_lost { SKIPPED_SERIALS } else { 0 }
     }
 }

@@ -4,9 +4,9 @@
 
 use crate::alert::OutsideAlert;
 use crate::command::{Rejection, Reply};
-use crate::state::{State, Work};
+use crate::state::{Monitor, Work};
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn report_alerts(
         &mut self,
         work: &mut Work<'_>,

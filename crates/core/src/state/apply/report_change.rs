@@ -7,9 +7,9 @@ use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::ChangeId;
 use crate::incident::{ChangeReport, OutsideChange};
-use crate::state::{State, Work};
+use crate::state::{Monitor, Work};
 
-impl State {
+impl Monitor<'_> {
     pub(in crate::state) fn report_change(
         &mut self,
         work: &mut Work<'_>,
@@ -48,7 +48,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         change.validate().map_err(Rejection::InvalidSpec)?;
         let OutsideChange { service, author, text, link, .. } = change.clone();
-        let changes = Arc::make_mut(self.data.unindexed().changes);
+        let changes = Arc::make_mut(self.data_mut().changes);
         changes.insert(ChangeId(work.index), Arc::new(change));
         while changes.len() > OutsideChange::MOST {
             changes.pop_first();
@@ -64,7 +64,7 @@ impl State {
         }
         let change = OutsideChange { ended_at: Some(self.data.at), ..OutsideChange::clone(stored) };
         let (service, text) = (change.service.clone(), change.text.clone());
-        Arc::make_mut(self.data.unindexed().changes).insert(id, Arc::new(change));
+        Arc::make_mut(self.data_mut().changes).insert(id, Arc::new(change));
         work.say(service.as_ref(), Event::OutsideChangeEnded { change: id, text });
         Ok(Reply::Done)
     }

@@ -6,7 +6,7 @@ use super::not_found;
 use crate::alert::{AgentConditions, AgentTrouble};
 use crate::command::{Rejection, Reply};
 use crate::id::AgentId;
-use crate::regions::SPANS_GROUPS;
+use crate::logic_version::CROSS_GROUP_STATE;
 use crate::state::State;
 
 impl State {
@@ -16,7 +16,8 @@ impl State {
         reported: &AgentConditions,
     ) -> Result<Reply, Rejection> {
         // Earlier versions lack `RegionQuorum`.
-        let most = AgentTrouble::ALL.len() - usize::from(self.data.logic_version < SPANS_GROUPS);
+        let most =
+            AgentTrouble::ALL.len() - usize::from(self.data.logic_version < CROSS_GROUP_STATE);
         let Some(state) = self.data.unindexed().agents.get_mut(&agent) else {
             return Err(not_found("agent", agent));
         };

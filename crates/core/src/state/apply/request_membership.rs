@@ -57,8 +57,10 @@ impl State {
             // How many have to agree is told with each verdict.
             self.published.mark_services(&self.data);
         }
-        let now = (self.data.at, self.data.logic_version);
-        let requested = self.data.unindexed().membership.take(members, voters, joint, now);
+        let at = self.data.at;
+        let logic_version = self.data.logic_version;
+        let requested =
+            self.data.unindexed().membership.take(members, voters, joint, at, logic_version);
         if let Some(requested) = requested {
             self.supersede(&requested, index);
         }

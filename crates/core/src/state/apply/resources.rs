@@ -12,21 +12,16 @@ use super::{Declared, check_revision, not_found};
 use crate::command::{Actor, Rejection, Reply};
 use crate::event::Event;
 use crate::id::ResourceName;
+use crate::logic_version::{
+    BINDING_FIRST_USE, BREAKGLASS_ROLES, FIXED_SLO_SERVICE, MONITORING_LIMITS,
+};
 use crate::resource::{
     Resource, ResourceKey, ResourceKind, ResourceSpec, ResourceState, Role, Slo,
 };
 use crate::revision::{Declaration, DeclarationKey};
 use crate::spec::spec_error;
-use crate::state::index::BOUNDS_MONITORING;
 use crate::state::{State, Work};
 use crate::time::Timestamp;
-
-/// Logic version from which the change of a binding does not count as its use.
-///
-/// So the first use after the change is recorded at once, and not a day later.
-const RECORDS_ONLY_USES: u32 = 8;
-/// Logic version from which an objective cannot move to another service.
-const OBJECTIVES_STAY: u32 = 12;
 
 impl State {
     pub(in crate::state) fn apply_resource(
@@ -66,7 +61,7 @@ impl State {
         resource: &Resource,
         if_revision: Option<u64>,
     ) -> Result<Declared, Rejection> {
-        if self.data.logic_version >= BOUNDS_MONITORING {
+        if self.data.logic_version >= MONITORING_LIMITS {
             self.check_cost(resource)?;
         }
         self.check_place_kinds(resource)?;
@@ -145,7 +140,7 @@ impl State {
     /// Checks that an objective takes its name from no other service, whose ledger would be lost.
     fn check_same_service(&self, name: &ResourceName, slo: &Slo) -> Result<(), Rejection> {
         let other = Slo::named(&self.data.resources, name).filter(|one| one.service != slo.service);
-        let Some(other) = other.filter(|_| self.data.logic_version >= OBJECTIVES_STAY) else {
+        let Some(other) = other.filter(|_| self.data.logic_version >= FIXED_SLO_SERVICE) else {
             return Ok(());
         };
         let problem = format!(
@@ -167,7 +162,7 @@ impl State {
 
     /// Returns `true` if this is a role that the group has unless it declares its own.
     fn is_built_in(&self, key: &ResourceKey) -> bool {
-        self.data.logic_version >= Role::MORE
+        self.data.logic_version >= BREAKGLASS_ROLES
             && key.kind == ResourceKind::Role
             && Role::unless_declared(&key.name).is_some()
     }
@@ -194,7 +189,7 @@ impl State {
     }
 
     pub(super) fn drop_resource(&mut self, work: &mut Work<'_>, key: &ResourceKey) {
-        self.end_silence(key);
+        self.monitor(|monitor| monitor.end_silence(key));
         self.end_window(work, key);
         let before = self.declared_resource(key);
         self.touch_triggered(work, key);
@@ -245,7 +240,7 @@ impl State {
     /// Stores a resource that was checked.
     pub(in crate::state) fn store_resource(&mut self, work: &mut Work<'_>, resource: Resource) {
         let key = resource.key();
-        self.end_silence(&key);
+        self.monitor(|monitor| monitor.end_silence(&key));
         self.end_window(work, &key);
         let before = self.declared_resource(&key);
         let event = Event::ResourceApplied { resource: resource.clone() };
@@ -256,7 +251,7 @@ impl State {
         self.begin_window(work, &key);
         self.touch_ruled(work, &key);
         self.drill_changed(&key);
-        if key.kind == ResourceKind::Binding && self.data.logic_version < RECORDS_ONLY_USES {
+        if key.kind == ResourceKind::Binding && self.data.logic_version < BINDING_FIRST_USE {
             let at = self.data.at;
             Arc::make_mut(self.data.unindexed().bindings_used).insert(key.name.clone(), at);
         }
@@ -297,7 +292,7 @@ mod tests {
     use super::*;
     use crate::command::{ActorKind, Command, Entry};
     use crate::id::{GroupId, ResourceName};
-    use crate::resource::{Dependent, RoleBinding, Verb};
+    use crate::resource::{RoleBinding, Verb};
     use crate::spec::tests::{service, zone};
 
     fn apply(state: &mut State, command: Command) -> Result<Reply, Rejection> {
@@ -310,42 +305,57 @@ mod tests {
         state.apply(index, &entry).outcome.result
     }
 
-    /// Declares the resource `dependent x`, which refers to this declaration.
-    fn refer_to(state: &mut State, needed: &str) -> Result<Reply, Rejection> {
-        apply(state, declare("x", ResourceSpec::Dependent(Dependent { on: needed.into() })))
-    }
-
     #[test]
     fn what_a_resource_refers_to_must_exist_and_cannot_be_deleted() {
         let (zone, service) = (zone(), service());
-        let delete_zone = Command::DeleteZone { name: zone.name.clone() };
         let delete_service = Command::DeleteService { id: service.id.clone(), if_revision: None };
-        let key = "dependent/x".parse().expect("a key");
-        let forget = Command::DeleteResource { key, if_revision: None };
+        let written = serde_json::json!({ "services": ["shop"] });
+        let journey = ResourceSpec::read(ResourceKind::Journey, written).expect("it can be read");
         let mut state = State::new(GroupId(1));
-        for (needed, told) in
-            [("service/shop", "service shop"), ("zone/example.test", "zone example.test")]
-        {
-            let problem = format!("there is no {told}; declare it first");
-            let refused = Err(Rejection::InvalidSpec(spec_error("on", problem)));
-            assert_eq!(refer_to(&mut state, needed), refused);
-        }
+        let version = State::LOGIC_VERSION;
+        apply(&mut state, Command::RaiseLogicVersion { version }).expect("possible");
+        let problem = "there is no service shop; declare it first";
+        let refused = Err(Rejection::InvalidSpec(spec_error("services", problem)));
+        assert_eq!(apply(&mut state, declare("x", journey.clone())), refused);
         apply(&mut state, Command::ApplyZone { zone, if_revision: None }).expect("possible");
         apply(&mut state, Command::ApplyService { service, if_revision: None }).expect("possible");
-        let in_use = |name: &str| {
-            Err(Rejection::InUse {
-                name: name.into(),
-                user: "dependent x, under on".into(),
-                next_step: "delete dependent x, or change its on, first".into(),
-            })
+        apply(&mut state, declare("x", journey)).expect("it exists");
+        let in_use = Rejection::InUse {
+            name: "service shop".into(),
+            user: "journey x, under services".into(),
+            next_step: "delete journey x, or change its services, first".into(),
         };
-        refer_to(&mut state, "service/shop").expect("it exists");
-        assert_eq!(apply(&mut state, delete_service.clone()), in_use("service shop"));
-        refer_to(&mut state, "zone/example.test").expect("it exists");
+        assert_eq!(apply(&mut state, delete_service.clone()), Err(in_use));
+        let key = "journey/x".parse().expect("a key");
+        apply(&mut state, Command::DeleteResource { key, if_revision: None }).expect("unused");
         assert_eq!(apply(&mut state, delete_service), Ok(Reply::Done));
-        assert_eq!(apply(&mut state, delete_zone.clone()), in_use("zone example.test"));
-        assert_eq!(apply(&mut state, forget), Ok(Reply::Done));
-        assert_eq!(apply(&mut state, delete_zone), Ok(Reply::Done));
+    }
+
+    #[test]
+    fn the_view_follows_the_thresholds_of_latency_slos() {
+        let slo = |threshold: &str| {
+            let written = serde_json::json!({
+                "service": "shop", "target": 99.9, "indicator": "latency", "threshold": threshold,
+            });
+            declare("fast", ResourceSpec::read(ResourceKind::Slo, written).expect("it can be read"))
+        };
+        let key = "slo/fast".parse().expect("a key");
+        let mut state = State::new(GroupId(1));
+        for (command, millis) in [
+            (Command::RaiseLogicVersion { version: State::LOGIC_VERSION }, None),
+            (Command::ApplyZone { zone: zone(), if_revision: None }, None),
+            (Command::ApplyService { service: service(), if_revision: None }, None),
+            (slo("200ms"), Some(200)),
+            (slo("300ms"), Some(300)),
+            (Command::DeleteResource { key, if_revision: None }, None),
+        ] {
+            apply(&mut state, command).expect("possible");
+            let expected = millis.map(|millis| (service().id, Duration::from_millis(millis)));
+            for view in [state.view(), State::restore(state.snapshot().clone()).view()] {
+                let found: Vec<_> = view.latency_thresholds.values().cloned().collect();
+                assert_eq!(found, expected.as_slice());
+            }
+        }
     }
 
     fn declare(name: &str, spec: ResourceSpec) -> Command {
@@ -371,7 +381,8 @@ mod tests {
         assert_eq!(apply(&mut older, declare("bob", binding.clone())), refused);
         apply(&mut older, declare("approver", role(Verb::Keys))).expect("the name is free");
         for state in [&mut older, &mut new] {
-            apply(state, Command::RaiseLogicVersion { version: Role::MORE }).expect("possible");
+            apply(state, Command::RaiseLogicVersion { version: BREAKGLASS_ROLES })
+                .expect("possible");
             apply(state, declare("bob", binding.clone())).expect("there is such a role");
         }
         apply(&mut older, declare("approver", role(Verb::Audit))).expect("it is its own");

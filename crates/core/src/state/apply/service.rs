@@ -12,8 +12,9 @@ use crate::command::{Rejection, Reply};
 use crate::decision::Selection;
 use crate::event::Event;
 use crate::guidance::Guidance;
-use crate::hosts::{FLATTENS, Hosts};
+use crate::hosts::Hosts;
 use crate::id::{EndpointName, Epoch};
+use crate::logic_version::{CHECK_MARK_BY_INDEX, CNAME_FLATTENING, SEALING_KEEPS_CHECKS};
 use crate::observation::fingerprint;
 use crate::reroute::Rerouting;
 use crate::revision::{Declaration, DeclarationKey};
@@ -26,12 +27,6 @@ use crate::stored;
 use crate::time::Timestamp;
 use crate::ttl::{Ttl, calm_ttl};
 
-/// Logic version from which the log index of the last change marks a check.
-///
-/// Before, a hash of the check marks it, which every program of a group must compute alike.
-const MARKS_BY_INDEX: u32 = 2;
-/// Logic version from which a check does not count as changed when its secrets are sealed.
-const SEALING_IS_NO_CHANGE: u32 = 7;
 /// Most services of a group.
 pub(in crate::state) const MAX_SERVICES: usize = 100_000;
 
@@ -138,15 +133,15 @@ impl State {
                 writer: None,
             });
         }
-        let mark = (self.data.logic_version >= MARKS_BY_INDEX).then_some(work.index);
-        let is_alike = self.data.logic_version >= SEALING_IS_NO_CHANGE;
-        let flattens = self.data.logic_version >= FLATTENS;
+        let mark = (self.data.logic_version >= CHECK_MARK_BY_INDEX).then_some(work.index);
+        let is_alike = self.data.logic_version >= SEALING_KEEPS_CHECKS;
+        let flattens = self.data.logic_version >= CNAME_FLATTENING;
         self.change_service(&id, |state, _| {
             state.revision = work.index;
             if is_alike {
                 seal_alike(&mut state.spec, &spec);
             }
-            fit_endpoints(state, &spec, (at, mark));
+            fit_endpoints(state, &spec, at, mark);
             if flattens {
                 state.hosts.inherit(&state.selection.served, &spec);
             }
@@ -176,7 +171,7 @@ fn seal_alike(former: &mut Arc<Service>, spec: &Service) {
 /// Keeps the data of endpoints and checks that are declared as before, and forgets the rest.
 ///
 /// New and changed checks get the mark, or their fingerprint if there is none.
-fn fit_endpoints(state: &mut ServiceState, spec: &Service, (at, mark): (Timestamp, Option<u64>)) {
+fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: Option<u64>) {
     let old = state.spec.clone();
     let declared: BTreeMap<&EndpointName, &Endpoint> =
         old.endpoints().map(|(_, endpoint)| (&endpoint.name, endpoint)).collect();
@@ -190,8 +185,7 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, (at, mark): (Timestam
             learnt => {
                 let marks = spec.checks.iter().map(|check| {
                     let before = before.zip(old.checks.iter().find(|old| old.name == check.name));
-                    let stays =
-                        before.is_some_and(|before| asks_the_same(before, (endpoint, check)));
+                    let stays = before.is_some_and(|before| asks_the_same(before, endpoint, check));
                     let kept = learnt.as_ref().and_then(|learnt| learnt.checks.get(&check.name));
                     match (mark, kept) {
                         (None, _) => fingerprint(endpoint, check),
@@ -233,7 +227,7 @@ fn fit_endpoint(
 }
 
 /// Returns `true` if the check asks the same question of the same address, with the same timing.
-fn asks_the_same(before: (&&Endpoint, &Check), (endpoint, check): (&Endpoint, &Check)) -> bool {
+fn asks_the_same(before: (&&Endpoint, &Check), endpoint: &Endpoint, check: &Check) -> bool {
     !is_elsewhere(before.0, endpoint) && before.0.probe == endpoint.probe && before.1 == check
 }
 

@@ -21,13 +21,22 @@ impl State {
     pub(in crate::state) fn set_override(
         &mut self,
         work: &mut Work<'_>,
-        what: (&ServiceId, &Order, &[ResourceName]),
+        service: &ServiceId,
+        order: &Order,
+        overriding: &[ResourceName],
         (reason, ticket): (&str, &str),
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
         let entry = work.entry;
-        let reply = self.place_order(work, what, (&entry.actor.name, reason, ticket), lasting)?;
-        self.note_ordered(what.0);
+        let reply = self.place_order(
+            work,
+            service,
+            order,
+            overriding,
+            (&entry.actor.name, reason, ticket),
+            lasting,
+        )?;
+        self.note_ordered(service);
         Ok(reply)
     }
 
@@ -35,7 +44,9 @@ impl State {
     pub(in crate::state) fn place_order(
         &mut self,
         work: &mut Work<'_>,
-        (service, order, overriding): (&ServiceId, &Order, &[ResourceName]),
+        service: &ServiceId,
+        order: &Order,
+        overriding: &[ResourceName],
         (owner, reason, ticket): (&str, &str, &str),
         lasting: Duration,
     ) -> Result<Reply, Rejection> {
@@ -44,7 +55,7 @@ impl State {
         check_scope(spec, order)?;
         self.check_writer_override(service, order)?;
         check_ttl(spec, self.data.settings.ttl_floor, order)?;
-        check_order((reason, ticket), lasting)?;
+        check_order(reason, ticket, lasting)?;
         if self.data.overrides.len() >= MAX_OVERRIDES {
             return Err(Rejection::LimitReached {
                 what: "overrides".into(),

@@ -18,20 +18,21 @@ impl State {
     pub(in crate::state) fn steer(
         &mut self,
         work: &mut Work<'_>,
-        (id, request): (&ServiceId, &SteerRequest),
+        id: &ServiceId,
+        request: &SteerRequest,
         reason: &str,
         overriding: &[ResourceName],
     ) -> Result<Reply, Rejection> {
         self.service(id)?;
         self.check_rule_names(overriding)?;
-        check_order((reason, ""), Duration::from_secs(1))?;
+        check_order(reason, "", Duration::from_secs(1))?;
         match request {
             SteerRequest::Order { order, lasting, ticket } => {
-                self.set_override(work, (id, order, overriding), (reason, ticket), *lasting)
+                self.set_override(work, id, order, overriding, (reason, ticket), *lasting)
             }
-            SteerRequest::Approve(pool) => self.approve_move(work, (id, pool), reason, overriding),
+            SteerRequest::Approve(pool) => self.approve_move(work, id, pool, reason, overriding),
             SteerRequest::Switchover { pool, force } => {
-                self.request_switchover(work, (id, pool), *force, (reason, overriding))
+                self.request_switchover(work, id, pool, *force, reason, overriding)
             }
             SteerRequest::Unplace => {
                 let ended = self.end_placement(work, id, false, reason);
@@ -58,7 +59,8 @@ impl State {
     fn approve_move(
         &mut self,
         work: &mut Work<'_>,
-        (id, pool): (&ServiceId, &PoolName),
+        id: &ServiceId,
+        pool: &PoolName,
         reason: &str,
         overriding: &[ResourceName],
     ) -> Result<Reply, Rejection> {

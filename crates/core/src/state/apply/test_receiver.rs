@@ -6,9 +6,9 @@ use super::not_found;
 use crate::alert::{Destination, Letter, Outbox};
 use crate::command::{Rejection, Reply};
 use crate::resource::{ResourceKey, ResourceKind};
-use crate::state::State;
+use crate::state::Monitor;
 
-impl State {
+impl Monitor<'_> {
     /// Writes a test notice. People write no others.
     pub(super) fn test_receiver(
         &mut self,
@@ -30,7 +30,7 @@ impl State {
             let what = "notices that wait".into();
             return Err(Rejection::LimitReached { what, limit: Outbox::MOST as u64 });
         }
-        let outbox = Arc::make_mut(self.data.unindexed().outbox);
+        let outbox = Arc::make_mut(self.data_mut().outbox);
         outbox.write(to, Letter { number: index, ..letter.clone() });
         Ok(Reply::Done)
     }
@@ -39,7 +39,7 @@ impl State {
     pub(super) fn end_test(&mut self, index: u64, to: &Destination) {
         let place = self.data.outbox.places.get(to).filter(|_| to.is_test());
         if place.is_some_and(|place| place.letter.is_none() && !place.known.is_empty()) {
-            let outbox = Arc::make_mut(self.data.unindexed().outbox);
+            let outbox = Arc::make_mut(self.data_mut().outbox);
             outbox.write(to, Letter::of_test_end(index));
         }
     }
@@ -54,6 +54,7 @@ mod tests {
     use crate::command::{Actor, Command, Entry};
     use crate::id::{GroupId, ResourceName};
     use crate::resource::{Resource, ResourceSpec};
+    use crate::state::State;
     use crate::time::Timestamp;
 
     fn apply(state: &mut State, command: Command) -> Result<Reply, Rejection> {

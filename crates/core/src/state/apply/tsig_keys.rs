@@ -16,7 +16,8 @@ impl State {
     pub(in crate::state) fn apply_tsig_key(
         &mut self,
         work: &mut Work<'_>,
-        (name, key): (&DnsName, &TsigKey),
+        name: &DnsName,
+        key: &TsigKey,
         replace: bool,
     ) -> Result<Reply, Rejection> {
         let known = self.data.tsig_keys.contains_key(name);

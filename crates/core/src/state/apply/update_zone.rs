@@ -26,6 +26,7 @@ use self::endpoints::{Registered, Registration};
 use crate::command::{Rejection, Reply};
 use crate::event::Event;
 use crate::id::ServiceId;
+use crate::logic_version::APEX_NS_RECORDS;
 use crate::name::DnsName;
 use crate::spec::{Kind, Record, Registers, Service, Zone};
 use crate::state::zone_records::Volume;
@@ -33,8 +34,6 @@ use crate::state::{Owner, State, Work};
 use crate::time::for_certain;
 use crate::update::{Action, Change, UpdateCode, UpdateRefusal, ZoneUpdate};
 
-/// Logic version from which a zone's declared name servers are declared records of its apex.
-const DECLARES_SERVERS: u32 = 7;
 /// Most changes that an audit record names.
 const MAX_CHANGES_NAMED: usize = 64;
 /// Most characters of one change in an audit record.
@@ -168,14 +167,14 @@ impl State {
             .or_else(|taken| refuse(UpdateCode::Refused, format!("{taken}")))?;
         let here = touched.names.entry(name).or_insert_with(|| {
             let apex = *name == zone.name;
-            let servers = apex && self.data.logic_version >= DECLARES_SERVERS;
+            let servers = apex && self.data.logic_version >= APEX_NS_RECORDS;
             let declared = self.index.records.declared_kinds(zone, name);
             let declared = declared.chain(servers.then_some(Kind::NS));
             AtName::new(declared, apex, self.dynamic_at(zone, name))
         });
         match &change.action {
             Action::Add { ttl, data } => {
-                check_free(zone, key, (name, here), data.kind())?;
+                check_free(zone, key, name, here, data.kind())?;
                 here.add(*ttl, data);
             }
             Action::RemoveName => {
@@ -183,15 +182,15 @@ impl State {
                 if kinds.is_empty() && !zone.permits_some_update(key, name) {
                     return refuse_by_rule(key, name);
                 }
-                kinds.into_iter().try_for_each(|kind| check_free(zone, key, (name, here), kind))?;
+                kinds.into_iter().try_for_each(|kind| check_free(zone, key, name, here, kind))?;
                 here.remove_all();
             }
             Action::RemoveSet(kind) => {
-                check_free(zone, key, (name, here), *kind)?;
+                check_free(zone, key, name, here, *kind)?;
                 here.remove_set(*kind);
             }
             Action::Remove(data) => {
-                check_free(zone, key, (name, here), data.kind())?;
+                check_free(zone, key, name, here, data.kind())?;
                 here.remove(data);
             }
         }
@@ -232,12 +231,7 @@ impl State {
 }
 
 /// Checks that a rule permits a change, and that the records are not declared.
-fn check_free(
-    zone: &Zone,
-    key: &DnsName,
-    (name, here): (&DnsName, &AtName),
-    kind: Kind,
-) -> Refused {
+fn check_free(zone: &Zone, key: &DnsName, name: &DnsName, here: &AtName, kind: Kind) -> Refused {
     if !zone.permits_update(key, name, kind) {
         return refuse_by_rule(key, format_args!("{kind} records of {name}"));
     }

@@ -10,17 +10,15 @@ use super::{Declared, check_revision};
 use crate::command::{Rejection, Reply};
 use crate::copied::Copied;
 use crate::event::Event;
+use crate::logic_version::{IMPORTED_SERIALS, INCREMENTAL_ZONE_CHECKS};
 use crate::name::DnsName;
 use crate::revision::{Declaration, DeclarationKey};
-use crate::spec::{Kind, RecordData, SERIALS_GO_ON, SpecError, Zone};
+use crate::spec::{Kind, RecordData, SpecError, Zone};
 use crate::state::zone_changes::ZoneChanges;
 use crate::state::zone_records::{Volume, server_addresses};
 use crate::state::{Owner, State, Work, ZoneState};
 use crate::stored;
 use crate::view::Dynamic;
-
-/// Logic version from which only the differences of a changed zone are checked.
-const CHECKS_CHANGES: u32 = 2;
 
 /// Most zones of a group.
 pub(in crate::state) const MAX_ZONES: usize = 1000;
@@ -40,7 +38,7 @@ impl State {
         let zone = state.zone.clone();
         let stored = self.data.zones.get(&zone.name);
         state.former_ttls_until = self.deleted_kept_until(&zone.name);
-        if self.data.logic_version >= SERIALS_GO_ON {
+        if self.data.logic_version >= IMPORTED_SERIALS {
             let deleted = self.data.deleted_serials.get(&zone.name).copied();
             state.go_on_from(stored, deleted);
             if stored.is_none() && deleted.is_none() {
@@ -82,7 +80,8 @@ impl State {
     ) -> Result<(Declared, Option<ZoneChanges>), Rejection> {
         let stored = self.data.zones.get(&zone.name);
         let changes = stored.and_then(|stored| ZoneChanges::between(&stored.zone, zone));
-        let checked = changes.as_ref().filter(|_| self.data.logic_version >= CHECKS_CHANGES);
+        let checked =
+            changes.as_ref().filter(|_| self.data.logic_version >= INCREMENTAL_ZONE_CHECKS);
         match (stored, checked) {
             (Some(stored), Some(changes)) => self.check_changes(&stored.zone, zone, changes),
             _ => zone.validate(),

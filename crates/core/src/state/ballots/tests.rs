@@ -8,6 +8,7 @@ use super::*;
 use crate::ballot::{Ballot, CastBallot, chain_mark, leaves};
 use crate::command::{Actor, Command, Entry};
 use crate::id::{AgentId, BootId, GroupId};
+use crate::logic_version::SIGNED_VOTES;
 use crate::merkle;
 use crate::observation::ObserverState::{Down, Up};
 use crate::observation::{Extent, Observation, ObserverState, Target};
@@ -185,4 +186,12 @@ fn a_lasting_opinion_has_its_latest_signature() {
     assert!(vote(&mut state, 1, [Down, Up]).is_empty());
     let signed = signatures(&vote(&mut state, 2, [Down, Up]), "e1").expect("signed");
     assert_eq!(signed.votes[0].ballot.sequence, latest);
+}
+
+#[test]
+fn published_opinions_have_no_spare_capacity() {
+    let view = group(SIGNED_VOTES).view();
+    let status = view.services.get(&service().id).expect("declared");
+    let opinions = &status.endpoints[1].checks[0].opinions;
+    assert_eq!((opinions.len(), opinions.capacity()), (3, 3));
 }

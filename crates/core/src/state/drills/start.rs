@@ -40,7 +40,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         name: &ResourceName,
-        (by, reason): (&Actor, &str),
+        by: &Actor,
+        reason: &str,
     ) -> Result<u64, Rejection> {
         let spec = Drill::named(&self.data.resources, name);
         let mut run = self.new_drill_run(name, spec.ok_or_else(|| not_found("drill", name))?, by);
@@ -188,6 +189,10 @@ impl State {
 
     /// Checks that all is calm. Errors: what is not.
     fn check_drill(&self, run: &DrillRun) -> Result<(), String> {
+        // The entry that stops monitoring decides as it would have with monitoring.
+        if self.data.monitoring_stopped.is_some_and(|index| index < self.data.index) {
+            return Err("monitoring is stopped, so no alert could abort the drill".into());
+        }
         if let Some(other) = self.data.drills.running() {
             return Err(format!("run {} of drill {} has not ended", other.id, other.drill));
         }

@@ -265,6 +265,9 @@ impl State {
         if Drill::named(&self.data.resources, &run.drill).is_none() {
             return Err("the drill was deleted".into());
         }
+        if self.data.monitoring_stopped.is_some() {
+            return Err("monitoring stopped".into());
+        }
         for (_, happening) in &work.happenings {
             let Some(id) = &happening.service else { continue };
             let Some(drilled) = run.services.get(id) else { continue };

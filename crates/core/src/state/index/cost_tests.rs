@@ -1,4 +1,5 @@
 //! The work that monitoring causes inside `apply` is bounded, and follows what changed.
+#![cfg(debug_assertions)]
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -7,11 +8,12 @@ use alloc::{format, vec};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{BOUNDS_MONITORING, Index};
+use super::Index;
 use crate::alert::effort::{Effort, effort_of};
 use crate::alert::{Labels, Matcher, Matchers, OutsideAlert, OutsideReport};
 use crate::command::{Actor, Command, Entry};
 use crate::id::GroupId;
+use crate::logic_version::MONITORING_LIMITS;
 use crate::resource::ResourceKind::{
     self, AlertRoute, Drill, Exclusion, Freeze, IncidentRule, Maintenance, SafetyRule, Silence,
     StatusPage,
@@ -146,10 +148,10 @@ fn a_costly_pattern_of_an_earlier_release_still_matches_and_counts_towards_the_b
     let mut state = State::new(GroupId(1));
     let put =
         |state: &mut State, kind, name, pattern| declare(state, kind, name, spec(kind, &[pattern]));
-    apply(&mut state, NOW, Command::RaiseLogicVersion { version: BOUNDS_MONITORING - 1 });
+    apply(&mut state, NOW, Command::RaiseLogicVersion { version: MONITORING_LIMITS - 1 });
     put(&mut state, Silence, "odd", "((){999}){999}x").expect("there is no limit yet");
     put(&mut state, Silence, "plain", "web").expect("there is no budget yet");
-    apply(&mut state, NOW, Command::RaiseLogicVersion { version: BOUNDS_MONITORING });
+    apply(&mut state, NOW, Command::RaiseLogicVersion { version: MONITORING_LIMITS });
     let mut state = State::restore(state.snapshot().clone());
     report(&mut state, "x");
     let key: ResourceKey = "silence/odd".parse().expect("a key");

@@ -62,10 +62,6 @@ use crate::resource::{ResourceKey, ResourceState, Resources};
 use crate::safety::RuleBook;
 use crate::time::Timestamp;
 
-/// Logic version from which the cost of matchers is limited, and from which a changed route, window
-/// or exclusion evaluates only the alert groups and objectives that it affects.
-pub(super) const BOUNDS_MONITORING: u32 = 18;
-
 /// Owner of a DNS name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Owner {

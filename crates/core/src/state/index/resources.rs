@@ -3,7 +3,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 
-use crate::resource::{DeclarationKey, ResourceKey, ResourceKind, ResourceState};
+use crate::resource::{DeclarationKey, ResourceKey, ResourceKind, ResourceSpec, ResourceState};
+use crate::view::input::LatencyThresholds;
 
 /// Facts about all resources that the admission of one change needs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -14,6 +15,8 @@ pub(in crate::state) struct ResourceIndex {
     users: BTreeMap<String, BTreeSet<ResourceKey>>,
     /// Number of resources by kind and owning namespace.
     owned: BTreeMap<(ResourceKind, String), usize>,
+    /// Thresholds of the latency SLOs, which probes read from the view.
+    pub(in crate::state) latency_thresholds: LatencyThresholds,
 }
 
 impl ResourceIndex {
@@ -42,6 +45,14 @@ impl ResourceIndex {
         before: Option<&ResourceState>,
         after: Option<&ResourceState>,
     ) {
+        if key.kind == ResourceKind::Slo {
+            self.latency_thresholds.remove(&key.name);
+        }
+        if let Some(ResourceSpec::Slo(slo)) = after.map(|state| &state.spec)
+            && let Some(threshold) = slo.threshold
+        {
+            self.latency_thresholds.insert(key.name.clone(), (slo.service.clone(), threshold.0));
+        }
         let cost = |state: Option<&ResourceState>| state.map_or(0, |one| one.spec.cost() as u128);
         match self.cost_of(key.kind) + cost(after) - cost(before) {
             0 => self.costs.remove(&key.kind),

@@ -17,13 +17,14 @@ use core::slice;
 use super::objectives::indexed_objective;
 use super::services::IndexedService;
 use super::zones::IndexedZone;
-use super::{BOUNDS_MONITORING, Index, reschedule};
+use super::{Index, reschedule};
 use crate::alert::{Alert, AlertKey, GroupKey, GroupState, Outbox};
 use crate::audit::Head;
 use crate::authorization::Authorizations;
 use crate::call::{Call, CallId, EndedCall, HookCalls};
 use crate::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
 use crate::incident::{Incidents, OutsideChanges};
+use crate::logic_version::MONITORING_LIMITS;
 use crate::membership::Membership;
 use crate::name::DnsName;
 use crate::objective::Objective;
@@ -126,6 +127,7 @@ split_snapshot! {
     warned_at: Timestamp,
     offline: crate::offline::OfflineMarks,
     watched: bool,
+    monitoring_stopped: Option<u64>,
     runs: Runs,
     headroom: Headrooms,
     fired: BTreeSet<ResourceName>,
@@ -378,7 +380,7 @@ impl State {
         }
         if matches!(changed.kind, AlertRoute | IncidentRule) {
             self.uncheck_regions();
-            if self.data.logic_version < BOUNDS_MONITORING {
+            if self.data.logic_version < MONITORING_LIMITS {
                 self.touch_groups();
             }
         }

@@ -16,18 +16,17 @@ use crate::decision::{Basis, Cause, Selection, Served};
 use crate::event::Event;
 use crate::guidance::GuidanceChange;
 use crate::id::{RegionName, ResourceName};
+use crate::logic_version::OUTAGE_PAGES;
 use crate::quorum::Verdict;
 use crate::spec::{AddressFamily, Service};
-use crate::state::alerts::PAGES_OUTAGES;
 use crate::state::conditions::Condition;
-use crate::state::{ServiceState, State, Work};
+use crate::state::{Monitor, ServiceState, State, Work};
 use crate::time::Timestamp;
 
-impl State {
+impl Monitor<'_> {
     /// Writes the failovers of an entry into the outbox.
     pub(super) fn announce_failovers(&mut self, work: &mut Work<'_>) {
-        if self.data.logic_version < PAGES_OUTAGES
-            || self.index.groups.rules.route.routes.is_empty()
+        if self.data.logic_version < OUTAGE_PAGES || self.index.groups.rules.route.routes.is_empty()
         {
             return;
         }
@@ -53,7 +52,7 @@ impl State {
         for (letter, receivers) in found {
             for (receiver, wait) in receivers {
                 let due = self.data.at + wait;
-                let outbox = Arc::make_mut(self.data.unindexed().outbox);
+                let outbox = Arc::make_mut(self.data_mut().outbox);
                 let dropped = outbox.write_failover(&receiver, letter.clone(), due);
                 if let Some(Destination { receiver, group }) = dropped {
                     let event = Event::NoticeDropped { receiver, group: group.to_string() };
@@ -62,7 +61,9 @@ impl State {
             }
         }
     }
+}
 
+impl State {
     /// Returns the letter about a failover, and its receivers with their waits.
     fn routed_failover(
         &self,

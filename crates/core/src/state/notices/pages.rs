@@ -14,16 +14,16 @@ use alloc::vec::Vec;
 use core::ops::Bound;
 
 use crate::alert::{Alert, AlertKey, GroupKey, Severity};
-use crate::state::State;
-use crate::state::alerts::PAGES_OUTAGES;
+use crate::logic_version::OUTAGE_PAGES;
+use crate::state::{Monitor, State};
 
 /// Most external alerts of a route with a page of their own. In a flood, the others share one.
 const MOST_EXTERNAL_PAGES: usize = 50;
 
-impl State {
+impl Monitor<'_> {
     /// Moves the alerts of a group that need another key, and returns their pages.
     pub(super) fn split_pages(&mut self, key: &GroupKey) -> BTreeSet<GroupKey> {
-        if self.data.logic_version < PAGES_OUTAGES || key.is_own_page() {
+        if self.data.logic_version < OUTAGE_PAGES || key.is_own_page() {
             return BTreeSet::new();
         }
         let moves = self.page_moves(key);
@@ -32,7 +32,9 @@ impl State {
         }
         moves.into_iter().map(|(_, page)| page).collect()
     }
+}
 
+impl State {
     /// Makes a returning alert a new outage, if one of its routes has no incident open for it.
     pub(in crate::state) fn reopen(&self, key: &AlertKey, alert: &mut Alert, decision: u64) {
         for group in self.index.groups.of(key).filter(|group| !self.has_notified(group, key)) {

@@ -10,18 +10,15 @@ use alloc::vec::Vec;
 use super::{declared, labels_of};
 use crate::alert::{Matchers, Span};
 use crate::id::ResourceName;
+use crate::logic_version::{ENDPOINT_EXCLUSIONS, MONITORING_LIMITS};
 use crate::objective::{Excluded, LedgerEntry, Objective, PartialWindow, PartialWindows};
 use crate::plan::under_way;
 use crate::resource::{
     Effect, ExclusionType, ResourceKey, ResourceKind, ResourceSpec, ResourceState,
 };
 use crate::spec::Service;
-use crate::state::index::BOUNDS_MONITORING;
-use crate::state::{State, Work};
+use crate::state::{Monitor, State, Work};
 use crate::time::Timestamp;
-
-/// Logic version from which a window excludes only the failures of the endpoints that it covers.
-pub(in crate::state) const EXCLUDES_BY_ENDPOINT: u32 = 12;
 
 /// An approved exclusion, or a window that excludes the present time.
 pub(super) struct Source {
@@ -35,13 +32,48 @@ fn is_window(key: &ResourceKey) -> bool {
     key.kind == ResourceKind::Maintenance
 }
 
+impl Monitor<'_> {
+    /// Has an objective exclude what these sources say. Returns `true` if it gets an entry.
+    pub(super) fn follow_exclusions(
+        &mut self,
+        work: &mut Work<'_>,
+        name: &ResourceName,
+        sources: &[Source],
+    ) -> bool {
+        let (at, data) = (self.data.at, &*self.data);
+        let (Some(objective), Some((_, service)), Some(labels)) =
+            (data.objectives.get(name), declared(data, name), labels_of(data, name))
+        else {
+            return false;
+        };
+        let (mut partial, is_whole) = self.windows_over(&service.spec, sources);
+        let covers = |source: &&Source| match is_window(&source.key) {
+            true => is_whole && partial.iter().any(|window| window.source == source.key),
+            false => source.span.until > objective.since && source.covers.matches(&labels),
+        };
+        let wanted: Vec<&Source> = sources.iter().filter(covers).collect();
+        // Events do not say which endpoint had them.
+        if is_whole || objective.terms.indicator.has_events() {
+            partial.clear();
+        }
+        let entries = entries_for(objective, wanted, &partial, at);
+        let mut windows =
+            if is_whole { PartialWindows::default() } else { objective.partial_windows.clone() };
+        windows.renew(partial, at);
+        if windows != objective.partial_windows {
+            self.change_objective(name, |objective| objective.partial_windows = windows);
+        }
+        self.enter_all(work, name, entries)
+    }
+}
+
 impl State {
     /// Marks the objectives whose time these exclusions or windows can exclude.
     pub(in crate::state) fn uncheck_excluded<'a>(
         &mut self,
         changed: impl Iterator<Item = &'a ResourceState>,
     ) {
-        if self.data.logic_version < BOUNDS_MONITORING {
+        if self.data.logic_version < MONITORING_LIMITS {
             self.unchecked.exclusions = true;
             return;
         }
@@ -108,39 +140,6 @@ impl State {
         sources.collect()
     }
 
-    /// Has an objective exclude what these sources say. Returns `true` if it gets an entry.
-    pub(super) fn follow_exclusions(
-        &mut self,
-        work: &mut Work<'_>,
-        name: &ResourceName,
-        sources: &[Source],
-    ) -> bool {
-        let (at, data) = (self.data.at, &*self.data);
-        let (Some(objective), Some((_, service)), Some(labels)) =
-            (data.objectives.get(name), declared(data, name), labels_of(data, name))
-        else {
-            return false;
-        };
-        let (mut partial, is_whole) = self.windows_over(&service.spec, sources);
-        let covers = |source: &&Source| match is_window(&source.key) {
-            true => is_whole && partial.iter().any(|window| window.source == source.key),
-            false => source.span.until > objective.since && source.covers.matches(&labels),
-        };
-        let wanted: Vec<&Source> = sources.iter().filter(covers).collect();
-        // Events do not say which endpoint had them.
-        if is_whole || objective.terms.indicator.has_events() {
-            partial.clear();
-        }
-        let entries = entries_for(objective, wanted, &partial, at);
-        let mut windows =
-            if is_whole { PartialWindows::default() } else { objective.partial_windows.clone() };
-        windows.renew(partial, at);
-        if windows != objective.partial_windows {
-            self.change_objective(name, |objective| objective.partial_windows = windows);
-        }
-        self.enter_all(work, name, entries)
-    }
-
     /// Returns the windows over any endpoint of a service, and `true` if they exclude all its time.
     fn windows_over(&self, service: &Service, sources: &[Source]) -> (Vec<PartialWindow>, bool) {
         let all: Vec<_> = self.endpoints_of(service).collect();
@@ -152,7 +151,7 @@ impl State {
         let windows = sources.iter().filter(|source| is_window(&source.key)).map(over);
         let windows: Vec<_> = windows.filter(|window| !window.endpoints.is_empty()).collect();
         let is_covered = |name: &str| windows.iter().any(|window| window.endpoints.contains(name));
-        let is_whole = self.data.logic_version < EXCLUDES_BY_ENDPOINT
+        let is_whole = self.data.logic_version < ENDPOINT_EXCLUSIONS
             || service.endpoints().all(|(_, endpoint)| is_covered(endpoint.name.as_str()));
         (windows, is_whole)
     }

@@ -20,7 +20,8 @@ use crate::time::Timestamp;
 pub(super) fn of_service<'a>(
     data: &Snapshot,
     service: &'a ServiceState,
-    (slo, trails): (&Slo, &Trails),
+    slo: &Slo,
+    trails: &Trails,
 ) -> BTreeMap<&'a str, Sight<'a>> {
     let selection = &service.selection;
     // Clients get SERVFAIL during a withdrawal.

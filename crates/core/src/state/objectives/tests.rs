@@ -20,6 +20,7 @@ use crate::observation::{Extent, Observation, ObserverState, Report, Target};
 use crate::resource::{Resource, ResourceKind, ResourceSpec};
 use crate::spec::tests::{service, zone};
 use crate::spec::{Address, AllDown, Endpoint, Policy, Service};
+use crate::state::State;
 use crate::time::Timestamp;
 
 /// Begin of 2028.
@@ -100,13 +101,7 @@ impl Group {
     }
 
     /// Reports one observer's opinion on `SERVICE/ENDPOINT`, whose first probe was so long ago.
-    fn say(
-        &mut self,
-        agent: u64,
-        what: &str,
-        (state, latency): (ObserverState, Duration),
-        ago: i64,
-    ) {
+    fn say(&mut self, agent: u64, what: &str, state: ObserverState, latency: Duration, ago: i64) {
         let (service, endpoint) = what.split_once('/').expect("it has both");
         let target = Target {
             service: service.parse().expect("an id"),
@@ -139,7 +134,7 @@ impl Group {
 
     fn see(&mut self, what: &str, state: ObserverState, ago: u64) {
         let ago = ago.cast_signed();
-        (1..=3).for_each(|agent| self.say(agent, what, (state, FAST), ago));
+        (1..=3).for_each(|agent| self.say(agent, what, state, FAST, ago));
     }
 
     fn current(&self) -> Attainment {
@@ -180,9 +175,9 @@ fn larger() -> Service {
 #[test]
 fn a_failover_is_downtime_from_the_first_failed_probe() {
     let mut group = Group::with(service(), json!({}));
-    group.say(1, "shop/e1", (ObserverState::Down, FAST), 2600);
+    group.say(1, "shop/e1", ObserverState::Down, FAST, 2600);
     group.pass(400);
-    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2100);
+    group.say(2, "shop/e1", ObserverState::Down, FAST, 2100);
     group.pass(600_000);
     assert_eq!(group.bad(), 3000);
     assert_eq!(group.current().raw.coverage, 1.0);
@@ -206,17 +201,17 @@ fn the_wait_for_a_former_writer_is_downtime() {
 #[test]
 fn an_observer_that_failed_alone_for_long_adds_no_downtime() {
     let mut group = Group::with(service(), json!({}));
-    group.say(1, "shop/e1", (ObserverState::Down, FAST), 2000);
+    group.say(1, "shop/e1", ObserverState::Down, FAST, 2000);
     group.pass(600_000);
-    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
+    group.say(2, "shop/e1", ObserverState::Down, FAST, 2000);
     assert_eq!(group.bad(), 2000);
 }
 
 #[test]
 fn an_observer_whose_clock_is_ahead_hides_no_downtime() {
     let mut group = Group::with(service(), json!({}));
-    group.say(1, "shop/e1", (ObserverState::Down, FAST), -20_000);
-    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
+    group.say(1, "shop/e1", ObserverState::Down, FAST, -20_000);
+    group.say(2, "shop/e1", ObserverState::Down, FAST, 2000);
     assert_eq!(group.bad(), 2000);
 }
 
@@ -282,7 +277,7 @@ fn a_partial_outage_counts_by_preset_and_weights() {
 fn an_endpoint_is_bad_while_most_observers_find_it_slow() {
     let mut group = Group::with(service(), json!({ "indicator": "latency", "threshold": "250ms" }));
     for (agent, ms) in [(1, 400), (2, 250), (3, 300), (1, 20)] {
-        group.say(agent, "shop/e1", (ObserverState::Up, Duration::from_millis(ms)), 60_000);
+        group.say(agent, "shop/e1", ObserverState::Up, Duration::from_millis(ms), 60_000);
         group.pass(7000);
     }
     assert_eq!(group.bad(), 7000);
@@ -295,9 +290,9 @@ fn a_threshold_acts_exactly_and_under_older_rules_at_the_end_of_its_band() {
         group.serve(service());
         group.slo("up", "shop", json!({ "indicator": "latency", "threshold": "300ms" }));
         for micros in [300_000, 300_001, 300_000, 363_000, 299_000] {
-            let opinion = (ObserverState::Up, Duration::from_micros(micros));
+            let latency = Duration::from_micros(micros);
             let ago = (group.now.0 - START.0).cast_signed();
-            (1..=2).for_each(|agent| group.say(agent, "shop/e1", opinion, ago));
+            (1..=2).for_each(|agent| group.say(agent, "shop/e1", ObserverState::Up, latency, ago));
             group.pass(7000);
         }
         assert_eq!(group.bad(), expected, "{version}");
@@ -308,10 +303,10 @@ fn a_threshold_acts_exactly_and_under_older_rules_at_the_end_of_its_band() {
 fn the_verdict_and_the_failover_have_the_first_probe_that_the_ledger_counts_from() {
     // The first observer failed alone for less than a minute, and for more than a round of probes.
     let mut group = Group::with(service(), json!({}));
-    group.say(1, "shop/e1", (ObserverState::Down, FAST), 0);
+    group.say(1, "shop/e1", ObserverState::Down, FAST, 0);
     group.pass(50_000);
     group.records.clear();
-    group.say(2, "shop/e1", (ObserverState::Down, FAST), 2000);
+    group.say(2, "shop/e1", ObserverState::Down, FAST, 2000);
     let times = group.records.iter().filter_map(|record| match record.content.event {
         Event::SelectionChanged { trouble_since, .. } => trouble_since,
         _ => record.content.first_probe(Timestamp(0)),

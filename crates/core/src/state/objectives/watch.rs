@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::command::{Command, Reply};
 use crate::event::Event;
-use crate::state::{Snapshot, State, Work};
+use crate::state::{Monitor, Snapshot, State, Work};
 use crate::time::Timestamp;
 
 /// Silence of the log that is a gap; an election or a restart of the leader is shorter.
@@ -47,12 +47,14 @@ fn follows_a_start(work: &Work<'_>) -> bool {
         || events.any(|event| matches!(event, Event::ObserverHeard { .. }))
 }
 
+impl Monitor<'_> {
+    pub(in crate::state) fn keep_watch(&mut self) -> Reply {
+        *self.data_mut().watched = true;
+        Reply::Done
+    }
+}
+
 impl State {
     /// Pause between two `KeepWatch` of a leader.
     pub const WATCH_EVERY: Duration = Duration::from_secs(10);
-
-    pub(in crate::state) fn keep_watch(&mut self) -> Reply {
-        *self.data.unindexed().watched = true;
-        Reply::Done
-    }
 }

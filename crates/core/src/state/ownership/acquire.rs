@@ -10,6 +10,7 @@ use super::content::{ParcelContent, uses};
 use super::{nest, refused};
 use crate::command::{Rejection, Reply};
 use crate::hash::Hash;
+use crate::logic_version::ZONE_MOVE_KEY_CONFLICTS;
 use crate::name::DnsName;
 use crate::pauses::MOST_PAUSES;
 use crate::regions::{OwnershipStep, Parcel, ReleaseProof, ZoneOwner};
@@ -18,9 +19,6 @@ use crate::state::apply::{MAX_OVERRIDES, MAX_SERVICES, MAX_ZONES};
 use crate::state::{State, Work};
 use crate::stored;
 use crate::tsig::TsigKey;
-
-/// Logic version from which a zone is declined if its TSIG key would replace an unused one.
-const KEEPS_UNUSED_KEYS: u32 = 17;
 
 impl State {
     pub(super) fn acquire_zone(
@@ -43,26 +41,22 @@ impl State {
         }
         match self.open_parcel(proof, parcel) {
             Ok(content) => {
-                self.say_of_services(
-                    work,
-                    (OwnershipStep::ServiceForgotten, *from),
-                    (apex, *epoch),
-                );
+                self.say_of_services(work, OwnershipStep::ServiceForgotten, *from, apex, *epoch);
                 // An older copy is here if the zone returns before it was forgotten.
                 self.drop_zone(work, apex);
                 self.set_owner(apex, ZoneOwner { group: *to, epoch: *epoch, held: true }, "");
                 let note = format!("parcel {}", proof.parcel);
-                self.say_moved(work, (OwnershipStep::ZoneAcquired, *from), (apex, *epoch), &note);
+                self.say_moved(work, OwnershipStep::ZoneAcquired, *from, apex, *epoch, &note);
                 self.unpack(work, apex, content);
-                self.say_of_services(work, (OwnershipStep::ServiceAcquired, *from), (apex, *epoch));
+                self.say_of_services(work, OwnershipStep::ServiceAcquired, *from, apex, *epoch);
                 Ok(Reply::Stored { revision: *epoch, changed: true })
             }
             Err(reason) => {
                 let epoch = self.next_owner_epoch(apex, *epoch);
-                self.say_of_services(work, (OwnershipStep::ServiceForgotten, *from), (apex, epoch));
+                self.say_of_services(work, OwnershipStep::ServiceForgotten, *from, apex, epoch);
                 self.drop_zone(work, apex);
                 self.set_owner(apex, ZoneOwner { group: *from, epoch, held: false }, &reason);
-                self.say_moved(work, (OwnershipStep::ZoneDeclined, *from), (apex, epoch), &reason);
+                self.say_moved(work, OwnershipStep::ZoneDeclined, *from, apex, epoch, &reason);
                 Ok(Reply::Stored { revision: epoch, changed: true })
             }
         }
@@ -107,7 +101,7 @@ impl State {
             }
             // A key of the zone's older copy goes with that copy.
             let is_own = self.data.zones.get(apex).is_some_and(|zone| uses(zone, name));
-            if differs && !is_own && self.data.logic_version >= KEEPS_UNUSED_KEYS {
+            if differs && !is_own && self.data.logic_version >= ZONE_MOVE_KEY_CONFLICTS {
                 return Err(format!(
                     "the new group has another TSIG key {name}; give one of them another name, or remove that one"
                 ));

@@ -14,7 +14,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         apex: &DnsName,
-        (group, epoch): (GroupId, u64),
+        group: GroupId,
+        epoch: u64,
         declined: &str,
     ) -> Result<Reply, Rejection> {
         if !self.data.ownership.is_news(apex, group, epoch) {
@@ -25,12 +26,12 @@ impl State {
             self.resume_zone(work, apex, epoch, declined);
             OwnershipStep::ZoneResumed
         } else {
-            self.say_of_services(work, (OwnershipStep::ServiceForgotten, group), (apex, epoch));
+            self.say_of_services(work, OwnershipStep::ServiceForgotten, group, apex, epoch);
             self.drop_zone(work, apex);
             self.set_owner(apex, ZoneOwner { group, epoch, held: false }, declined);
             OwnershipStep::ZoneForgotten
         };
-        self.say_moved(work, (step, group), (apex, epoch), declined);
+        self.say_moved(work, step, group, apex, epoch, declined);
         Ok(Reply::Stored { revision: epoch, changed: true })
     }
 
@@ -61,7 +62,7 @@ impl State {
         // The lost group may have given out the next epoch.
         let epoch = self.next_owner_epoch(apex, 0).saturating_add(1);
         self.resume_zone(work, apex, epoch, "");
-        self.say_moved(work, (OwnershipStep::ZoneReclaimed, lost), (apex, epoch), "");
+        self.say_moved(work, OwnershipStep::ZoneReclaimed, lost, apex, epoch, "");
         Ok(Reply::Stored { revision: epoch, changed: true })
     }
 
@@ -77,11 +78,7 @@ impl State {
         if self.change_zone(apex, skip).is_some() {
             self.touch_zone(apex, work.index);
         }
-        self.say_of_services(
-            work,
-            (OwnershipStep::ServiceAcquired, self.data.group),
-            (apex, epoch),
-        );
+        self.say_of_services(work, OwnershipStep::ServiceAcquired, self.data.group, apex, epoch);
         for id in self.services_within(apex) {
             work.touch(&id, Touch::Observed);
         }

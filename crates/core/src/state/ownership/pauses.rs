@@ -10,9 +10,9 @@ use core::time::Duration;
 
 use super::content::ParcelContent;
 use crate::id::{RegionName, ServiceId};
+use crate::logic_version::CROSS_GROUP_STATE;
 use crate::overrides::Pause;
 use crate::pauses::{PausedPart, pauses_of};
-use crate::regions::SPANS_GROUPS;
 use crate::state::State;
 
 /// Largest difference between the ends of one pause in two groups, each of which has its own clock.
@@ -34,7 +34,7 @@ impl State {
         for service in ids.iter().filter_map(|id| data.services.get(id)) {
             let id = &service.spec.id;
             let pauses = pauses_of((data.pause.as_ref(), &data.pauses), &service.spec);
-            if data.logic_version < SPANS_GROUPS {
+            if data.logic_version < CROSS_GROUP_STATE {
                 let longest = pauses.max_by_key(|(_, pause)| pause.expires_at);
                 own.extend(longest.map(|(_, pause)| (id.clone(), pause.clone())));
                 continue;

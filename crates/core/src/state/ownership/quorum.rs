@@ -2,14 +2,15 @@
 
 use crate::alert::{AgentTrouble, AlertFamily, AlertKey};
 use crate::id::AgentId;
-use crate::regions::{RegionGroup, SPANS_GROUPS};
+use crate::logic_version::CROSS_GROUP_STATE;
+use crate::regions::RegionGroup;
 use crate::state::{Condition, Snapshot};
 
 /// Returns a condition for each region group in which no majority of the voters is known to work.
 pub(in crate::state) fn conditions(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
     let groups = data.ownership.groups.values();
-    let lost =
-        groups.filter(move |group| data.logic_version >= SPANS_GROUPS && lacks_quorum(data, group));
+    let lost = groups
+        .filter(move |group| data.logic_version >= CROSS_GROUP_STATE && lacks_quorum(data, group));
     lost.map(|group| {
         let (family, region) = (AlertFamily::RegionQuorumLost, group.region.as_str());
         let condition = Condition::new(family, family.severity(None), [("region", region)]);

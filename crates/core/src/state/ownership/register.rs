@@ -81,7 +81,7 @@ impl State {
         let ownership = self.ownership();
         Arc::make_mut(&mut ownership.groups).remove(region);
         ownership.voters.remove(region);
-        say(work, OwnershipStep::RegionRemoved, (region, founding), String::new());
+        say(work, OwnershipStep::RegionRemoved, region, founding, String::new());
         Ok(Reply::Done)
     }
 
@@ -111,7 +111,7 @@ impl State {
 
     fn found(&mut self, work: &mut Work<'_>, step: OwnershipStep, group: RegionGroup) -> Reply {
         let founders = self.names_of_members(&group.founders).join(", ");
-        say(work, step, (&group.region, group.founding), founders);
+        say(work, step, &group.region, group.founding, founders);
         let (ownership, revision) = (self.ownership(), group.id.0.into());
         ownership.voters.remove(&group.region);
         Arc::make_mut(&mut ownership.groups).insert(group.region.clone(), group);
@@ -165,7 +165,7 @@ impl State {
     }
 }
 
-fn say(work: &mut Work<'_>, step: OwnershipStep, (of, number): (&RegionName, u64), note: String) {
+fn say(work: &mut Work<'_>, step: OwnershipStep, of: &RegionName, number: u64, note: String) {
     let news = OwnershipNews { step, group: of.to_string(), zone: String::new(), number, note };
     work.say(None, Event::Ownership(news.into()));
 }

@@ -37,8 +37,8 @@ impl State {
             ReleaseProof { from, generation, index, apex: apex.clone(), to, epoch, parcel: hash };
         self.ownership().releases.insert(apex.clone(), ZoneRelease { proof, parcel, since });
         let note = format!("parcel {hash}");
-        self.say_moved(work, (OwnershipStep::ZoneReleased, to), (apex, epoch), &note);
-        self.say_of_services(work, (OwnershipStep::ServiceReleased, to), (apex, epoch));
+        self.say_moved(work, OwnershipStep::ZoneReleased, to, apex, epoch, &note);
+        self.say_of_services(work, OwnershipStep::ServiceReleased, to, apex, epoch);
         Ok(Reply::Stored { revision: epoch, changed: true })
     }
 

@@ -14,7 +14,8 @@ use core::net::IpAddr;
 use core::time::Duration;
 
 use crate::decision::{Basis, FamilyAnswer, Served};
-use crate::hosts::{FLATTENS, Hosts};
+use crate::hosts::Hosts;
+use crate::logic_version::{CNAME_FLATTENING, UNIQUE_HTTPS_HINTS};
 use crate::name::DnsName;
 use crate::spec::{
     Address, AddressFamily, Binding, Policy, RecordData, Service, ServiceBinding, Spread, Steered,
@@ -28,22 +29,26 @@ use crate::view::{Pick, RecordSet};
 const WEIGHT_SCALE: u32 = 840;
 /// Most addresses of one family in a hint; more would not fit into a datagram beside the addresses.
 const MAX_HINTS: usize = 16;
-/// Logic version from which an HTTPS record has each address hint once.
-///
-/// Prerequisites of updates compare the record.
-pub(in crate::state) const HINTS_ONCE: u32 = 7;
 
 /// Builds the record sets of one service.
+#[derive(Debug)]
 pub(crate) struct SetBuilder<'a> {
-    pub(super) logic_version: u32,
-    pub(super) spec: &'a Service,
-    pub(super) policy: &'a Policy,
-    pub(super) hosts: &'a Hosts,
-    pub(super) separate: Option<&'a FamilyAnswer>,
-    pub(super) allows_cname: bool,
-    pub(super) ttl: Duration,
+    /// Logic version whose rules apply.
+    pub(crate) logic_version: u32,
+    /// Declaration of the service.
+    pub(crate) spec: &'a Service,
+    /// Policy by which answers are chosen.
+    pub(crate) policy: &'a Policy,
+    /// Resolved addresses of the host-name endpoints.
+    pub(crate) hosts: &'a Hosts,
+    /// Answer of an address family that is served separately.
+    pub(crate) separate: Option<&'a FamilyAnswer>,
+    /// `false` if host names must be flattened.
+    pub(crate) allows_cname: bool,
+    /// TTL of the records.
+    pub(crate) ttl: Duration,
     /// Steering rules of the service; `None` if it does not steer.
-    pub(super) steering: Option<Compiled<'a>>,
+    pub(crate) steering: Option<Compiled<'a>>,
 }
 
 impl<'a> SetBuilder<'a> {
@@ -98,7 +103,8 @@ impl<'a> SetBuilder<'a> {
             sets.push(match is_failover {
                 true => {
                     let ips = all.iter().flat_map(|s| self.ips(s));
-                    let record = (https_data(https, ips, self.logic_version >= HINTS_ONCE), 1);
+                    let record =
+                        (https_data(https, ips, self.logic_version >= UNIQUE_HTTPS_HINTS), 1);
                     RecordSet { ttl, pick: Pick::All, records: [record].into() }
                 }
                 false => self.set(&all, one, |s| https_data(https, self.ips(s), true)),
@@ -121,7 +127,7 @@ impl<'a> SetBuilder<'a> {
     fn is_cname(&self, served: &[Served]) -> bool {
         let is_named = |one: &Served| one.address.host_name().is_some();
         let begins_with_name = served.first().is_some_and(is_named);
-        if self.logic_version < FLATTENS || !begins_with_name {
+        if self.logic_version < CNAME_FLATTENING || !begins_with_name {
             return begins_with_name;
         }
         let Service { dns, pools, failover, .. } = self.spec;
@@ -264,7 +270,8 @@ fn srv_data(spec: &Service, one: &Served) -> RecordData {
     RecordData::Srv { priority: 0, weight, port: one.port, target }
 }
 
-pub(super) fn address_data(address: &Address) -> RecordData {
+/// Returns the A, AAAA or CNAME data for an address.
+pub(crate) fn address_data(address: &Address) -> RecordData {
     match address {
         Address::Ip(ip) => RecordData::from(*ip),
         Address::Name(name) => RecordData::Cname(name.clone()),

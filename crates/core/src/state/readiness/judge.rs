@@ -67,7 +67,8 @@ impl State {
     /// Returns the check of a plan, without its index and its inquiries.
     pub(super) fn judge_plan(
         &self,
-        (name, plan): (&ResourceName, &RecoveryPlan),
+        name: &ResourceName,
+        plan: &RecoveryPlan,
         moves: &[Move<'_>],
         answers: &[(&Question, &HookInquiry)],
     ) -> PlanCheck {
@@ -106,7 +107,7 @@ impl State {
         judge_answers(&mut check, answers);
         judge_agents(&mut check, data, plan, &edit);
         if check.urgent {
-            judge_times(&mut check, data, (name, plan), moves);
+            judge_times(&mut check, data, name, plan, moves);
         }
         for child in plan.children() {
             if data.readiness.plans.get(child).is_some_and(|other| !other.findings.is_empty()) {
@@ -184,7 +185,7 @@ impl State {
     ) {
         let (id, Some(target)) = (&one.service.spec.id, &one.target) else { return };
         let share = step.share.or(step.shares.first().copied()).unwrap_or(PoolLayout::WHOLE);
-        let layout = self.layout_for((id, target), step, share);
+        let layout = self.layout_for(id, target, step, share);
         match self.may_place(id, &PlaceRequest { plan, run: 0, layout, overriding: &[] }) {
             Err(Unplaceable::Rule(refusal)) if refusal.until.is_none() => {
                 let next = format!("holdfast get safetyrule {}", refusal.rule);

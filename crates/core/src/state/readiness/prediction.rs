@@ -27,7 +27,8 @@ use crate::ttl::calm_ttl;
 pub(super) fn judge_times(
     check: &mut PlanCheck,
     data: &Snapshot,
-    (name, plan): (&ResourceName, &RecoveryPlan),
+    name: &ResourceName,
+    plan: &RecoveryPlan,
     moves: &[Move<'_>],
 ) {
     let services: Vec<&Service> = moves.iter().map(|one| &*one.service.spec).collect();

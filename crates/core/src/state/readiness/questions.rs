@@ -11,6 +11,7 @@ use super::judge::Move;
 use crate::audit::Hash;
 use crate::call::{CallOwner, CallResult, CallSide, LAG, NewCall, PING, QUERY};
 use crate::id::ResourceName;
+use crate::logic_version::{DURABLE_WRITERS, READINESS_MARKS};
 use crate::readiness::{HookInquiry, PlanCheck, PlanConcern, PlanFinding};
 use crate::resource::{
     Direction, Hook, HookNumber, PlanStep, RecoveryPlan, ResourceKey, ResourceKind, StepType,
@@ -23,8 +24,6 @@ use crate::time::spelled;
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Attempts of a question, so that one lost request alerts nobody.
 const ATTEMPTS: u32 = 2;
-/// Logic version in whose bytes questions are marked.
-const MARKED_AS: u32 = 13;
 
 /// What the number in an answer has to be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +46,8 @@ pub(super) struct Question {
 /// Returns the questions of a plan: each step's for its first service, then those for further ones.
 pub(super) fn of_plan(
     data: &Snapshot,
-    (name, plan): (&ResourceName, &RecoveryPlan),
+    name: &ResourceName,
+    plan: &RecoveryPlan,
     moves: &[Move<'_>],
 ) -> Vec<Question> {
     let ping = |hook: &ResourceName| {
@@ -65,8 +65,7 @@ pub(super) fn of_plan(
                 continue;
             }
             let is_measured = (plan.direction == Direction::Away
-                || plan.direction == Direction::Back
-                    && data.logic_version >= crate::writer::DURABLE_WRITERS)
+                || plan.direction == Direction::Back && data.logic_version >= DURABLE_WRITERS)
                 && Some(hook) == step.hook.as_ref();
             let takers = moves.iter().filter(|one| one.takes(step) && one.target.is_some());
             for (rank, one) in takers.take(PlanCheck::MOST_INQUIRIES).enumerate() {
@@ -139,7 +138,7 @@ impl Question {
         let revision = data.resources.get(&key).map(|state| state.revision);
         let NewCall { hook, action, service, from, to, parameters, .. } = &call;
         let asked = (revision, hook, action, service, from, to, parameters);
-        let Hash(bytes) = stored::hash(&asked, MARKED_AS);
+        let Hash(bytes) = stored::hash(&asked, READINESS_MARKS);
         let mark = bytes.first_chunk().copied().map_or(0, u64::from_be_bytes);
         Self { call, withheld, limit, mark }
     }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::alert::{AlertFamily, AlertKey, labels_of_service};
+use crate::logic_version::TEAM_OWNERSHIP;
 use crate::resource::{PlanStep, StepType};
 use crate::run::{PlanRun, RunState, StepState};
 use crate::state::{Condition, Snapshot};
@@ -69,7 +70,7 @@ fn condition(
     let labels = labels.iter().chain([("plan", run.plan.as_str()), ("run", id.as_str())]);
     // The routes of a team take only alerts with its namespace.
     let mut namespaces = run.targets.keys().map(crate::id::ServiceId::namespace);
-    let is_labelled = service.is_none() && data.logic_version >= crate::access::TEAMS;
+    let is_labelled = service.is_none() && data.logic_version >= TEAM_OWNERSHIP;
     let shared = namespaces.next().filter(|first| is_labelled && namespaces.all(|it| it == *first));
     let labels = labels.chain(shared.map(|namespace| ("namespace", namespace)));
     let severity = family.severity(service.and_then(|service| service.spec.dns.tier));

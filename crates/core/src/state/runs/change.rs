@@ -44,7 +44,7 @@ impl State {
             }
             other => return self.may_arm(actor, other),
         };
-        let may = |verb| self.may_for_all(actor, verb, (&name, plans.as_slice()));
+        let may = |verb| self.may_for_all(actor, verb, &name, plans.as_slice());
         match may(Verb::Order) {
             Err(denied) if approves => may(Verb::Approve).map_err(|_| denied),
             allowed => allowed,
@@ -56,7 +56,8 @@ impl State {
         &self,
         actor: &Actor,
         verb: Verb,
-        (name, plans): (&ResourceName, &[RecoveryPlan]),
+        name: &ResourceName,
+        plans: &[RecoveryPlan],
     ) -> Result<Option<ResourceName>, Rejection> {
         let (rights, mut binding) = (&self.index.rights, None::<&ResourceName>);
         for plan in plans {
@@ -95,7 +96,8 @@ impl State {
     pub(in crate::state) fn order_run(
         &mut self,
         work: &mut Work<'_>,
-        (id, change): (RunId, RunChange),
+        id: RunId,
+        change: RunChange,
         reason: &str,
         rules: &[ResourceName],
     ) -> Result<Reply, Rejection> {
@@ -271,12 +273,12 @@ impl State {
             let next_step = format!("remove the cause, then `holdfast plan resume {}`", run.id);
             return Err(refused(problem, next_step));
         }
-        let end = match step.r#type {
+        let (state, note) = match step.r#type {
             StepType::Approval => (StepState::Done, format!("approved by {}{because}", actor.name)),
             _ => (StepState::Overridden, format!("by {}{because}: {}", actor.name, record.note)),
         };
-        self.note_writer_step(work, run, (place, None), true);
-        self.end_step(work, run, place, end);
+        self.note_writer_step(work, run, place, None, true);
+        self.end_step(work, run, place, state, note);
         Ok(())
     }
 
@@ -305,7 +307,8 @@ impl State {
     /// Carries out `ReportHeadroom`.
     pub(in crate::state) fn report_headroom(
         &mut self,
-        (id, pool): (&ServiceId, &PoolName),
+        id: &ServiceId,
+        pool: &PoolName,
         percent: u16,
     ) -> Result<Reply, Rejection> {
         let spec = self.data.services.get(id).ok_or_else(|| not_found("service", id))?.spec.clone();

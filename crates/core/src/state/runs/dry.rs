@@ -80,7 +80,7 @@ impl State {
             }
             if dry.problem.is_none() && !(target.ungraceful && step.ungraceful == Ungraceful::Skip)
             {
-                let held = self.would_hold(run, step, (*id, *target), service).err();
+                let held = self.would_hold(run, step, *id, *target, service).err();
                 dry.problem = held.map(|problem| format!("{id}: {problem}"));
             }
         }
@@ -96,7 +96,8 @@ impl State {
         &self,
         run: &PlanRun,
         step: &PlanStep,
-        (id, target): (&ServiceId, &RunTarget),
+        id: &ServiceId,
+        target: &RunTarget,
         service: &ServiceState,
     ) -> Result<(), String> {
         let to = &target.to;
@@ -108,7 +109,7 @@ impl State {
             }
             StepType::Drain | StepType::Switch | StepType::Ramp => {
                 let share = step.shares.first().copied().or(step.share).unwrap_or(100);
-                let layout = self.layout_for((id, target), step, share);
+                let layout = self.layout_for(id, target, step, share);
                 self.check_way(id, &layout)?;
                 let (plan, overriding) = (&run.plan, run.override_rules.as_slice());
                 let request = PlaceRequest { plan, run: run.id.0, layout, overriding };

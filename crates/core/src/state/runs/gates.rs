@@ -10,6 +10,7 @@ use core::time::Duration;
 use super::tasks::{Progress, Turn, done_if};
 use crate::call::{LAG, QUERY};
 use crate::id::{EndpointName, PoolName, ServiceId};
+use crate::logic_version::DUAL_STACK;
 use crate::overrides::Order;
 use crate::quorum::Verdict;
 use crate::resource::{HookNumber, Period, PlanStep};
@@ -96,7 +97,8 @@ impl State {
     /// Returns `true` if a pool exists, and enough of its endpoints count.
     fn suffices(
         &self,
-        (id, name): (&ServiceId, &PoolName),
+        id: &ServiceId,
+        name: &PoolName,
         counts: impl Fn(&ServiceState, &Pool, &Endpoint) -> bool,
     ) -> bool {
         let Some(service) = self.data.services.get(id) else { return false };
@@ -108,7 +110,7 @@ impl State {
 
     /// Checks that clients can go to a pool. Errors: it is not known to be up.
     pub(in crate::state) fn check_up(&self, id: &ServiceId, pool: &PoolName) -> Result<(), String> {
-        let is_up = self.suffices((id, pool), |service, pool, one| {
+        let is_up = self.suffices(id, pool, |service, pool, one| {
             self.sure_verdict(service, pool, &one.name) == Verdict::Up
         });
         if is_up { Ok(()) } else { Err(format!("pool {pool} is not up")) }
@@ -117,7 +119,7 @@ impl State {
     /// Returns `true` if there are pools, and fresh verdicts say that all are down.
     pub(in crate::state) fn are_down(&self, id: &ServiceId, pools: &[PoolName]) -> bool {
         let lives = |pool| {
-            self.suffices((id, pool), |service, _, one| {
+            self.suffices(id, pool, |service, _, one| {
                 self.fresh_verdict(service, &one.name) != Verdict::Down
             })
         };
@@ -127,12 +129,11 @@ impl State {
     /// Returns `true` if one of these pools was last found down, or has an injected fault.
     pub(super) fn are_out(&self, id: &ServiceId, pools: &[PoolName]) -> bool {
         let lives = |pool| {
-            self.suffices((id, pool), |service, pool, one| {
+            self.suffices(id, pool, |service, pool, one| {
                 let judged = service.endpoints.get(&one.name);
                 judged.is_none_or(|judged| judged.verdict != Verdict::Down)
                     && !service.guidance.fails(&one.name)
-                    && (self.data.logic_version < crate::selection::PER_FAMILY
-                        || !service.has_lost_ipv4(pool))
+                    && (self.data.logic_version < DUAL_STACK || !service.has_lost_ipv4(pool))
             })
         };
         !pools.iter().all(lives)

@@ -23,7 +23,8 @@ impl State {
     /// Returns the layout that a step lays on a service, which keeps the earlier drains.
     pub(in crate::state) fn layout_for(
         &self,
-        (id, target): (&ServiceId, &RunTarget),
+        id: &ServiceId,
+        target: &RunTarget,
         step: &PlanStep,
         share: u8,
     ) -> PoolLayout {
@@ -84,11 +85,11 @@ impl State {
         turn: &mut Turn<'_>,
         share: u8,
     ) -> Progress {
-        let Some(taker) = turn.task.service.as_ref().zip(turn.target()) else {
+        let Some((id, target)) = turn.task.service.as_ref().zip(turn.target()) else {
             return Progress::Done;
         };
-        let (layout, plan) = (self.layout_for(taker, turn.step, share), turn.run.plan.clone());
-        self.lead(work, turn, (&plan, layout))
+        let (layout, plan) = (self.layout_for(id, target, turn.step, share), turn.run.plan.clone());
+        self.lead(work, turn, &plan, layout)
     }
 
     /// Lays a layout on the task's service once its pool is up, and waits until the answer follows.
@@ -96,7 +97,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         turn: &mut Turn<'_>,
-        (plan, layout): (&ResourceName, PoolLayout),
+        plan: &ResourceName,
+        layout: PoolLayout,
     ) -> Progress {
         let (Some(id), run) = (turn.task.service.clone(), turn.run.id.0) else {
             return Progress::Done;
@@ -229,7 +231,7 @@ impl State {
     ) -> Progress {
         let Some((id, to)) = turn.destination() else { return Progress::Done };
         if let Some((plan, layout)) = self.other_drains(turn) {
-            return self.lead(work, turn, (&plan, layout));
+            return self.lead(work, turn, &plan, layout);
         }
         // A switchover takes time and can be refused, so it comes before the placement ends.
         let has_hook = self.service_of(turn).is_some_and(|it| it.spec.switchover().is_some());
@@ -239,7 +241,7 @@ impl State {
         if has_hook && returns {
             turn.task.stage = 1;
             let plan = turn.run.plan.clone();
-            match self.lead(work, turn, (&plan, PoolLayout::to(to.clone(), PoolLayout::WHOLE))) {
+            match self.lead(work, turn, &plan, PoolLayout::to(to.clone(), PoolLayout::WHOLE)) {
                 Progress::Done => {}
                 other => return other,
             }
@@ -288,7 +290,7 @@ impl State {
         let is_led = active.is_some();
         if let Some((plan, layout)) = placed.or(active) {
             turn.task.stage = 1;
-            match self.lead(work, turn, (&plan, layout)) {
+            match self.lead(work, turn, &plan, layout) {
                 Progress::Done => {}
                 other => return other,
             }

@@ -119,7 +119,7 @@ impl State {
             if !service.guidance.drains(&target.to) && self.is_taken_out(service, to) {
                 return Some(format!("pool {} is drained", target.to));
             }
-            self.would_hold(run, step, (id, target), service).err()
+            self.would_hold(run, step, id, target, service).err()
         };
         match &turn.task.service {
             Some(id) => problem_of(id),

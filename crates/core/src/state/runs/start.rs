@@ -72,7 +72,7 @@ impl State {
             ungraceful: parent.ungraceful,
             override_rules: parent.override_rules.clone(),
         };
-        let mut run = self.lay_out((name.clone(), spec.clone()), &request, parent.by.clone())?;
+        let mut run = self.lay_out(name.clone(), spec.clone(), &request, parent.by.clone())?;
         (run.parent, run.drill) = (Some(parent.id), parent.drill.clone());
         self.check_free(&run)?;
         Ok(self.admit_run(work, run))
@@ -106,7 +106,7 @@ impl State {
             let plan = plan.ok_or_else(|| not_found("plan", child))?;
             children.insert(child.clone(), Arc::new(plan.clone()));
         }
-        let mut run = self.lay_out((name, Arc::new(spec)), request, by)?;
+        let mut run = self.lay_out(name, Arc::new(spec), request, by)?;
         run.children = children;
         if run.is_triggered() {
             self.add_waits(&mut run);
@@ -173,7 +173,8 @@ impl State {
 
     fn lay_out(
         &self,
-        (plan, spec): (ResourceName, Arc<RecoveryPlan>),
+        plan: ResourceName,
+        spec: Arc<RecoveryPlan>,
         request: &RunRequest,
         by: Actor,
     ) -> Result<PlanRun, Rejection> {

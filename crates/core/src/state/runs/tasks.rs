@@ -195,12 +195,7 @@ impl State {
         }
         match turn.result.take() {
             Some(result) if result.succeeded() => {
-                self.note_writer_step(
-                    work,
-                    turn.run,
-                    (turn.place, turn.task.service.as_ref()),
-                    true,
-                );
+                self.note_writer_step(work, turn.run, turn.place, turn.task.service.as_ref(), true);
                 Progress::Done
             }
             Some(result) => Progress::Failed(told(turn, &result)),
@@ -214,7 +209,8 @@ impl State {
                     self.note_writer_step(
                         work,
                         turn.run,
-                        (turn.place, turn.task.service.as_ref()),
+                        turn.place,
+                        turn.task.service.as_ref(),
                         false,
                     );
                 }

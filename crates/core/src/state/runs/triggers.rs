@@ -14,6 +14,7 @@ use crate::decision::{Selection, Served};
 use crate::event::Event;
 use crate::guidance::PoolLayout;
 use crate::id::{PoolName, RegionName, ResourceName, RunId, ServiceId};
+use crate::logic_version::{DURABLE_WRITERS, REGION_PLANS_WAIT};
 use crate::pauses::PausedPart;
 use crate::quorum::Verdict;
 use crate::resource::{Direction, RecoveryPlan, ResourceKey, ResourceKind, Trigger};
@@ -21,10 +22,6 @@ use crate::run::{PlanRun, RunOf, RunRequest};
 use crate::spec::Pool;
 use crate::state::{ServiceState, State, Touch, Work};
 use crate::time::Timestamp;
-use crate::writer::DURABLE_WRITERS;
-
-/// Logic version from which the plan of a region waits for open runs and for pauses of services.
-const REGION_PLANS_WAIT: u32 = 18;
 
 fn sources(plan: &RecoveryPlan, service: &ServiceState) -> Vec<PoolName> {
     plan.sources(&service.spec).iter().map(|pool| pool.name.clone()).collect()

@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::plans::delay_fence;
 use super::{Pass, Promoter};
 use crate::call::{CallOwner, CallSide, CallStatus, EndedCall, NewCall};
 use crate::id::{CallId, EndpointName};
@@ -84,10 +85,10 @@ impl Pass<'_, '_> {
     /// Cancels the open call, if it has such an action.
     pub(super) fn cancel_if(&mut self, is_obsolete: impl Fn(Action) -> bool) {
         if let Some(call) = self.writer.call.take_if(|call| is_obsolete(call.action)) {
-            let running =
-                self.state.data.calls.open.get(&call.id).filter(|it| it.claimed_by().is_some());
-            if let Some(running) = running.filter(|_| call.action == Action::Promote) {
-                self.writer.fence_after = running.due.max(self.writer.fence_after);
+            if call.action == Action::Promote
+                && let Some(promotion) = self.state.data.calls.open.get(&call.id)
+            {
+                delay_fence(&mut self.writer, promotion);
             }
             self.state.cancel_call(self.work, call.id);
         }

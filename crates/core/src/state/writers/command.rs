@@ -25,11 +25,13 @@ impl State {
     pub(in crate::state) fn request_switchover(
         &mut self,
         work: &mut Work<'_>,
-        (id, pool): (&ServiceId, &PoolName),
+        id: &ServiceId,
+        pool: &PoolName,
         force: bool,
-        (reason, overriding): (&str, &[ResourceName]),
+        reason: &str,
+        overriding: &[ResourceName],
     ) -> Result<Reply, Rejection> {
-        let to = self.check_switchover((id, pool), force)?;
+        let to = self.check_switchover(id, pool, force)?;
         if force && work.entry.actor.kind == ActorKind::Workload {
             let problem =
                 "a forced switchover can lose data, so only a person can ask for it".into();
@@ -84,7 +86,8 @@ impl State {
     /// Returns the endpoint of a pool. Errors: it cannot become the writer now.
     fn check_switchover(
         &self,
-        (id, name): (&ServiceId, &PoolName),
+        id: &ServiceId,
+        name: &PoolName,
         force: bool,
     ) -> Result<EndpointName, Rejection> {
         let service = self.data.services.get(id).ok_or_else(|| not_found("service", id))?;

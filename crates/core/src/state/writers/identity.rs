@@ -7,12 +7,13 @@ use alloc::sync::Arc;
 use crate::command::Rejection;
 use crate::decision::Served;
 use crate::id::ServiceId;
+use crate::logic_version::DURABLE_WRITERS;
 use crate::name::DnsName;
 use crate::quorum::Verdict;
 use crate::selection::{Admission, serve};
 use crate::spec::Service;
 use crate::state::{ServiceState, State, Work};
-use crate::writer::{DURABLE_WRITERS, FormerWriter, Standby, Writer, WriterHistory, WriterState};
+use crate::writer::{FormerWriter, Standby, Writer, WriterHistory, WriterState};
 
 /// Most deleted services whose writers are remembered; the oldest is forgotten first.
 const MOST_FORMER: usize = 10_000;

@@ -6,10 +6,11 @@ use core::time::Duration;
 use super::{Pass, Promoter};
 use crate::command::Rejection;
 use crate::id::ServiceId;
+use crate::logic_version::DURABLE_WRITERS;
 use crate::name::DnsName;
 use crate::state::{State, Work};
 use crate::time::Timestamp;
-use crate::writer::{DURABLE_WRITERS, WriterHistory, WriterState};
+use crate::writer::{WriterHistory, WriterState};
 
 /// Time after a loss in which a new exclusive service may be one that the lost group had.
 const DOUBTED_FOR: Duration = Duration::from_secs(30 * 86_400);

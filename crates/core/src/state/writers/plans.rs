@@ -11,7 +11,14 @@ use crate::overrides::Order;
 use crate::resource::{PlanStep, RecoveryPlan};
 use crate::run::{PlanRun, RunState, StepState};
 use crate::state::{ServiceState, State, Work};
-use crate::writer::WriterState;
+use crate::writer::{Writer, WriterState};
+
+/// Delays the fence of a writer until the running attempt of a cancelled promotion has timed out.
+pub(super) fn delay_fence(writer: &mut Writer, promotion: &Call) {
+    if promotion.claimed_by().is_some() {
+        writer.fence_after = writer.fence_after.max(promotion.due);
+    }
+}
 
 /// Returns `true` if a step, or its undo, promotes its target.
 pub(in crate::state) fn is_promotion(step: &PlanStep, undo: bool) -> bool {
@@ -102,7 +109,7 @@ impl State {
     /// Delays fences for as long as a cancelled promotion step may still take effect.
     pub(in crate::state) fn delay_fences(&mut self, cancelled: &Call) {
         let CallOwner::Run(run) = cancelled.owner else { return };
-        if cancelled.claimed_by().is_none() || !cancelled.action.contains(PROMOTE) {
+        if !cancelled.action.contains(PROMOTE) {
             return;
         }
         let services: Vec<ServiceId> = match (&cancelled.service, self.data.runs.get(&RunId(run))) {
@@ -110,7 +117,7 @@ impl State {
             (service, _) => service.iter().cloned().collect(),
         };
         for id in &services {
-            self.change_writer(id, |it| it.fence_after = it.fence_after.max(cancelled.due));
+            self.change_writer(id, |writer| delay_fence(writer, cancelled));
             if self.writer_of(id).is_some() {
                 self.published.mark(id);
             }
@@ -122,7 +129,8 @@ impl State {
         &mut self,
         work: &mut Work<'_>,
         run: &PlanRun,
-        (place, only): (usize, Option<&ServiceId>),
+        place: usize,
+        only: Option<&ServiceId>,
         is_done: bool,
     ) {
         let record = &run.steps[place];

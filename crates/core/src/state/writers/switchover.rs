@@ -9,12 +9,13 @@ use super::request::Request;
 use super::{Pass, Promoter};
 use crate::decision::Served;
 use crate::id::{EndpointName, RunId, ServiceId};
+use crate::logic_version::DURABLE_WRITERS;
 use crate::quorum::Verdict;
 use crate::run::PlanRun;
 use crate::state::{State, Work};
 use crate::writer::{
-    DURABLE_WRITERS, Switchover, SwitchoverOrigin as Origin, SwitchoverPhase as Phase, Writer,
-    WriterAction, WriterState,
+    Switchover, SwitchoverOrigin as Origin, SwitchoverPhase as Phase, Writer, WriterAction,
+    WriterState,
 };
 
 /// Time for which a healthy writer is left alone after a switchover has interrupted it in vain.

@@ -13,7 +13,7 @@ use crate::quorum::Verdict;
 use crate::run::{PlanRun, RunState};
 use crate::spec::Mode;
 use crate::state::{State, Work};
-use crate::writer::{FAILED_FENCE, SwitchoverPhase, WriteOutage, WriterAction, WriterState};
+use crate::writer::{SwitchoverPhase, WriteOutage, WriterAction, WriterState};
 
 /// Time beyond the lease that a switchover may take without an alert.
 const GRACE: Duration = Duration::from_secs(20);
@@ -27,9 +27,7 @@ impl State {
             pass.writer.needs_promotion |= !matches!(pass.promoter, Promoter::None);
             if has_lease {
                 pass.writer.fence = pass.service.spec.fence().cloned();
-                if pass.writer.refusal.starts_with(FAILED_FENCE) {
-                    pass.writer.refusal.clear();
-                }
+                pass.writer.fence_error = None;
             }
             if has_lease
                 && pass.writer.switchover.iter().all(|it| it.phase == SwitchoverPhase::Check)
@@ -161,8 +159,10 @@ impl Pass<'_, '_> {
         let has_crashed = !matches!(self.promoter, Promoter::None) && self.is_writer_down();
         if let Some(open) = &grant.withdrawal {
             let mut cause = format!("{} may not have stopped yet", grant.holder.endpoint);
-            if open.endpoint && writer.refusal.starts_with(FAILED_FENCE) {
-                cause = format!("{cause}: {}", writer.refusal);
+            if open.endpoint
+                && let Some(error) = &writer.fence_error
+            {
+                cause = format!("{cause}: {error}");
             }
             return Some((cause, open.overdue || has_crashed));
         }

@@ -17,8 +17,6 @@ use super::{LONGEST_PROBLEM, Records, is_signature};
 use crate::name::DnsName;
 use crate::spec::{Kind, RecordData};
 
-/// Logic version from which a copy may lack records of its primary.
-pub const LEAVES_OUT: u32 = 7;
 /// Start of the text that names omitted records in a copy's problem.
 const BEGIN: &str = "left out: ";
 /// Most characters that name omitted records; further records are counted.

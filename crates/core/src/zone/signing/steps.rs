@@ -175,10 +175,10 @@ impl Signing {
                 "`holdfast zone dnssec status` shows what it waits for, then `holdfast zone dnssec rollover finish`",
             ),
             (SigningChange::FinishRollover { .. }, [old, new]) => {
-                self.finish_obstacle(apex, (old, new), delays, now)
+                self.finish_obstacle(apex, old, new, delays, now)
             }
             (SigningChange::AbandonRollover { .. }, [old, new]) => {
-                self.abandon_obstacle(apex, (old, new), delays, now)
+                self.abandon_obstacle(apex, old, new, delays, now)
             }
             (SigningChange::FinishRollover { .. } | SigningChange::AbandonRollover { .. }, _) => {
                 refused(
@@ -199,7 +199,8 @@ impl Signing {
     fn finish_obstacle(
         &self,
         apex: &DnsName,
-        (old, new): (&ZoneKey, &ZoneKey),
+        old: &ZoneKey,
+        new: &ZoneKey,
         delays: PropagationDelays,
         now: Timestamp,
     ) -> Option<Obstacle> {
@@ -210,7 +211,7 @@ impl Signing {
             let advice = format!("; until then put the DS of key {old} back beside that of {new}");
             return Some(Obstacle::waiting(if early { unready + &advice } else { unready }));
         }
-        self.ending_obstacle(apex, (old, new), (delays, now), |seen_old, seen_new| {
+        self.ending_obstacle(apex, old, new, delays, now, |seen_old, seen_new| {
             if let Some(problem) = unnamed(seen_new, "new", new) {
                 return Some(Obstacle::new(problem, PUBLISH));
             }
@@ -223,11 +224,12 @@ impl Signing {
     fn abandon_obstacle(
         &self,
         apex: &DnsName,
-        (old, new): (&ZoneKey, &ZoneKey),
+        old: &ZoneKey,
+        new: &ZoneKey,
         delays: PropagationDelays,
         now: Timestamp,
     ) -> Option<Obstacle> {
-        self.ending_obstacle(apex, (old, new), (delays, now), |seen_old, seen_new| {
+        self.ending_obstacle(apex, old, new, delays, now, |seen_old, seen_new| {
             if seen_new.may_name() {
                 let (old, new) = (old.tag(), new.tag());
                 return Some(Obstacle::new(
@@ -248,8 +250,10 @@ impl Signing {
     fn ending_obstacle(
         &self,
         apex: &DnsName,
-        (old, new): (&ZoneKey, &ZoneKey),
-        (delays, now): (PropagationDelays, Timestamp),
+        old: &ZoneKey,
+        new: &ZoneKey,
+        delays: PropagationDelays,
+        now: Timestamp,
         forbids: impl FnOnce(Fit, Fit) -> Option<Obstacle>,
     ) -> Option<Obstacle> {
         let Some(parent) = &self.parent else { return Some(Obstacle::unseen(NOT_LOOKED_AT)) };

@@ -44,7 +44,7 @@ fn look(signing: &mut Signing, tags: &[u16], ttl: Duration, now: Timestamp) -> b
 }
 
 fn look_at(signing: &mut Signing, records: &[Ds], ttl: Duration, now: Timestamp) -> bool {
-    signing.note_parent((records, ttl), delays(), now)
+    signing.note_parent(records, ttl, delays(), now)
 }
 
 /// A zone of one key, which every cache knows.
@@ -307,7 +307,7 @@ fn the_delays_of_the_moment_count_and_are_told() {
     let finish = SigningChange::FinishRollover { forced: None };
     let refusal = |signing: &Signing, delays, now| {
         let mut signing = signing.clone();
-        signing.note_parent((&[ds_of(new)], HOUR), delays, now);
+        signing.note_parent(&[ds_of(new)], HOUR, delays, now);
         text(signing.obstacle(&finish, &apex(), delays, now))
     };
     let (early, late) = (past(at(0), 24 * HOUR + 2 * MINUTE), past(at(0), 24 * HOUR + 5 * MINUTE));

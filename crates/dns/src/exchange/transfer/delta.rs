@@ -31,7 +31,8 @@ impl Delta {
     /// `aliases` are those of the newer view.
     pub(crate) fn between(
         old: &Answers,
-        (new, aliases): (&Answers, &Aliases),
+        new: &Answers,
+        aliases: &Aliases,
         apex: &DnsName,
     ) -> Option<Self> {
         let (was, is) = (old.zones.get(apex)?, new.zones.get(apex)?);
@@ -54,7 +55,7 @@ impl Delta {
             }
         }
         for (followed, name) in aliases.within(apex).enumerate() {
-            delta.note_alias((old, new), apex, name);
+            delta.note_alias(old, new, apex, name);
             if followed >= MAX_ALIASES || delta.is_too_much() {
                 return None;
             }
@@ -75,7 +76,7 @@ impl Delta {
     }
 
     /// A name whose records lie elsewhere differs though nothing at it does.
-    fn note_alias(&mut self, (old, new): (&Answers, &Answers), apex: &DnsName, name: &DnsName) {
+    fn note_alias(&mut self, old: &Answers, new: &Answers, apex: &DnsName, name: &DnsName) {
         let (was, is) = (old.names.get(name), new.names.get(name));
         if was == is {
             let was = was.filter(|_| is_of(old, name, apex));

@@ -201,7 +201,7 @@ impl Notifier {
         now: Instant,
     ) {
         let socket = if target.address.is_ipv4() { &self.v4 } else { &self.v6 };
-        let sent = send(&self.transfers, published, (zone, target), socket.as_ref());
+        let sent = send(&self.transfers, published, zone, target, socket.as_ref());
         if let Some(state) = self.states.get_mut(&(zone.zone.name.clone(), target.address)) {
             state.next_try = now + state.pause;
             state.pause = (state.pause * 2).min(LAST_PAUSE);
@@ -271,7 +271,8 @@ async fn receive(socket: Option<&UdpSocket>, buffer: &mut [u8]) -> Option<(usize
 fn send(
     transfers: &Transfers,
     published: &Published,
-    (zone, target): (&ZoneAnswers, &NotifyTarget),
+    zone: &ZoneAnswers,
+    target: &NotifyTarget,
     socket: Option<&UdpSocket>,
 ) -> Option<Sent> {
     let (mut message, id) = message_of(zone)?;

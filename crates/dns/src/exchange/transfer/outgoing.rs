@@ -40,7 +40,7 @@ impl Outgoing {
         let (answers, apex): (_, &DnsName) = (published.agreed(), &zone.zone.name);
         let history = published.history();
         let known = history.find(apex, serial).zip(history.aliases());
-        match known.and_then(|(old, aliases)| Delta::between(old, (answers, aliases), apex)) {
+        match known.and_then(|(old, aliases)| Delta::between(old, answers, aliases, apex)) {
             Some(delta) => Self::Increment(delta),
             None => Self::whole(answers, zone),
         }

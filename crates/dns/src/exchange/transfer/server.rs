@@ -230,7 +230,7 @@ impl Transfers {
         why: Option<ExtendedError>,
         signer: Option<Signer>,
     ) -> PreparedReply {
-        PreparedReply::One(bare_reply(question, (code, why), signer, &*self.clock))
+        PreparedReply::One(bare_reply(question, code, why, signer, &*self.clock))
     }
 
     fn transfer(
@@ -256,8 +256,13 @@ impl Transfers {
         }
         match (incoming.peer.transport, since) {
             (Transport::Udp, Some(serial)) => {
-                let increment = (serial, incoming.signer);
-                return self.increment_in_datagram(question, published, zone, increment);
+                return self.increment_in_datagram(
+                    question,
+                    published,
+                    zone,
+                    serial,
+                    incoming.signer,
+                );
             }
             (Transport::Udp | Transport::Https, _) => {
                 return refuse(ResponseCode::Refused, Some(ExtendedError::NotSupported));
@@ -284,7 +289,8 @@ impl Transfers {
         question: Question,
         published: &Published,
         zone: &ZoneAnswers,
-        (serial, signer): (u32, Option<Signer>),
+        serial: u32,
+        signer: Option<Signer>,
     ) -> PreparedReply {
         let limit = crate::opt::Opt::limit(question.opt).min(MAX_UDP);
         let packed = |outgoing: Outgoing| {
@@ -345,7 +351,8 @@ impl Streams for Transfers {
 /// Encodes a reply without records, and signs it if the request was signed.
 pub(super) fn bare_reply(
     question: &Question,
-    (code, why): (ResponseCode, Option<ExtendedError>),
+    code: ResponseCode,
+    why: Option<ExtendedError>,
     signer: Option<Signer>,
     clock: &dyn Clock,
 ) -> Vec<u8> {

@@ -61,7 +61,7 @@ impl Transfers {
                 PreparedReply::Many(Box::pin(stream::once(async move {
                     let code = deciding.await.code();
                     count(code);
-                    bare_reply(&question, (code, reason(code)), signer, &*clock)
+                    bare_reply(&question, code, reason(code), signer, &*clock)
                 })))
             }
         }

@@ -90,23 +90,31 @@ pub(crate) fn push_unsigned(
     error: u16,
 ) {
     message.extend_from_slice(wire_name);
-    push_data(message, &tsig.algorithm, (tsig.time, tsig.fudge), &[], (error, &[]));
+    push_data(message, &tsig.algorithm, tsig.time, tsig.fudge, &[], error, &[]);
 }
 
 fn push(message: &mut Vec<u8>, variables: &Variables<'_>, mac: &[u8]) {
     message.extend_from_slice(variables.key.wire_name());
-    let told = (variables.error, variables.other);
-    let timers = (variables.time, variables.fudge);
-    push_data(message, variables.key.wire_algorithm(), timers, mac, told);
+    push_data(
+        message,
+        variables.key.wire_algorithm(),
+        variables.time,
+        variables.fudge,
+        mac,
+        variables.error,
+        variables.other,
+    );
 }
 
 /// Appends the record behind its owner, and counts it.
 fn push_data(
     message: &mut Vec<u8>,
     algorithm: &[u8],
-    (time, fudge): (u64, u16),
+    time: u64,
+    fudge: u16,
     mac: &[u8],
-    (error, other): (u16, &[u8]),
+    error: u16,
+    other: &[u8],
 ) {
     let id = [message[0], message[1]];
     message.extend_from_slice(&TYPE_TSIG.to_be_bytes());

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
 use hickory_proto::op::ResponseCode;
-use holdfast_core::audit::Hash;
+use holdfast_core::hash::Hash;
 use holdfast_core::update::{UpdateCode, ZoneUpdate};
-use holdfast_core::{DnsName, Entry, GroupId, RequestId};
+use holdfast_core::{DnsName, GroupId, RequestId};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::tsig::FUDGE;
@@ -125,7 +125,7 @@ impl Decided {
 }
 
 const _: () = assert!(
-    Entry::UPDATE_REPLAY_WINDOW.as_secs() >= 4 * FUDGE as u64,
+    ZoneUpdate::REPLAY_WINDOW.as_secs() >= 4 * FUDGE as u64,
     "a signed update that is sent again is known for as long as its signature counts, by clocks that differ"
 );
 

@@ -46,7 +46,7 @@ fn spelled(text: &str) -> Vec<u8> {
     wire
 }
 
-fn record(owner: &str, (kind, class, ttl): (u16, u16, u32), data: &[u8]) -> Vec<u8> {
+fn record(owner: &str, kind: u16, class: u16, ttl: u32, data: &[u8]) -> Vec<u8> {
     let mut wire = spelled(owner);
     wire.extend(kind.to_be_bytes());
     wire.extend(class.to_be_bytes());
@@ -204,5 +204,5 @@ fn signed(wire: Vec<u8>) -> Vec<u8> {
 }
 
 fn add(last: u8) -> Vec<u8> {
-    message(&[], &[record(WWW, (1, IN, 60), &[192, 0, 2, last])])
+    message(&[], &[record(WWW, 1, IN, 60, &[192, 0, 2, last])])
 }

@@ -38,7 +38,7 @@ impl Responder {
         let is_answer = matches!(code, ResponseCode::NoError | ResponseCode::NXDomain);
         let whole = is_answer && remarks == Remarks::default() && out[2] & TC == 0;
         if let Some(answered) = self.handler.lasting().filter(|_| whole) {
-            self.memory.keep(question, (out, query.question_end()), answered);
+            self.memory.keep(question, out, query.question_end(), answered);
         }
         found
     }

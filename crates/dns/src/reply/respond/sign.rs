@@ -50,8 +50,8 @@ impl Responder {
         out: &mut Vec<u8>,
     ) -> Option<UnsignedAnswer> {
         let published = self.handler.published()?;
-        let view = (published.signers(), &**published.answers());
-        let zone = apex::answer(view, (asked.wire, asked.query), out)?;
+        let (signers, answers) = (published.signers(), &**published.answers());
+        let zone = apex::answer(signers, answers, asked.wire, asked.query, out)?;
         if out.len() > usize::from(asked.context.limit) {
             write_cut(asked, out);
         }
@@ -68,12 +68,13 @@ impl Responder {
     pub(super) fn sign(
         &mut self,
         asked: &PendingQuery<'_>,
-        (&UnsignedAnswer { code, remarks, .. }, exists): (&UnsignedAnswer, bool),
+        &UnsignedAnswer { code, remarks, .. }: &UnsignedAnswer,
+        exists: bool,
         out: &mut Vec<u8>,
     ) -> (ResponseCode, Remarks) {
         let Some(opt) = asked.query.opt.filter(|opt| opt.dnssec_ok) else { return (code, remarks) };
         let Some(published) = self.handler.published() else { return (code, remarks) };
-        let view = (published.signers(), &**published.answers());
+        let (signers, answers) = (published.signers(), &**published.answers());
         let now = self.source.signing().map_or(Timestamp(0), |(signing, _)| signing.clock.now());
         let step = dnssec::SigningRequest {
             name_end: asked.query.name_end,
@@ -84,21 +85,21 @@ impl Responder {
             now,
         };
         let completed = match &mut self.completer {
-            Some(completer) => completer.complete(view, step, out),
-            None => dnssec::unable(view.0, asked.name()),
+            Some(completer) => completer.complete(signers, answers, step, out),
+            None => dnssec::unable(signers, asked.name()),
         };
         match completed {
             Completed::Unsigned | Completed::Signed => (code, remarks),
-            Completed::Unable => refuse(asked, ("key", ExtendedError::Unsignable), out),
-            Completed::Behind => refuse(asked, ("clock", ExtendedError::ClockBehind), out),
+            Completed::Unable => refuse(asked, "key", ExtendedError::Unsignable, out),
+            Completed::Behind => refuse(asked, "clock", ExtendedError::ClockBehind, out),
             Completed::Exhausted | Completed::Formless
                 if asked.peer.transport == Transport::Udp =>
             {
                 write_cut(asked, out);
                 (ResponseCode::NoError, remarks)
             }
-            Completed::Exhausted => refuse(asked, ("limit", ExtendedError::NotReady), out),
-            Completed::Formless => refuse(asked, ("form", ExtendedError::Formless), out),
+            Completed::Exhausted => refuse(asked, "limit", ExtendedError::NotReady, out),
+            Completed::Formless => refuse(asked, "form", ExtendedError::Formless, out),
         }
     }
 }
@@ -106,7 +107,8 @@ impl Responder {
 /// Replaces an answer by SERVFAIL, and counts the reason.
 fn refuse(
     asked: &PendingQuery<'_>,
-    (why, error): (&'static str, ExtendedError),
+    why: &'static str,
+    error: ExtendedError,
     out: &mut Vec<u8>,
 ) -> (ResponseCode, Remarks) {
     counter!(metric::UNSIGNED, "why" => why).increment(1);

@@ -39,7 +39,7 @@ impl Responder {
             }
             Special::Query(query, Finish { room, append }) => {
                 let answered = match screen(&query, peer) {
-                    Screened::Query(plain) => self.write_reply((&query, room), &plain, peer, out),
+                    Screened::Query(plain) => self.write_reply(&query, room, &plain, peer, out),
                     Screened::Fault(fault) => self.write_fault(&query, &fault, peer, out),
                     Screened::Ping(opt) => self.write_ping(&query, opt, peer, out),
                     Screened::Silence(_) => false,

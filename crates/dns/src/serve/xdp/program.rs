@@ -94,9 +94,9 @@ pub(super) fn assemble(wanted: &Wanted<'_>) -> Vec<[u8; 8]> {
     code.need(14 + 20 + 8, pass);
     code.expect(14, &[0x45], pass);
     code.expect(14 + 9, &[UDP], pass);
-    code.emit(LOAD_16, (R1, FRAME), 14 + 6, 0);
+    code.emit(LOAD_16, R1, FRAME, 14 + 6, 0);
     // More fragments follow, or this one has an offset.
-    code.jump(IF_ANY_BIT, (R1, 0), number(&[0x3f, 0xff]), pass);
+    code.jump(IF_ANY_BIT, R1, 0, number(&[0x3f, 0xff]), pass);
     code.network(14 + 12, [0xff, 0xff, 0xff, 0, 0, 0, 0, 0]);
     code.listeners(wanted.listeners.iter().filter(|one| one.is_ipv4()), [ours, pass]);
 
@@ -109,11 +109,11 @@ pub(super) fn assemble(wanted: &Wanted<'_>) -> Vec<[u8; 8]> {
     code.place(ours);
     code.share(wanted, pass);
     code.wide(R1, PSEUDO_MAP_FD, wanted.sockets as u64);
-    code.emit(LOAD_32, (R2, CONTEXT), QUEUE, 0);
+    code.emit(LOAD_32, R2, CONTEXT, QUEUE, 0);
     // The verdict if the queue has no socket.
-    code.emit(SET, (R3, 0), 0, PASS);
-    code.emit(CALL, (0, 0), 0, REDIRECT_MAP);
-    code.emit(EXIT, (0, 0), 0, 0);
+    code.emit(SET, R3, 0, 0, PASS);
+    code.emit(CALL, 0, 0, 0, REDIRECT_MAP);
+    code.emit(EXIT, 0, 0, 0, 0);
 
     code.place(pass);
     code.verdict(PASS);
@@ -146,27 +146,27 @@ struct Code {
 impl Code {
     /// Checks the Ethernet header, and moves `FRAME` on by the length of its tags.
     fn ethernet(&mut self, station: [u8; 6], [pass, v4, v6]: [Label; 3]) {
-        self.emit(COPY, (CONTEXT, R1), 0, 0);
-        self.emit(LOAD_32, (FRAME, CONTEXT), DATA, 0);
-        self.emit(LOAD_32, (END, CONTEXT), DATA_END, 0);
-        self.emit(COPY, (R1, FRAME), 0, 0);
-        self.emit(ADD, (R1, 0), 0, LONGEST + 1);
-        self.jump(IF_AT_MOST_REGISTER, (R1, END), 0, pass);
+        self.emit(COPY, CONTEXT, R1, 0, 0);
+        self.emit(LOAD_32, FRAME, CONTEXT, DATA, 0);
+        self.emit(LOAD_32, END, CONTEXT, DATA_END, 0);
+        self.emit(COPY, R1, FRAME, 0, 0);
+        self.emit(ADD, R1, 0, 0, LONGEST + 1);
+        self.jump(IF_AT_MOST_REGISTER, R1, END, 0, pass);
         self.need(14 + 20 + 8, pass);
         self.expect(0, &station, pass);
         for tags in 0..=MOST_TAGS {
-            self.emit(LOAD_16, (R1, FRAME), 12, 0);
-            self.jump(IF_EQUAL, (R1, 0), number(&IPV4), v4);
-            self.jump(IF_EQUAL, (R1, 0), number(&IPV6), v6);
+            self.emit(LOAD_16, R1, FRAME, 12, 0);
+            self.jump(IF_EQUAL, R1, 0, number(&IPV4), v4);
+            self.jump(IF_EQUAL, R1, 0, number(&IPV6), v6);
             if tags < MOST_TAGS {
                 let tagged = self.label();
-                self.jump(IF_EQUAL, (R1, 0), number(&TAGS[0]), tagged);
-                self.jump(IF_UNEQUAL, (R1, 0), number(&TAGS[1]), pass);
+                self.jump(IF_EQUAL, R1, 0, number(&TAGS[0]), tagged);
+                self.jump(IF_UNEQUAL, R1, 0, number(&TAGS[1]), pass);
                 self.place(tagged);
-                self.emit(ADD, (FRAME, 0), 0, 4);
+                self.emit(ADD, FRAME, 0, 0, 4);
             }
         }
-        self.jump(ALWAYS, (0, 0), 0, pass);
+        self.jump(ALWAYS, 0, 0, 0, pass);
     }
 
     /// Jumps to `ours` if the datagram goes to one of these addresses.
@@ -187,91 +187,91 @@ impl Code {
                     14 + 40
                 }
             };
-            self.emit(LOAD_16, (R1, FRAME), header + 2, 0);
-            self.jump(IF_EQUAL, (R1, 0), number(&port), ours);
+            self.emit(LOAD_16, R1, FRAME, header + 2, 0);
+            self.jump(IF_EQUAL, R1, 0, number(&port), ours);
             self.place(next);
         }
-        self.jump(ALWAYS, (0, 0), 0, pass);
+        self.jump(ALWAYS, 0, 0, 0, pass);
     }
 
     /// Loads the sender's network from its address.
     fn network(&mut self, offset: i16, mask: [u8; 8]) {
-        self.emit(LOAD_64, (NETWORK, FRAME), offset, 0);
+        self.emit(LOAD_64, NETWORK, FRAME, offset, 0);
         self.wide(R1, 0, u64::from_ne_bytes(mask));
-        self.emit(AND_REGISTER, (NETWORK, R1), 0, 0);
+        self.emit(AND_REGISTER, NETWORK, R1, 0, 0);
     }
 
     /// Counts the frame in the bucket of its network, or drops it (see `shares`).
     fn share(&mut self, wanted: &Wanted<'_>, pass: Label) {
         let [counted, within] = [(); 2].map(|()| self.label());
-        self.emit(LOAD_32, (R1, CONTEXT), QUEUE, 0);
-        self.emit(STORE_32, (STACK, R1), -4, 0);
+        self.emit(LOAD_32, R1, CONTEXT, QUEUE, 0);
+        self.emit(STORE_32, STACK, R1, -4, 0);
         self.wide(R1, PSEUDO_MAP_FD, wanted.shares as u64);
-        self.emit(COPY, (R2, STACK), 0, 0);
-        self.emit(ADD, (R2, 0), 0, -4);
-        self.emit(CALL, (0, 0), 0, MAP_LOOKUP_ELEM);
-        self.jump(IF_EQUAL_64, (R0, 0), 0, pass);
-        self.emit(LOAD_32, (R4, R0), SHARE_AT, 0);
-        self.jump(IF_EQUAL, (R4, 0), 0, pass);
+        self.emit(COPY, R2, STACK, 0, 0);
+        self.emit(ADD, R2, 0, 0, -4);
+        self.emit(CALL, 0, 0, 0, MAP_LOOKUP_ELEM);
+        self.jump(IF_EQUAL_64, R0, 0, 0, pass);
+        self.emit(LOAD_32, R4, R0, SHARE_AT, 0);
+        self.jump(IF_EQUAL, R4, 0, 0, pass);
         // The top bits of the product with a random odd number are a universal hash.
         self.wide(R1, 0, wanted.key | 1);
-        self.emit(MULTIPLY_REGISTER, (NETWORK, R1), 0, 0);
-        self.emit(SHIFT_RIGHT, (NETWORK, 0), 0, 64 - BUCKET_BITS);
-        self.emit(SHIFT_LEFT, (NETWORK, 0), 0, 3);
-        self.emit(COPY, (R3, R0), 0, 0);
-        self.emit(ADD_REGISTER, (R3, NETWORK), 0, 0);
+        self.emit(MULTIPLY_REGISTER, NETWORK, R1, 0, 0);
+        self.emit(SHIFT_RIGHT, NETWORK, 0, 0, 64 - BUCKET_BITS);
+        self.emit(SHIFT_LEFT, NETWORK, 0, 0, 3);
+        self.emit(COPY, R3, R0, 0, 0);
+        self.emit(ADD_REGISTER, R3, NETWORK, 0, 0);
         // A bucket holds a round, and its frames in that round.
-        self.emit(LOAD_32, (R1, R0), ROUND_AT, 0);
-        self.emit(LOAD_32, (R2, R3), BUCKETS_AT, 0);
-        self.jump(IF_EQUAL_REGISTER, (R1, R2), 0, counted);
-        self.emit(STORE_32, (R3, R1), BUCKETS_AT, 0);
-        self.emit(SET, (R1, 0), 0, 0);
-        self.emit(STORE_32, (R3, R1), BUCKETS_AT + 4, 0);
+        self.emit(LOAD_32, R1, R0, ROUND_AT, 0);
+        self.emit(LOAD_32, R2, R3, BUCKETS_AT, 0);
+        self.jump(IF_EQUAL_REGISTER, R1, R2, 0, counted);
+        self.emit(STORE_32, R3, R1, BUCKETS_AT, 0);
+        self.emit(SET, R1, 0, 0, 0);
+        self.emit(STORE_32, R3, R1, BUCKETS_AT + 4, 0);
         self.place(counted);
-        self.emit(LOAD_32, (R1, R3), BUCKETS_AT + 4, 0);
-        self.jump(IF_ABOVE_REGISTER, (R4, R1), 0, within);
-        self.emit(LOAD_64, (R1, R0), SHED_AT, 0);
-        self.emit(ADD, (R1, 0), 0, 1);
-        self.emit(STORE_64, (R0, R1), SHED_AT, 0);
+        self.emit(LOAD_32, R1, R3, BUCKETS_AT + 4, 0);
+        self.jump(IF_ABOVE_REGISTER, R4, R1, 0, within);
+        self.emit(LOAD_64, R1, R0, SHED_AT, 0);
+        self.emit(ADD, R1, 0, 0, 1);
+        self.emit(STORE_64, R0, R1, SHED_AT, 0);
         self.verdict(DROP);
         self.place(within);
-        self.emit(ADD, (R1, 0), 0, 1);
-        self.emit(STORE_32, (R3, R1), BUCKETS_AT + 4, 0);
+        self.emit(ADD, R1, 0, 0, 1);
+        self.emit(STORE_32, R3, R1, BUCKETS_AT + 4, 0);
     }
 
     /// Jumps away unless the frame has so many bytes.
     fn need(&mut self, bytes: i32, otherwise: Label) {
-        self.emit(COPY, (R1, FRAME), 0, 0);
-        self.emit(ADD, (R1, 0), 0, bytes);
-        self.jump(IF_ABOVE_REGISTER, (R1, END), 0, otherwise);
+        self.emit(COPY, R1, FRAME, 0, 0);
+        self.emit(ADD, R1, 0, 0, bytes);
+        self.jump(IF_ABOVE_REGISTER, R1, END, 0, otherwise);
     }
 
     /// Jumps away unless the frame has these bytes at an offset.
     fn expect(&mut self, offset: i16, bytes: &[u8], otherwise: Label) {
         for (offset, part) in (offset..).step_by(4).zip(bytes.chunks(4)) {
             let load = [LOAD_8, LOAD_16, LOAD_32][part.len() / 2];
-            self.emit(load, (R1, FRAME), offset, 0);
-            self.jump(IF_UNEQUAL, (R1, 0), number(part), otherwise);
+            self.emit(load, R1, FRAME, offset, 0);
+            self.jump(IF_UNEQUAL, R1, 0, number(part), otherwise);
         }
     }
 
     fn verdict(&mut self, verdict: i32) {
-        self.emit(SET, (R0, 0), 0, verdict);
-        self.emit(EXIT, (0, 0), 0, 0);
+        self.emit(SET, R0, 0, 0, verdict);
+        self.emit(EXIT, 0, 0, 0, 0);
     }
 
     /// Loads 64 bits, which takes two instructions.
     fn wide(&mut self, target: u8, kind: u8, value: u64) {
-        self.emit(LOAD_WIDE, (target, kind), 0, value as i32);
-        self.emit(0, (0, 0), 0, (value >> 32) as i32);
+        self.emit(LOAD_WIDE, target, kind, 0, value as i32);
+        self.emit(0, 0, 0, 0, (value >> 32) as i32);
     }
 
-    fn jump(&mut self, operation: u8, (left, right): (u8, u8), constant: i32, to: Label) {
+    fn jump(&mut self, operation: u8, left: u8, right: u8, constant: i32, to: Label) {
         self.jumps.push((self.instructions.len(), to));
-        self.emit(operation, (left, right), 0, constant);
+        self.emit(operation, left, right, 0, constant);
     }
 
-    fn emit(&mut self, operation: u8, (target, source): (u8, u8), offset: i16, constant: i32) {
+    fn emit(&mut self, operation: u8, target: u8, source: u8, offset: i16, constant: i32) {
         let little = cfg!(target_endian = "little");
         let registers = if little { source << 4 | target } else { target << 4 | source };
         let ([a, b], [c, d, e, f]) = (offset.to_ne_bytes(), constant.to_ne_bytes());

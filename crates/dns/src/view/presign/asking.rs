@@ -36,8 +36,8 @@ impl Asking {
     }
 
     /// Signs the answer for a type at a name, as a client of unknown location gets it.
-    pub(super) fn ask(&mut self, view: (&Signers, &Answers), name: &DnsName, kind: Kind) {
-        let answer = answer::answer(view.1, name, kind, &Client::anybody(0));
+    pub(super) fn ask(&mut self, signers: &Signers, answers: &Answers, name: &DnsName, kind: Kind) {
+        let answer = answer::answer(answers, name, kind, &Client::anybody(0));
         let code = match answer.code {
             Code::NoError => 0,
             Code::NameError => 3,
@@ -56,25 +56,25 @@ impl Asking {
             let Ok(count) = u16::try_from(records.len()) else { return };
             self.reply[place..place + 2].copy_from_slice(&count.to_be_bytes());
         }
-        self.complete(view, name_end);
+        self.complete(signers, answers, name_end);
     }
 
     /// Signs the answers that only an apex has: SOA, NS and the records of its keys.
-    pub(super) fn ask_apex(&mut self, view: (&Signers, &Answers), name: &DnsName) {
-        self.ask(view, name, Kind::SOA);
-        self.ask(view, name, Kind::NS);
+    pub(super) fn ask_apex(&mut self, signers: &Signers, answers: &Answers, name: &DnsName) {
+        self.ask(signers, answers, name, Kind::SOA);
+        self.ask(signers, answers, name, Kind::NS);
         for kind in apex::KINDS {
             let mut wire = Vec::new();
             write_question(name, Kind(kind), 0, &mut wire);
             wire[2] = 0;
             let query = Query { name_end: wire.len() - 4, opt: None, special: false };
-            if apex::answer(view, (&wire, &query), &mut self.reply).is_some() {
-                self.complete(view, query.name_end);
+            if apex::answer(signers, answers, &wire, &query, &mut self.reply).is_some() {
+                self.complete(signers, answers, query.name_end);
             }
         }
     }
 
-    fn complete(&mut self, view: (&Signers, &Answers), name_end: usize) {
+    fn complete(&mut self, signers: &Signers, answers: &Answers, name_end: usize) {
         let now = self.context.clock.now();
         let asked = SigningRequest {
             name_end,
@@ -84,7 +84,7 @@ impl Asking {
             network: 0,
             now,
         };
-        self.completer.complete(view, asked, &mut self.reply);
+        self.completer.complete(signers, answers, asked, &mut self.reply);
     }
 }
 

@@ -44,7 +44,7 @@ impl Presigner {
                 }
                 if denied.insert(kinds_of(&sets)) {
                     let world = with_sets(newest.answers(), name, sets);
-                    self.deny(newest, (&world, name));
+                    self.deny(newest, &world, name);
                 }
             }
         }
@@ -68,7 +68,7 @@ impl Presigner {
                 }
                 let chosen = chosen_from(set, &choice);
                 let world = with_sets(newest.answers(), name, vec![chosen.clone()]);
-                self.sign_in((newest, &world), name, &chosen);
+                self.sign_in(newest, &world, name, &chosen);
             }
         }
     }
@@ -83,7 +83,7 @@ impl Presigner {
                 let other = |set: &RecordSet| RecordSet { ttl: *ttl, ..set.clone() };
                 let sets: Vec<RecordSet> = here.sets.all().iter().map(other).collect();
                 let world = with_sets(newest.answers(), &name, sets.clone());
-                sets.iter().for_each(|set| self.sign_in((newest, &world), &name, set));
+                sets.iter().for_each(|set| self.sign_in(newest, &world, &name, set));
             }
         }
     }

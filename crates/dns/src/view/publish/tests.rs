@@ -3,9 +3,9 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use holdfast_core::DnsName;
 use holdfast_core::spec::{RecordData, Soa, Zone};
 use holdfast_core::view::{NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_core::{DnsName, View};
 
 use super::*;
 use crate::{Peer, ReplySettings, Responder, Transport};

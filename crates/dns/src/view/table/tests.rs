@@ -98,7 +98,7 @@ fn answered(table: &Table, owner: &str, kind: u16) -> Option<(ResponseCode, usiz
     let mut out = Vec::new();
     let geo = crate::geo::Geo::default();
     let asker = crate::client::Asker { source: peer.address.ip(), subnet: None, geo: &geo };
-    let plain = plain::answer((table, |_| true), (&wire, &query), 512, (&asker, || 0), &mut out)?;
+    let plain = plain::answer(table, |_| true, &wire, &query, 512, (&asker, || 0), &mut out)?;
     Some((plain.labels.code, usize::from(out[7])))
 }
 
@@ -151,7 +151,7 @@ fn names_of_one_hash_are_kept_apart() {
     let (view, mut shard) = (view(), Shard::default());
     let names = ["h7.svc.example.test", "closed.example.test"].map(name);
     for (zone, name) in names.iter().enumerate() {
-        assert!(Node::compile(&view, (name, zone), |node| shard.set(7, &name.to_wire(), node)));
+        assert!(Node::compile(&view, name, zone, |node| shard.set(7, &name.to_wire(), node)));
     }
     let zone = |name: &DnsName| shard.find(7, &name.to_wire()).map(|entry| entry.node().zone);
     assert_eq!(names.each_ref().map(zone), [Some(0), Some(1)]);
@@ -177,7 +177,7 @@ fn a_shard_whose_entries_grow_shrink_and_go_is_as_a_new_one_and_as_small() {
     let (mut view, mut shard) = (Answers::default(), Shard::default());
     let set = |shard: &mut Shard, view: &Answers, name: &DnsName| {
         let wire = name.to_wire();
-        Node::compile(view, (name, 3), |node| shard.set(hash_of(&wire), &wire, node))
+        Node::compile(view, name, 3, |node| shard.set(hash_of(&wire), &wire, node))
     };
     let mut chance = 1_u32;
     for step in 0..3000 {

@@ -20,11 +20,10 @@ async fn serving(data: RData) -> SocketAddr {
 
 fn check(kind: &str, data: &str) -> DnsCheck {
     DnsCheck {
-        port: None,
         name: DnsName::new("z.test").expect("valid"),
         record_type: kind.into(),
-        expect_rcode: "NOERROR".into(),
         expect_data: vec![data.into()],
+        ..DnsCheck::default()
     }
 }
 

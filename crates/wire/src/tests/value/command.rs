@@ -188,6 +188,7 @@ pub(in crate::tests) fn client_command() -> impl Strategy<Value = Command> {
             .prop_map(|(id, reason)| Command::ClearOverride { id: OverrideId(id), reason }),
         (text(), ms()).prop_map(|(reason, lasting)| Command::Pause { reason, lasting }),
         text().prop_map(|reason| Command::Resume { reason }),
+        text().prop_map(|reason| Command::ResumeMonitoring { reason }),
         pause_command().boxed(),
         (alert_key(), text(), any::<bool>()).prop_map(|(key, comment, withdraw)| {
             Command::AcknowledgeAlert { key, comment, withdraw }
@@ -466,6 +467,7 @@ pub(in crate::tests) fn outcome() -> impl Strategy<Value = Outcome> {
         (text(), text()).prop_map(|(problem, next_step)| Rejection::Unsafe { problem, next_step }),
         any::<u64>().prop_map(Rejection::RequestIdReused),
         text().prop_map(Rejection::QuotaExceeded),
+        any::<u64>().prop_map(Rejection::MonitoringStopped),
         (text(), text()).prop_map(|(name, zones)| Rejection::OutsideZones { name, zones }),
         (text(), text(), text()).prop_map(|(name, user, next_step)| Rejection::InUse {
             name,

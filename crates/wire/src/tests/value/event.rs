@@ -175,6 +175,8 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         any::<(u64, u64)>()
             .prop_map(|(term, leader)| Event::TermBegan { term, leader: AgentId(leader) }),
         any::<u32>().prop_map(|version| Event::LogicVersionRaised { version }),
+        (any::<bool>(), text())
+            .prop_map(|(running, reason)| Event::MonitoringChanged { running, reason }),
         generation_event().boxed(),
         (dns_name(), text(), any::<(u32, u32, u32)>(), text()).prop_map(
             |(zone, from, (serial, added, removed), digest)| Event::ZoneCopied {

@@ -1,5 +1,7 @@
 //! Services: checks, pools, policies.
 
+#![allow(clippy::needless_update, reason = "a new field of a check needs no edit here")]
+
 use super::*;
 
 prop_compose! {
@@ -50,7 +52,7 @@ prop_compose! {
             expect_status.into_iter().map(|(from, to)| StatusRange { from, to }).collect();
         HttpCheck {
             tls, version, method, path, host, headers, port, expect_status, expect_body, max_latency,
-            follow_redirects, reuse_connection, standby_status,
+            follow_redirects, reuse_connection, standby_status, ..HttpCheck::default()
         }
     }
 }
@@ -70,10 +72,17 @@ pub(in crate::tests) fn check_kind() -> impl Strategy<Value = CheckKind> {
     prop_oneof![
         http_check().boxed().prop_map(CheckKind::Http),
         database_check().boxed().prop_map(CheckKind::Database),
-        (any::<Option<u16>>(), bytes(), bytes())
-            .prop_map(|(port, send, expect)| CheckKind::Tcp(TcpCheck { port, send, expect })),
-        (any::<Option<u16>>(), text(), of(tls_options().boxed()))
-            .prop_map(|(port, service, tls)| CheckKind::Grpc(GrpcCheck { port, service, tls })),
+        (any::<Option<u16>>(), bytes(), bytes()).prop_map(|(port, send, expect)| CheckKind::Tcp(
+            TcpCheck { port, send, expect, ..TcpCheck::default() }
+        )),
+        (any::<Option<u16>>(), text(), of(tls_options().boxed())).prop_map(
+            |(port, service, tls)| CheckKind::Grpc(GrpcCheck {
+                port,
+                service,
+                tls,
+                ..GrpcCheck::default()
+            })
+        ),
         (any::<Option<u16>>(), dns_name(), text(), text(), vec(text(), 0..3)).prop_map(
             |(port, name, record_type, expect_rcode, expect_data)| CheckKind::Dns(DnsCheck {
                 port,
@@ -81,6 +90,7 @@ pub(in crate::tests) fn check_kind() -> impl Strategy<Value = CheckKind> {
                 record_type,
                 expect_rcode,
                 expect_data,
+                ..DnsCheck::default()
             })
         ),
         (any::<Option<u16>>(), tls_options().boxed())

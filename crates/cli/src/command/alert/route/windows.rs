@@ -48,7 +48,8 @@ struct Quiet {
 pub(super) fn muting(
     resources: &Resources,
     labels: &Labels,
-    (source, now): (Source, Timestamp),
+    source: Source,
+    now: Timestamp,
 ) -> Vec<Muting> {
     if is_never_muted(labels) {
         return Vec::new();
@@ -189,7 +190,7 @@ mod tests {
         }));
         let (source, now) = asked;
         let labels = Labels::new([label]).expect("valid");
-        let muting = muting(&resources, &labels, (source, now.parse().expect("a moment")));
+        let muting = muting(&resources, &labels, source, now.parse().expect("a moment"));
         muting.into_iter().map(|one| one.warning).collect()
     }
 

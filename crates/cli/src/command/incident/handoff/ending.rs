@@ -20,7 +20,8 @@ pub(super) struct Ending {
 pub(super) fn endings(
     orders: &pb::ListOverridesResponse,
     planned: &[Resource],
-    (now, until): (Timestamp, Timestamp),
+    now: Timestamp,
+    until: Timestamp,
 ) -> Vec<Ending> {
     let ending = |at: u64, text| Ending { at: Timestamp(at), text };
     let mut all: Vec<Ending> = Vec::new();
@@ -33,14 +34,14 @@ pub(super) fn endings(
         let text = format!("override {} ({order}) of {} ends: {}", one.id, one.service, one.reason);
         ending(one.expires_at_ms, text)
     }));
-    all.extend(planned.iter().flat_map(|resource| turns(resource, (now, until))));
+    all.extend(planned.iter().flat_map(|resource| turns(resource, now, until)));
     all.retain(|one| one.at > now && one.at <= until);
     all.sort();
     all
 }
 
 /// The moments at which a declaration begins or ends.
-fn turns(resource: &Resource, (now, until): (Timestamp, Timestamp)) -> Vec<Ending> {
+fn turns(resource: &Resource, now: Timestamp, until: Timestamp) -> Vec<Ending> {
     let reason = match &resource.spec {
         ResourceSpec::Silence(silence) => &silence.comment,
         ResourceSpec::Maintenance(window) => &window.reason,

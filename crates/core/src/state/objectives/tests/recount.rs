@@ -9,8 +9,8 @@ use alloc::collections::BTreeMap;
 use super::*;
 use crate::alert::Span;
 use crate::objective::replay;
-use crate::objective::tests::Dice;
 use crate::quorum::Verdict;
+use crate::spec::fixtures::Dice;
 
 const DAY: u64 = 86_400_000;
 const DAYS: u64 = 366;

@@ -107,7 +107,7 @@ fn a_lasting_failure_is_excluded_from_the_begin_of_the_window_until_its_end_or_d
     for is_deleted in [false, true] {
         let latency = json!({ "indicator": "latency", "threshold": "100ms" });
         let mut group = Group::led(State::LOGIC_VERSION, service(), latency);
-        (1..=3).for_each(|agent| group.say(agent, "shop/e1", (Up, FAST * 10), 0));
+        (1..=3).for_each(|agent| group.say(agent, "shop/e1", Up, FAST * 10, 0));
         group.pass(10_000);
         let key = group.maintain("e1");
         group.pass(if is_deleted { 600_000 } else { 3_600_000 });

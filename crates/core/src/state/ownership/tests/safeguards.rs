@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
+use crate::logic_version::CROSS_GROUP_STATE;
 use crate::pauses::PausedPart;
-use crate::regions::SPANS_GROUPS;
 use crate::state::testing::restored;
 use ObserverState::{Down, Up};
 
@@ -93,7 +93,7 @@ fn a_region_without_a_majority_of_working_voters_has_a_critical_alert() {
     seat(&mut state, &[(1, "eu"), (2, "eu")]);
     assert_eq!(report(&mut state, false), Some(Severity::Critical), "a3 was removed");
     let mut older = state.snapshot().clone();
-    older.logic_version = SPANS_GROUPS - 1;
+    older.logic_version = CROSS_GROUP_STATE - 1;
     assert!(!crate::state::conditions(&older).contains_key(&key));
 }
 

@@ -15,7 +15,8 @@ use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use holdfast_core::DnsName;
-use holdfast_core::copied::{Copied, Fetched, LEAVES_OUT, LeftOut, is_newer};
+use holdfast_core::copied::{Copied, Fetched, LeftOut, is_newer};
+use holdfast_core::logic_version::PARTIAL_ZONE_COPIES;
 use holdfast_core::view::Answers;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -138,7 +139,9 @@ impl Transfers {
         let (server, serial) = (source.server, received.serial());
         let refuse = |why| Err(FetchError::Impossible { server, serial, why });
         let left_out = received.left_out().clone();
-        if let Some(named) = left_out.named().filter(|_| answers.logic_version < LEAVES_OUT) {
+        if let Some(named) =
+            left_out.named().filter(|_| answers.logic_version < PARTIAL_ZONE_COPIES)
+        {
             let why = "until all agents are upgraded, a copy cannot lack records";
             return refuse(format!("{why}: {named}"));
         }
@@ -165,7 +168,7 @@ impl Transfers {
         source: Source<'_>,
     ) -> Result<Start, FetchError> {
         let fault = |why: &str| FetchError::Fault(source.server, TransferError(why.to_owned()));
-        let mut exchange = self.ask(answers, apex, (SOA_TYPE, None), source).await?;
+        let mut exchange = self.ask(answers, apex, SOA_TYPE, None, source).await?;
         let message = exchange.next(Instant::now() + PATIENCE).await?;
         let found = read_soa(&message, apex, exchange.id);
         exchange.prove(&message, true, seconds(&*self.clock), found.as_ref().err())?;
@@ -184,7 +187,7 @@ impl Transfers {
             Wanted::Whole => None,
             Wanted::Since(serial, _) => Some(*serial),
         };
-        let mut exchange = self.ask(answers, apex, (wanted.kind(), since), source).await?;
+        let mut exchange = self.ask(answers, apex, wanted.kind(), since, source).await?;
         let mut incoming = Incoming::new(apex.clone(), exchange.id, wanted);
         loop {
             let message = exchange.next(until.min(Instant::now() + PATIENCE)).await?;
@@ -209,7 +212,8 @@ impl Transfers {
         &self,
         answers: &Answers,
         apex: &DnsName,
-        (kind, since): (u16, Option<u32>),
+        kind: u16,
+        since: Option<u32>,
         source: Source<'_>,
     ) -> Result<Exchange, FetchError> {
         let server = source.server;

@@ -13,7 +13,7 @@ fn signed_within(fudge: u16, mut wire: Vec<u8>, at: u64) -> Vec<u8> {
     let mac = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, SECRET), &digested);
     let length = u16::try_from(mac.as_ref().len()).expect("short").to_be_bytes();
     let data = [&algorithm[..], &timers, &length, mac.as_ref(), &wire[..2], &no_error].concat();
-    wire.extend(record("key.test", (250, ANY, 0), &data));
+    wire.extend(record("key.test", 250, ANY, 0, &data));
     wire[11] += 1;
     wire
 }
@@ -30,7 +30,7 @@ fn a_signed_update_is_agreed_on_and_answered_signed_over_every_transport() {
         let stage = Stage::new(None);
         assert_eq!(stage.ask(&signed(add(1)), transport), (ResponseCode::NoError, true));
         assert_eq!(stage.texts_at(WWW), ["192.0.2.1"]);
-        let unmet = message(&[record(WWW, (255, NONE, 0), &[])], &[]);
+        let unmet = message(&[record(WWW, 255, NONE, 0, &[])], &[]);
         assert_eq!(stage.ask(&signed(unmet), transport), (ResponseCode::YXDomain, true));
     }
     let refused = Stage::new(None).ask(&signed(add(1)), Transport::Https);
@@ -83,8 +83,8 @@ fn nobody_else_changes_anything() {
 #[test]
 fn wrong_updates_are_in_the_audit_log_and_a_flood_of_them_is_not() {
     let stage = Stage::new(None);
-    let many = vec![record(WWW, (1, ANY, 0), &[]); ZoneUpdate::MAX_CHANGES + 1];
-    let outside = [record("x.test", (1, ANY, 0), &[])];
+    let many = vec![record(WWW, 1, ANY, 0, &[]); ZoneUpdate::MAX_CHANGES + 1];
+    let outside = [record("x.test", 1, ANY, 0, &[])];
     let wrong = [
         (
             signed(message(&[], &many)),
@@ -127,7 +127,7 @@ fn a_refusal_has_an_extended_error_whoever_decides_it() {
 #[test]
 fn without_a_key_nothing_is_read_of_an_update_but_its_opt() {
     let stage = Stage::new(None);
-    let unread = message(&[], &[record(WWW, (1, IN, 9), &A[..3])]);
+    let unread = message(&[], &[record(WWW, 1, IN, 9, &A[..3])]);
     assert_eq!(stage.ask(&signed(unread.clone()), Transport::Udp), (ResponseCode::FormErr, true));
     assert_eq!(stage.ask(&unread, Transport::Udp), (ResponseCode::Refused, false));
     let Special::Reply(reply) = stage.special(&with_opt(unread), Transport::Udp) else {
@@ -158,7 +158,7 @@ fn a_signature_that_would_count_for_long_changes_nothing() {
 fn a_retransmission_is_done_once_and_told_the_same() {
     let stage = Stage::new(None);
     let first = signed(add(1));
-    let remove = signed(message(&[], &[record(WWW, (255, ANY, 0), &[])]));
+    let remove = signed(message(&[], &[record(WWW, 255, ANY, 0, &[])]));
     for wire in [&first, &remove, &first] {
         assert_eq!(stage.ask(wire, Transport::Udp).0, ResponseCode::NoError);
     }

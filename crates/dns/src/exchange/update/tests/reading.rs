@@ -19,21 +19,21 @@ fn every_form_of_the_rfc_is_read() {
     let host = RecordData::A(Ipv4Addr::from(A));
     let of = |condition| vec![Prerequisite { name: name(WWW), condition }];
     for (wire, expected) in [
-        (record(WWW, (255, ANY, 0), &[]), Condition::Name { exists: true }),
-        (record(WWW, (255, NONE, 0), &[]), Condition::Name { exists: false }),
-        (record(WWW, (1, ANY, 0), &[]), Condition::Set { kind: Kind::A, exists: true }),
-        (record(WWW, (1, NONE, 0), &[]), Condition::Set { kind: Kind::A, exists: false }),
-        (record(WWW, (1, IN, 0), &A), Condition::Holds(host.clone())),
+        (record(WWW, 255, ANY, 0, &[]), Condition::Name { exists: true }),
+        (record(WWW, 255, NONE, 0, &[]), Condition::Name { exists: false }),
+        (record(WWW, 1, ANY, 0, &[]), Condition::Set { kind: Kind::A, exists: true }),
+        (record(WWW, 1, NONE, 0, &[]), Condition::Set { kind: Kind::A, exists: false }),
+        (record(WWW, 1, IN, 0, &A), Condition::Holds(host.clone())),
     ] {
         assert_eq!(asked(&message(&[wire], &[])).expect("read").prerequisites, of(expected));
     }
     let add = |seconds| Action::Add { ttl: Duration::from_secs(seconds), data: host.clone() };
     for (wire, action) in [
-        (record(WWW, (1, IN, 60), &A), add(60)),
-        (record(WWW, (1, IN, 0x8000_0000), &A), add(0)),
-        (record(WWW, (255, ANY, 0), &[]), Action::RemoveName),
-        (record(WWW, (1, ANY, 0), &[]), Action::RemoveSet(Kind::A)),
-        (record("WwW.example.TEST", (1, NONE, 0), &A), Action::Remove(host.clone())),
+        (record(WWW, 1, IN, 60, &A), add(60)),
+        (record(WWW, 1, IN, 0x8000_0000, &A), add(0)),
+        (record(WWW, 255, ANY, 0, &[]), Action::RemoveName),
+        (record(WWW, 1, ANY, 0, &[]), Action::RemoveSet(Kind::A)),
+        (record("WwW.example.TEST", 1, NONE, 0, &A), Action::Remove(host.clone())),
     ] {
         let read = asked(&message(&[], &[wire])).expect("read").changes;
         assert_eq!(read, [Change { name: name(WWW), action }]);
@@ -54,17 +54,17 @@ fn what_is_wrong_is_told_by_its_code() {
     let mut more = message(&[], &[]);
     more.push(0);
     for (what, wire, code) in [
-        ("a TTL", prerequisite(record(WWW, (1, ANY, 1), &[])), ResponseCode::FormErr),
-        ("data", prerequisite(record(WWW, (1, NONE, 0), &A)), ResponseCode::FormErr),
-        ("a class", prerequisite(record(WWW, (1, 3, 0), &A)), ResponseCode::FormErr),
-        ("any data", prerequisite(record(WWW, (255, IN, 0), &[])), ResponseCode::FormErr),
-        ("AXFR", update(record(WWW, (252, IN, 0), &A)), ResponseCode::FormErr),
-        ("delete AXFR", update(record(WWW, (252, ANY, 0), &[])), ResponseCode::FormErr),
-        ("delete with data", update(record(WWW, (1, ANY, 0), &A)), ResponseCode::FormErr),
-        ("delete with TTL", update(record(WWW, (1, NONE, 9), &A)), ResponseCode::FormErr),
-        ("short data", update(record(WWW, (1, IN, 9), &A[..3])), ResponseCode::FormErr),
-        ("long data", update(record(WWW, (1, IN, 9), &[0; 5])), ResponseCode::FormErr),
-        ("a class", update(record(WWW, (1, 7, 9), &A)), ResponseCode::FormErr),
+        ("a TTL", prerequisite(record(WWW, 1, ANY, 1, &[])), ResponseCode::FormErr),
+        ("data", prerequisite(record(WWW, 1, NONE, 0, &A)), ResponseCode::FormErr),
+        ("a class", prerequisite(record(WWW, 1, 3, 0, &A)), ResponseCode::FormErr),
+        ("any data", prerequisite(record(WWW, 255, IN, 0, &[])), ResponseCode::FormErr),
+        ("AXFR", update(record(WWW, 252, IN, 0, &A)), ResponseCode::FormErr),
+        ("delete AXFR", update(record(WWW, 252, ANY, 0, &[])), ResponseCode::FormErr),
+        ("delete with data", update(record(WWW, 1, ANY, 0, &A)), ResponseCode::FormErr),
+        ("delete with TTL", update(record(WWW, 1, NONE, 9, &A)), ResponseCode::FormErr),
+        ("short data", update(record(WWW, 1, IN, 9, &A[..3])), ResponseCode::FormErr),
+        ("long data", update(record(WWW, 1, IN, 9, &[0; 5])), ResponseCode::FormErr),
+        ("a class", update(record(WWW, 1, 7, 9, &A)), ResponseCode::FormErr),
         ("another class", other_class, ResponseCode::NotAuth),
         ("another type", other_type, ResponseCode::FormErr),
         ("two zones", two_zones, ResponseCode::FormErr),
@@ -72,7 +72,7 @@ fn what_is_wrong_is_told_by_its_code() {
     ] {
         assert_eq!(asked(&wire), Err(code), "{what}");
     }
-    let whole = update(record(WWW, (1, IN, 9), &A));
+    let whole = update(record(WWW, 1, IN, 9, &A));
     for length in crate::limits::HEADER..whole.len() {
         assert_eq!(asked(&whole[..length]), Err(ResponseCode::FormErr), "cut at {length}");
     }
@@ -80,8 +80,8 @@ fn what_is_wrong_is_told_by_its_code() {
 
 #[test]
 fn what_the_group_refuses_in_any_case_is_read_and_known() {
-    let lines = |count| vec![record(WWW, (1, ANY, 0), &[]); count];
-    let outside = [record("x.test", (1, ANY, 0), &[])];
+    let lines = |count| vec![record(WWW, 1, ANY, 0, &[]); count];
+    let outside = [record("x.test", 1, ANY, 0, &[])];
     let (conditions, changes) = (ZoneUpdate::MAX_PREREQUISITES, ZoneUpdate::MAX_CHANGES);
     for (wire, refusal, parts) in [
         (message(&lines(conditions), &lines(changes)), None, (conditions, changes)),
@@ -140,8 +140,8 @@ proptest! {
         bytes in prop::collection::vec(any::<u8>(), 12..200),
         flips in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
     ) {
-        let parts = [record(WWW, (1, ANY, 0), &[])];
-        let mut near = message(&parts, &[record(WWW, (65, IN, 1), b"\0\x01\0\0\x01\0\x03\x02h2")]);
+        let parts = [record(WWW, 1, ANY, 0, &[])];
+        let mut near = message(&parts, &[record(WWW, 65, IN, 1, b"\0\x01\0\0\x01\0\x03\x02h2")]);
         for (at, value) in flips {
             let at = at.index(near.len());
             near[at] = value;

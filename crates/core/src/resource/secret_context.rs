@@ -1,12 +1,14 @@
-//! For what the secrets of plain kinds are sealed.
+//! The contexts (associated data) under which the secrets of resources are sealed.
 //!
 //! A secret that agents send to a server opens only for the server that it was declared with. So
 //! nobody who may declare has it sent elsewhere. Receivers and objectives had secrets before that
 //! rule, which are sealed for their name alone: those still open.
 
-use holdfast_core::resource::{ResourceKey, ResourceSpec};
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use alloc::{format, vec};
 
-use crate::{SealError, SealingKeys};
+use super::{ResourceKey, ResourceSpec};
 
 /// For what the secrets of a declaration of a plain kind are sealed.
 pub fn resource_context(key: &ResourceKey) -> String {
@@ -31,6 +33,13 @@ pub fn former_context(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> Op
     server_of(spec, field).filter(|_| !is_always_bound).map(|_| resource_context(key))
 }
 
+/// Returns the contexts under which a stored secret may be sealed, the current one first.
+pub fn stored_contexts(key: &ResourceKey, spec: &ResourceSpec, field: &str) -> Vec<String> {
+    let mut contexts = vec![secret_context(key, spec, field)];
+    contexts.extend(former_context(key, spec, field));
+    contexts
+}
+
 /// All that decides who gets the secret of a receiver or an objective; `None` if it is not sent.
 fn server_of(spec: &ResourceSpec, field: &str) -> Option<String> {
     let (parts, ca_pem) = match spec {
@@ -52,20 +61,4 @@ fn server_of(spec: &ResourceSpec, field: &str) -> Option<String> {
     // With the lengths, no other parts give the same text.
     let parts: String = parts.iter().map(|part| format!("{}:{part}\n", part.len())).collect();
     Some(format!("{field} at {parts}{}", ca_pem.trim()))
-}
-
-impl SealingKeys {
-    /// Opens the text in a field of a stored declaration; `None` where it is not sealed. Errors: see [`SealingKeys::open`].
-    pub fn open_stored(
-        &self,
-        (key, spec): (&ResourceKey, &ResourceSpec),
-        field: &str,
-        text: &str,
-    ) -> Option<Result<Vec<u8>, SealError>> {
-        let opened = self.open_text(text, &secret_context(key, spec, field))?;
-        match former_context(key, spec, field) {
-            Some(former) if opened.is_err() => self.open_text(text, &former),
-            _ => Some(opened),
-        }
-    }
 }

@@ -1,15 +1,20 @@
-use alloc::string::ToString;
-use alloc::vec;
+//! Secondary zones: copies from primaries, as the state records and serves them.
 
-use super::*;
-use crate::answer::{self, AnswerData, Code};
-use crate::command::{Actor, Command, Entry, Rejection, Reply};
-use crate::event::Event;
-use crate::id::{AgentId, GroupId};
-use crate::spec::tests::{service, zone};
-use crate::spec::{Primaries, Service};
-use crate::state::State;
-use crate::steer::Client;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::answer::{self, AnswerData, Code};
+use holdfast_core::command::{Actor, Command, Entry, Rejection, Reply};
+use holdfast_core::copied::{Copied, Fetched, is_newer};
+use holdfast_core::event::Event;
+use holdfast_core::id::{AgentId, GroupId};
+use holdfast_core::logic_version::PARTIAL_ZONE_COPIES;
+use holdfast_core::spec::fixtures::{service, zone};
+use holdfast_core::spec::{Kind, Primaries, Record, RecordData, Service, Soa, Zone};
+use holdfast_core::state::State;
+use holdfast_core::steer::Client;
+use holdfast_core::{DnsName, Timestamp};
 
 const TERM: u64 = 3;
 const SECOND: Duration = Duration::from_secs(1);
@@ -439,7 +444,7 @@ fn silent_primaries_are_told_once_and_the_copy_is_served_on() {
 #[test]
 fn what_a_copy_lacks_stays_told_until_the_leader_says_otherwise() {
     let mut group = Group::with_copy();
-    group.try_apply(Command::RaiseLogicVersion { version: LEAVES_OUT }).expect("known");
+    group.try_apply(Command::RaiseLogicVersion { version: PARTIAL_ZONE_COPIES }).expect("known");
     let declared = group.declared();
     let zone = || name("example.test");
     let stale = |problem: &str| Event::ZoneStale { zone: zone(), problem: problem.into() };
@@ -452,7 +457,7 @@ fn what_a_copy_lacks_stays_told_until_the_leader_says_otherwise() {
     assert!(matches!(&events[..], [Event::ZoneCopied { .. }]), "{events:?}");
     assert_eq!(told(&mut group).as_deref(), Some(lacks));
 
-    let both = alloc::format!("no answer; {lacks}");
+    let both = format!("no answer; {lacks}");
     assert_eq!(group.try_apply(source(declared, Some(&both))), Ok(vec![stale(&both)]));
     let events = group.record(whole(12, Vec::new())).expect("possible");
     assert!(matches!(&events[..], [Event::ZoneCopied { .. }, Event::ZoneFresh { .. }]));

@@ -2,20 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::Sealed;
 use holdfast_core::resource::Resource;
+use holdfast_core::resource::secret_context::{former_context, secret_context, stored_contexts};
 use holdfast_core::revision::Declaration;
 use holdfast_core::sealed_parts::SealedPart;
-
-use crate::{SealError, Sealer, check_context, former_context, is_sealed, secret_context};
+use holdfast_seal::{SealError, Sealer, check_context, is_sealed};
 
 /// The sealed texts of an object, each with the one that takes its place.
 #[derive(Debug, Default)]
-pub struct SealedAnew {
+pub(super) struct SealedAnew {
     /// New texts by the old ones; a text that stays is listed with itself.
-    pub texts: BTreeMap<String, String>,
+    pub(super) texts: BTreeMap<String, String>,
     /// Why some stay that should not.
-    pub errors: Vec<SealError>,
+    pub(super) errors: Vec<SealError>,
 }
 
 impl SealedAnew {
@@ -32,51 +31,43 @@ impl SealedAnew {
     }
 }
 
-impl Sealer {
-    /// Whether a text is sealed under another key than the one that the group has chosen.
-    pub fn is_outdated(&self, text: &str) -> bool {
-        let both = self.keys().chosen().zip(Sealed::from_text(text));
-        both.is_some_and(|(chosen, sealed)| sealed.key != chosen)
-    }
-
-    /// Seals all parts of one object anew.
-    pub fn seal_anew(&self, parts: &[SealedPart]) -> SealedAnew {
-        let (mut anew, shared) = (SealedAnew::default(), shared_texts(parts));
-        for part in parts {
-            let context = match part {
-                SealedPart::Key(_, context) => context.clone(),
-                SealedPart::Declared(Declaration::Service(service)) => check_context(&service.id),
-                SealedPart::Declared(Declaration::Resource(resource)) => {
-                    self.seal_resource_anew(resource, &shared, &mut anew);
-                    continue;
-                }
-                SealedPart::Declared(Declaration::Zone(_)) => continue,
-            };
-            for old in part.texts() {
-                let Some(opened) = self.keys().open_text(&old, &context) else { continue };
-                anew.put(&old, || self.seal_text(&opened?, &context));
+/// Seals all parts of one object anew.
+pub(super) fn seal_anew(sealer: &Sealer, parts: &[SealedPart]) -> SealedAnew {
+    let (mut anew, shared) = (SealedAnew::default(), shared_texts(parts));
+    for part in parts {
+        let context = match part {
+            SealedPart::Key(_, context) => context.clone(),
+            SealedPart::Declared(Declaration::Service(service)) => check_context(&service.id),
+            SealedPart::Declared(Declaration::Resource(resource)) => {
+                seal_resource_anew(sealer, resource, &shared, &mut anew);
+                continue;
             }
+            SealedPart::Declared(Declaration::Zone(_)) => continue,
+        };
+        for old in part.texts() {
+            let Some(opened) = sealer.keys().open_text(&old, &context) else { continue };
+            anew.put(&old, || sealer.seal_text(&opened?, &context));
         }
-        anew
     }
+    anew
+}
 
-    /// One field after the other, because a secret may be sealed for the sealed text of an earlier one.
-    fn seal_resource_anew(
-        &self,
-        resource: &Resource,
-        shared: &BTreeSet<String>,
-        anew: &mut SealedAnew,
-    ) {
-        let (key, mut after) = (resource.key(), resource.spec.clone());
-        for (place, (field, old)) in resource.spec.clone().secrets().into_iter().enumerate() {
-            let opened = self.keys().open_stored((&key, &resource.spec), field, old);
-            let Some(opened) = opened else { continue };
-            let former = former_context(&key, &after, field).filter(|_| shared.contains(&*old));
-            let context = former.unwrap_or_else(|| secret_context(&key, &after, field));
-            let new = anew.put(old, || self.seal_text(&opened?, &context));
-            if let Some((_, text)) = after.secrets().into_iter().nth(place) {
-                *text = new;
-            }
+/// One field after the other, because a secret may be sealed for the sealed text of an earlier one.
+fn seal_resource_anew(
+    sealer: &Sealer,
+    resource: &Resource,
+    shared: &BTreeSet<String>,
+    anew: &mut SealedAnew,
+) {
+    let (key, mut after) = (resource.key(), resource.spec.clone());
+    for (place, (field, old)) in resource.spec.clone().secrets().into_iter().enumerate() {
+        let opened = sealer.keys().open_any(old, &stored_contexts(&key, &resource.spec, field));
+        let Some(opened) = opened else { continue };
+        let former = former_context(&key, &after, field).filter(|_| shared.contains(&*old));
+        let context = former.unwrap_or_else(|| secret_context(&key, &after, field));
+        let new = anew.put(old, || sealer.seal_text(&opened?, &context));
+        if let Some((_, text)) = after.secrets().into_iter().nth(place) {
+            *text = new;
         }
     }
 }
@@ -100,12 +91,13 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicU64, Ordering};
 
+    use holdfast_core::resource::secret_context::resource_context;
     use holdfast_core::resource::{ResourceKind, ResourceSpec};
     use holdfast_core::seam::Entropy;
+    use holdfast_seal::SealingKeys;
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{SealingKeys, resource_context};
 
     struct Counter(AtomicU64);
 
@@ -129,7 +121,8 @@ mod tests {
         let only_new = SealingKeys::new([[2; 32]]);
         let declared = revisions.iter().map(|one| Declaration::Resource(one.clone().into()));
         let parts: Vec<SealedPart> = declared.clone().map(SealedPart::Declared).collect();
-        let anew = old().with_key(only_new.ids().next().expect("one key")).seal_anew(&parts);
+        let sealer = old().with_key(only_new.ids().next().expect("one key"));
+        let anew = seal_anew(&sealer, &parts);
         assert_eq!(anew.errors, []);
         let texts = anew.texts.iter().map(|(old, new)| (&**old, &**new)).collect();
         let (mut after, mut secrets) = (Vec::new(), Vec::new());
@@ -137,7 +130,8 @@ mod tests {
             one.reseal(&texts);
             let Declaration::Resource(one) = one else { unreachable!("it was one") };
             for (field, text) in one.spec.clone().secrets() {
-                let opened = only_new.open_stored((&one.key(), &one.spec), field, text);
+                let opened =
+                    only_new.open_any(text, &stored_contexts(&one.key(), &one.spec, field));
                 let opened = opened.map(|opened| opened.expect("the new key opens it"));
                 secrets.extend(opened.map(|bytes| String::from_utf8(bytes).expect("a text")));
             }
@@ -171,7 +165,7 @@ mod tests {
         assert_eq!(secrets, ["xoxb"]);
         let ResourceSpec::Receiver(stored) = &after[0].spec else { unreachable!("it was one") };
         let moved = bot("https://b", &stored.token).spec;
-        let opened = old().keys().open_stored((&key, &moved), "token", &stored.token);
+        let opened = old().keys().open_any(&stored.token, &stored_contexts(&key, &moved, "token"));
         assert!(matches!(opened, Some(Err(SealError::Damaged(_)))), "{opened:?}");
         assert_eq!(rotated(&[bot("https://a", &token), bot("https://b", &token)]).1, ["xoxb"; 2]);
     }

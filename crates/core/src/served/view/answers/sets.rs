@@ -212,7 +212,7 @@ mod tests {
     use crate::name::DnsName;
     use crate::spec::Record;
     use crate::stored::{self, LOGIC_VERSION};
-    use crate::view::NameAnswers;
+    use crate::view::answers::NameAnswers;
 
     /// Mostly the set of a host, and else one that differs from it in one way.
     fn set() -> impl Strategy<Value = RecordSet> {

@@ -1,17 +1,17 @@
-//! What is foreseen, and how much of it at the most.
+//! The candidate answers of a service, and the limit on their number.
 
-use alloc::format;
-use alloc::sync::Arc;
-use alloc::vec::Vec;
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::*;
-use crate::command::{Actor, Command, Entry};
-use crate::id::{EndpointName, GroupId};
-use crate::spec::tests::{service, zone};
-use crate::spec::{AllDown, Service};
-use crate::state::State;
-use crate::time::Timestamp;
-use crate::view::View;
+use holdfast_core::command::{Actor, Command, Entry};
+use holdfast_core::id::{EndpointName, GroupId};
+use holdfast_core::prospects::{MOST, Prospects};
+use holdfast_core::spec::fixtures::{service, zone};
+use holdfast_core::spec::{AllDown, Endpoint, Service};
+use holdfast_core::state::State;
+use holdfast_core::time::Timestamp;
+use holdfast_core::view::ServiceStatus;
+use holdfast_core::view::View;
 
 fn state_of(service: Service) -> State {
     let mut state = State::new(GroupId(1));

@@ -1,0 +1,295 @@
+//! Generates both directions of a conversion from one list of fields.
+//!
+//! ```text
+//! message!(BackupFailure => pb::BackupFailure {
+//!     agent,                 // the same name and type on both sides
+//!     at as at_ms: Millis,   // the name in protobuf, and the codec
+//!     why,
+//! });
+//! ```
+//!
+//! A list must name every field of both sides, or it does not compile. Fields are decoded in the
+//! listed order. Codecs compose: `Option<Text>` is an optional string, `Vec<Text>` a repeated one.
+
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_core::hash::Hash;
+use holdfast_core::id::{CallId, ChangeId, IncidentId, RunId};
+use holdfast_core::octets::Octets;
+use holdfast_core::resource::{HookNumber, Percent, Period};
+use holdfast_core::{AgentId, BootId, Epoch, GroupId, OverrideId, Timestamp};
+
+use super::Convert;
+use super::primitive::{from_list, from_ms, hash, list, ms, narrow, parse, required};
+use crate::error::DecodeError;
+
+/// Converts between a field of type `T` and a protobuf field of type `P`.
+pub(crate) trait Codec<T, P> {
+    fn encode(value: &T) -> P;
+    /// `field` is the name to report in errors.
+    fn decode(field: &str, proto: P) -> Result<T, DecodeError>;
+}
+
+/// A field of the same type on both sides.
+enum Same {}
+
+impl<T: Clone> Codec<T, T> for Same {
+    fn encode(value: &T) -> T {
+        value.clone()
+    }
+    fn decode(_: &str, proto: T) -> Result<T, DecodeError> {
+        Ok(proto)
+    }
+}
+
+/// A non-empty string that is parsed.
+pub(crate) enum Text {}
+
+impl<T: Display + FromStr<Err: Display>> Codec<T, String> for Text {
+    fn encode(value: &T) -> String {
+        value.to_string()
+    }
+    fn decode(field: &str, proto: String) -> Result<T, DecodeError> {
+        parse(field, &proto)
+    }
+}
+
+/// An integer of fewer than 32 bits.
+pub(crate) enum Narrow {}
+
+impl<T: Copy + Into<u32> + TryFrom<u32>> Codec<T, u32> for Narrow {
+    fn encode(value: &T) -> u32 {
+        (*value).into()
+    }
+    fn decode(field: &str, proto: u32) -> Result<T, DecodeError> {
+        narrow(field, proto)
+    }
+}
+
+/// An enumeration or a message.
+pub(crate) enum Nested {}
+
+impl<T: Convert<Proto = P>, P> Codec<T, P> for Nested {
+    fn encode(value: &T) -> P {
+        value.to_proto()
+    }
+    fn decode(field: &str, proto: P) -> Result<T, DecodeError> {
+        T::from_proto(proto).map_err(|error| error.within(field))
+    }
+}
+
+/// Like [`Nested`], but errors omit the name of the outer field.
+pub(crate) enum Inline {}
+
+impl<T: Convert<Proto = P>, P> Codec<T, P> for Inline {
+    fn encode(value: &T) -> P {
+        value.to_proto()
+    }
+    fn decode(_: &str, proto: P) -> Result<T, DecodeError> {
+        T::from_proto(proto)
+    }
+}
+
+/// A message that must be present.
+pub(crate) enum Required {}
+
+impl<T: Convert<Proto = P>, P> Codec<T, Option<P>> for Required {
+    fn encode(value: &T) -> Option<P> {
+        Some(value.to_proto())
+    }
+    fn decode(field: &str, proto: Option<P>) -> Result<T, DecodeError> {
+        required::<T>(field, proto)
+    }
+}
+
+/// A repeated message. Errors include the index.
+pub(crate) enum List {}
+
+impl<T: Convert<Proto = P>, P> Codec<Vec<T>, Vec<P>> for List {
+    fn encode(values: &Vec<T>) -> Vec<P> {
+        list::<T>(values)
+    }
+    fn decode(field: &str, protos: Vec<P>) -> Result<Vec<T>, DecodeError> {
+        from_list::<T>(field, protos)
+    }
+}
+
+/// A time or a duration in milliseconds.
+pub(crate) enum Millis {}
+
+/// The number or the bytes inside a newtype, such as an id.
+pub(crate) enum Raw {}
+
+impl Codec<Hash, Vec<u8>> for Raw {
+    fn encode(value: &Hash) -> Vec<u8> {
+        value.0.to_vec()
+    }
+    fn decode(field: &str, proto: Vec<u8>) -> Result<Hash, DecodeError> {
+        hash(field, &proto)
+    }
+}
+
+impl Codec<Duration, u64> for Millis {
+    fn encode(value: &Duration) -> u64 {
+        ms(*value)
+    }
+    fn decode(_: &str, proto: u64) -> Result<Duration, DecodeError> {
+        Ok(from_ms(proto))
+    }
+}
+
+/// Implements a codec for newtypes, given the codec and the protobuf type of their content.
+macro_rules! newtypes {
+    ($codec:ty, $inner:ty, $proto:ty: $($type:ident),+) => {$(
+        impl Codec<$type, $proto> for $codec {
+            fn encode(value: &$type) -> $proto {
+                <$inner as Codec<_, $proto>>::encode(&value.0)
+            }
+            fn decode(field: &str, proto: $proto) -> Result<$type, DecodeError> {
+                <$inner as Codec<_, $proto>>::decode(field, proto).map($type)
+            }
+        }
+    )+};
+}
+
+newtypes!(Millis, Same, u64: Timestamp);
+newtypes!(Millis, Millis, u64: Period);
+newtypes!(Raw, Same, u64: AgentId, BootId, CallId, ChangeId, Epoch, IncidentId, OverrideId, RunId);
+newtypes!(Raw, Same, u32: GroupId, Percent);
+newtypes!(Raw, Same, i64: HookNumber);
+newtypes!(Raw, Same, Vec<u8>: Octets);
+
+impl<C: Codec<T, P>, T, P> Codec<Option<T>, Option<P>> for Option<C> {
+    fn encode(value: &Option<T>) -> Option<P> {
+        value.as_ref().map(C::encode)
+    }
+    fn decode(field: &str, proto: Option<P>) -> Result<Option<T>, DecodeError> {
+        proto.map(|proto| C::decode(field, proto)).transpose()
+    }
+}
+
+impl<C: Codec<T, P>, T, P> Codec<Vec<T>, Vec<P>> for Vec<C> {
+    fn encode(values: &Vec<T>) -> Vec<P> {
+        values.iter().map(C::encode).collect()
+    }
+    fn decode(field: &str, protos: Vec<P>) -> Result<Vec<T>, DecodeError> {
+        protos.into_iter().map(|proto| C::decode(field, proto)).collect()
+    }
+}
+
+impl<C: Codec<T, P>, T: Ord, P> Codec<BTreeSet<T>, Vec<P>> for Vec<C> {
+    fn encode(values: &BTreeSet<T>) -> Vec<P> {
+        values.iter().map(C::encode).collect()
+    }
+    fn decode(field: &str, protos: Vec<P>) -> Result<BTreeSet<T>, DecodeError> {
+        protos.into_iter().map(|proto| C::decode(field, proto)).collect()
+    }
+}
+
+impl<C: Codec<T, P>, T, P> Codec<Box<T>, P> for Box<C> {
+    fn encode(value: &Box<T>) -> P {
+        C::encode(value.as_ref())
+    }
+    fn decode(field: &str, proto: P) -> Result<Box<T>, DecodeError> {
+        C::decode(field, proto).map(Box::new)
+    }
+}
+
+impl<C: Codec<T, P>, T, P> Codec<Arc<T>, P> for Arc<C> {
+    fn encode(value: &Arc<T>) -> P {
+        C::encode(value.as_ref())
+    }
+    fn decode(field: &str, proto: P) -> Result<Arc<T>, DecodeError> {
+        C::decode(field, proto).map(Arc::new)
+    }
+}
+
+/// Encodes or decodes the variable that holds a field.
+macro_rules! field {
+    (encode $field:ident) => {
+        Clone::clone($field)
+    };
+    (encode $field:ident: $codec:ty) => {
+        <$codec as $crate::convert::mapping::Codec<_, _>>::encode($field)
+    };
+    (decode $field:ident $(as $name:ident)?) => {
+        $field
+    };
+    (decode $field:ident: $codec:ty) => {
+        $crate::convert::mapping::field!(decode $field as $field: $codec)
+    };
+    (decode $field:ident as $name:ident: $codec:ty) => {
+        <$codec as $crate::convert::mapping::Codec<_, _>>::decode(stringify!($name), $field)?
+    };
+}
+
+/// Implements [`Convert`] for a struct whose fields correspond to those of a message.
+macro_rules! message {
+    ($core:ty => $package:ident::$proto:ident {
+        $($field:ident $(as $name:ident)? $(: $codec:ty)?),+ $(,)?
+    }) => {
+        impl $crate::convert::Convert for $core {
+            type Proto = $package::$proto;
+
+            fn to_proto(&self) -> Self::Proto {
+                let Self { $($field),+ } = self;
+                $(let $field = $crate::convert::mapping::field!(encode $field $(: $codec)?);)+
+                $package::$proto { $($($name:)? $field),+ }
+            }
+
+            fn from_proto(proto: Self::Proto) -> Result<Self, $crate::error::DecodeError> {
+                let $package::$proto { $($($name:)? $field),+ } = proto;
+                Ok(Self { $(
+                    $field: $crate::convert::mapping::field!(decode $field $(as $name)? $(: $codec)?)
+                ),+ })
+            }
+        }
+    };
+}
+
+/// Defines `to_kind` and `from_kind` between an enum and a `oneof` with the same variant names.
+///
+/// - `structs` lists variants with the fields of the message of the same name.
+/// - `newtypes` lists variants with one value, and its codec.
+/// - `encode` and `decode` hold the match arms of all other variants.
+macro_rules! oneof {
+    ($core:ident => $kind:ident in $package:ident {
+        structs { $(
+            $variant:ident { $($field:ident $(as $name:ident)? $(: $codec:ty)?),* $(,)? },
+        )+ }
+        newtypes { $($newtype:ident: $inner:ty,)+ }
+        encode { $($encode:tt)* }
+        decode { $($decode:tt)* }
+    }) => {
+        fn to_kind(value: &$core) -> $kind {
+            match value {
+                $($core::$variant { $($field),* } => {
+                    $(let $field = $crate::convert::mapping::field!(encode $field $(: $codec)?);)*
+                    $kind::$variant($package::$variant { $($($name:)? $field),* })
+                })+
+                $($core::$newtype(value) => {
+                    $kind::$newtype($crate::convert::mapping::field!(encode value: $inner))
+                })+
+                $($encode)*
+            }
+        }
+
+        fn from_kind(kind: $kind) -> Result<$core, $crate::error::DecodeError> {
+            match kind {
+                $($kind::$variant($package::$variant { $($($name:)? $field),* }) => Ok($core::$variant { $(
+                    $field: $crate::convert::mapping::field!(decode $field $(as $name)? $(: $codec)?)
+                ),* }),)+
+                $($kind::$newtype(value) => {
+                    Ok($core::$newtype($crate::convert::mapping::field!(decode value: $inner)))
+                })+
+                $($decode)*
+            }
+        }
+    };
+}
+
+pub(crate) use {field, message, oneof};
