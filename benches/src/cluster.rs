@@ -8,19 +8,18 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
 use holdfast_wire::tls::TlsMaterial;
 use tempfile::TempDir;
 use tokio::time::Instant;
 use tonic::transport::ClientTlsConfig;
 
-use crate::Setup;
 use crate::api::Api;
 use crate::encrypted::Encrypted;
-use crate::port;
 use crate::process::{LOOK_EVERY, Launch, Process};
 use crate::wall::Anchor;
+use crate::{Setup, port};
 
 /// How long the agents may take to elect a leader, and a restarted one to catch up.
 const START_LIMIT: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Result, anyhow};
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
 use rustls::client::Resumption;
 use rustls::pki_types::CertificateDer;

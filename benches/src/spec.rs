@@ -115,7 +115,7 @@ fn check(name: &str, probing: Probing, kind: pb::check::Kind) -> pb::Check {
 }
 
 fn millis(duration: Duration) -> u64 {
-    holdfast_core::time::millis(duration)
+    holdfast_types::time::millis(duration)
 }
 
 /// A pool of this name.

@@ -10,13 +10,17 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use hickory_proto::op::ResponseCode;
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::decision::Selection;
-use holdfast_core::invariant::{Budget, Evidence, Observed, OneSelection, Served, check_chain};
-use holdfast_core::spec::{Address, Service};
-use holdfast_core::ttl::Ttl;
-use holdfast_core::view::{Agent, Answers, ServiceStatus, View};
-use holdfast_core::{AgentId, Epoch, GroupId, ServiceId, SharedMap, Timestamp};
+use holdfast_failover::answers::Answers;
+use holdfast_failover::decision::Selection;
+use holdfast_failover::status::{Agent, ServiceStatus};
+use holdfast_failover::ttl::Ttl;
+use holdfast_state::analysis::invariant::{
+    Budget, Evidence, Observed, OneSelection, Served, check_chain,
+};
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::view::View;
+use holdfast_types::spec::{Address, Service};
+use holdfast_types::{AgentId, Epoch, GroupId, ServiceId, SharedMap, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
@@ -246,7 +250,8 @@ fn view(one: &Testimony) -> Result<View> {
     for member in &one.cluster.members {
         let id = AgentId(member.id);
         let (name, region) = (member.name.parse()?, member.region.parse()?);
-        let its = holdfast_core::roles::AgentRoles::from_names(&member.roles).unwrap_or_default();
+        let its = holdfast_state::cluster::agent_roles::AgentRoles::from_names(&member.roles)
+            .unwrap_or_default();
         agents.insert(id, Agent { id, name, region, observer: its.prober, heard: None });
         roles.insert(id, its);
     }
@@ -288,7 +293,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         writer: None,
         authorization: status
             .authorization
-            .map(holdfast_core::authorization::Authorization::from_proto)
+            .map(holdfast_failover::writer_lease::Authorization::from_proto)
             .transpose()?
             .map(Arc::new),
         blocked: None,
@@ -298,7 +303,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         ttl: Ttl::from_proto(ttl)?,
         convergence: None,
         guidance: Default::default(),
-        hosts: holdfast_core::hosts::Hosts::from_proto(status.hosts)?,
+        hosts: holdfast_failover::host_names::Hosts::from_proto(status.hosts)?,
     })
 }
 

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use holdfast_wire::ca::{Authority, CertificateRole, Subject};
 
 use crate::binary::{holdfast, workspace};

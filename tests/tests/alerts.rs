@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use holdfast_core::alert::AlertFamily;
+use holdfast_ops::alert::AlertFamily;
 use holdfast_tests::binary::workspace;
 
 fn read(path: &str) -> String {

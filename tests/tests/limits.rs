@@ -7,26 +7,26 @@ use std::path::{Path, PathBuf};
 type Value = (&'static str, &'static str, &'static str);
 
 const AUDIT: &str = "audit/src/query.rs";
-const ARRIVAL: &str = "api/src/arrival.rs";
-const CREDENTIALS: &str = "core/src/log/credentials.rs";
-const PLACES: &str = "api/src/places.rs";
+const ARRIVAL: &str = "api/src/server/request_body.rs";
+const CREDENTIALS: &str = "state/src/access/credentials.rs";
+const PLACES: &str = "api/src/server/concurrency_limit.rs";
 const SERVER: &str = "api/src/server.rs";
 const PEERS: &str = "wire/src/peer/server.rs";
-const FAILOVERS: &str = "agent/src/failovers";
-const HOOKS: &str = "agent/src/hooks/mod.rs";
-const HTTP: &str = "agent/src/http.rs";
-const CALLS: &str = "api/src/calls/mod.rs";
-const CALLS_PORT: &str = "api/src/calls/entrance.rs";
-const OUTSIDE: &str = "core/src/alert/outside.rs";
+const FAILOVERS: &str = "agent/src/failover/traces";
+const HOOKS: &str = "agent/src/recovery/hooks/mod.rs";
+const HTTP: &str = "agent/src/telemetry/http.rs";
+const CALLS: &str = "api/src/http/mod.rs";
+const CALLS_PORT: &str = "api/src/http/listener.rs";
+const OUTSIDE: &str = "ops/src/alert/external.rs";
 const DNS: &str = "dns/src/serve/config.rs";
-const SERVICE: &str = "core/src/spec/service.rs";
-const DRILL: &str = "core/src/resource/drill.rs";
-const DRILL_RUN: &str = "core/src/log/drill.rs";
-const ZONE: &str = "core/src/spec/zone.rs";
-const REVISION: &str = "core/src/log/revision.rs";
-const APPLY: &str = "core/src/state/apply";
-const INCIDENT: &str = "core/src/incident";
-const BALLOT: &str = "core/src/health/ballot.rs";
+const SERVICE: &str = "types/src/spec/service.rs";
+const DRILL: &str = "ops/src/resource/drill.rs";
+const DRILL_RUN: &str = "state/src/recovery/drill.rs";
+const ZONE: &str = "types/src/spec/zone.rs";
+const REVISION: &str = "state/src/resources/revision.rs";
+const APPLY: &str = "state/src/validate";
+const INCIDENT: &str = "ops/src/incident";
+const BALLOT: &str = "failover/src/vote_signature.rs";
 const VOTES: &str = "cli/src/command/audit/votes.rs";
 
 /// The first cell of each row, and its values in order.
@@ -37,9 +37,9 @@ const ROWS: &[(&str, &[Value])] = &[
     ("time within which a join token must be used", &[(CREDENTIALS, "LONGEST", "")]),
     (
         "tries a second with one join token, and with all unknown ones, at one agent",
-        &[("api/src/joins.rs", "RATE", "per_second")],
+        &[("api/src/cluster/join.rs", "RATE", "per_second")],
     ),
-    ("such tries in one burst", &[("api/src/joins.rs", "RATE", "burst")]),
+    ("such tries in one burst", &[("api/src/cluster/join.rs", "RATE", "burst")]),
     (
         "clients whose last certificate an agent remembers",
         &[("wire/src/tls/trust.rs", "MOST_SEEN", "")],
@@ -47,8 +47,8 @@ const ROWS: &[(&str, &[Value])] = &[
     ("size of a file in a store", &[("backup/src/store/mod.rs", "MOST_BYTES", "")]),
     ("files in one listing", &[("backup/src/store/mod.rs", "MOST_FILES", "")]),
     ("time for an operation on a directory", &[("backup/src/store/directory.rs", "LIMIT", "")]),
-    ("backups that `backup list` shows", &[("core/src/log/backups.rs", "MOST_ENTRIES", "")]),
-    ("old backups that one turn deletes", &[("core/src/log/backups.rs", "MOST_DELETED", "")]),
+    ("backups that `backup list` shows", &[("state/src/backup/ledger.rs", "MOST_ENTRIES", "")]),
+    ("old backups that one turn deletes", &[("state/src/backup/ledger.rs", "MOST_DELETED", "")]),
     ("backups that follow a whole one", &[("agent/src/config/backup.rs", "MOST_INCREMENTS", "")]),
     ("requests a second, in the long run", &[(SERVER, "RATE", "0")]),
     (
@@ -59,29 +59,35 @@ const ROWS: &[(&str, &[Value])] = &[
         "slices and levels of all objectives in both periods",
         &[("report/src/objectives.rs", "MOST_MARKS", "")],
     ),
-    ("services of one `policy replay`", &[("cli/src/command/policy.rs", "MOST_SERVICES", "")]),
+    (
+        "services of one `policy replay`",
+        &[("cli/src/command/failover/policy.rs", "MOST_SERVICES", "")],
+    ),
     (
         "moves of a service that a replay keeps",
-        &[("core/src/reading/policy_replay/moves.rs", "MOST", "")],
+        &[("state/src/analysis/policy_replay/moves.rs", "MOST", "")],
     ),
-    ("changes of opinions that an agent keeps", &[("core/src/state/opinions.rs", "MOST_KEPT", "")]),
+    (
+        "changes of opinions that an agent keeps",
+        &[("state/src/failover/opinion_history.rs", "MOST_KEPT", "")],
+    ),
     (
         "changes of opinions on one service in a replay",
-        &[("core/src/state/opinions.rs", "MOST_TOLD", "")],
+        &[("state/src/failover/opinion_history.rs", "MOST_TOLD", "")],
     ),
     (
         "changes of answers that `coverage` reads for drills",
-        &[("cli/src/command/coverage/inventory.rs", "MOST_CHANGES", "")],
+        &[("cli/src/command/recovery/coverage/inventory.rs", "MOST_CHANGES", "")],
     ),
     ("services and endpoints that a drill lists, each", &[(DRILL, "MOST_LISTED", "")]),
     ("signals in `blocked_by` and in `abort_on`, each", &[(DRILL, "MOST_SIGNALS", "")]),
     (
         "reads of secrets of one caller that are recorded by name",
-        &[("api/src/attester.rs", "MOST_OF_CALLER", "")],
+        &[("api/src/audit/attester.rs", "MOST_OF_CALLER", "")],
     ),
     (
         "callers whose reads of secrets an agent remembers",
-        &[("api/src/attester.rs", "MOST_CALLERS", "")],
+        &[("api/src/audit/attester.rs", "MOST_CALLERS", "")],
     ),
     ("certificates of an observer that signs votes", &[(BALLOT, "CHAIN_LENGTH", "")]),
     ("bytes of these certificates", &[(BALLOT, "CHAIN_BYTES", "")]),
@@ -89,44 +95,59 @@ const ROWS: &[(&str, &[Value])] = &[
     ("the same in JSON", &[(VOTES, "MOST_LISTED", "")]),
     (
         "alterations of its audit store that an agent keeps",
-        &[("audit/src/alteration.rs", "MOST_KEPT", "")],
+        &[("audit/src/tamper_detection.rs", "MOST_KEPT", "")],
     ),
-    ("legal holds", &[("core/src/log/retention.rs", "MOST_HOLDS", "")]),
-    ("streams to a SIEM", &[("core/src/log/retention.rs", "MOST_STREAMS", "")]),
-    ("records of one pruning", &[("core/src/log/retention/pruning.rs", "MOST_RECORDS", "")]),
-    ("runs of records in one pruning", &[("core/src/log/retention/pruning.rs", "MOST_RANGES", "")]),
-    ("standing records that a pruning follows", &[("audit/src/due.rs", "MOST_STANDING", "")]),
+    ("legal holds", &[("state/src/audit/retention.rs", "MOST_HOLDS", "")]),
+    ("streams to a SIEM", &[("state/src/audit/retention.rs", "MOST_STREAMS", "")]),
+    ("records of one pruning", &[("state/src/audit/retention/pruning.rs", "MOST_RECORDS", "")]),
+    (
+        "runs of records in one pruning",
+        &[("state/src/audit/retention/pruning.rs", "MOST_RANGES", "")],
+    ),
+    (
+        "standing records that a pruning follows",
+        &[("audit/src/prune_selection.rs", "MOST_STANDING", "")],
+    ),
     ("time for one batch to a SIEM", &[("notify/src/siem.rs", "LIMIT", "")]),
     ("message of syslog", &[("audit/src/siem.rs", "LONGEST_MESSAGE", "")]),
-    ("open calls", &[("core/src/health/call.rs", "MOST_OPEN", "")]),
-    ("open tests", &[("core/src/health/call.rs", "MOST_TESTS", "")]),
+    ("open calls", &[("state/src/recovery/hook_call.rs", "MOST_OPEN", "")]),
+    ("open tests", &[("state/src/recovery/hook_call.rs", "MOST_TESTS", "")]),
     ("commands of one hook that an agent runs at once", &[(HOOKS, "MOST_COMMANDS", "")]),
     ("calls of one hook over the network at once", &[(HOOKS, "MOST_REQUESTS", "")]),
     ("attempts of one agent at once", &[(HOOKS, "MOST_TURNS", "")]),
     (
         "claims of one call, with those that agents lost",
-        &[("core/src/state/calls.rs", "MOST_CLAIMS", "")],
+        &[("state/src/recovery/hook_dispatch.rs", "MOST_CLAIMS", "")],
     ),
-    ("bytes of a call's output", &[("core/src/health/call.rs", "LONGEST_OUTPUT", "")]),
-    ("parameters of a hook or step", &[("core/src/resource/hook.rs", "MOST_PARAMETERS", "")]),
-    ("bytes of a parameter", &[("core/src/resource/hook.rs", "LONGEST_PARAMETER", "1")]),
-    ("steps of a plan", &[("core/src/resource/recovery_plan.rs", "MOST_STEPS", "")]),
-    ("services that a plan names", &[("core/src/resource/recovery_plan.rs", "MOST_SERVICES", "")]),
+    ("bytes of a call's output", &[("state/src/recovery/hook_call.rs", "LONGEST_OUTPUT", "")]),
+    ("parameters of a hook or step", &[("ops/src/resource/hook.rs", "MOST_PARAMETERS", "")]),
+    ("bytes of a parameter", &[("ops/src/resource/hook.rs", "LONGEST_PARAMETER", "1")]),
+    ("steps of a plan", &[("ops/src/resource/recovery_plan.rs", "MOST_STEPS", "")]),
+    ("services that a plan names", &[("ops/src/resource/recovery_plan.rs", "MOST_SERVICES", "")]),
     (
         "bytes of a step's message",
-        &[("core/src/resource/recovery_plan/step.rs", "LONGEST_MESSAGE", "")],
+        &[("ops/src/resource/recovery_plan/step.rs", "LONGEST_MESSAGE", "")],
     ),
-    ("waves of a run", &[("core/src/log/run.rs", "MOST_WAVES", "")]),
-    ("open runs", &[("core/src/log/run.rs", "MOST_OPEN", "")]),
-    ("ended runs in the state", &[("core/src/log/run.rs", "MOST_ENDED", "")]),
-    ("services of all ended runs", &[("core/src/state/runs/history.rs", "MOST_TARGETS", "")]),
-    ("age of a report of headroom", &[("core/src/log/run.rs", "FRESH_FOR", "")]),
-    ("services that are verified at once", &[("agent/src/verify.rs", "AT_ONCE", "")]),
-    ("duration of an offline order", &[("core/src/log/offline.rs", "LONGEST_OFFLINE", "")]),
-    ("lead of the signer's clock", &[("core/src/log/offline.rs", "SIGNED_AHEAD", "")]),
-    ("offline orders on an agent", &[("agent/src/offline/book.rs", "MOST_ORDERS", "")]),
-    ("events in an agent's spool", &[("agent/src/offline/book.rs", "MOST_EVENTS", "")]),
-    ("refusals among them", &[("agent/src/offline/book.rs", "MOST_REFUSALS", "")]),
+    ("waves of a run", &[("state/src/recovery/run.rs", "MOST_WAVES", "")]),
+    ("open runs", &[("state/src/recovery/run.rs", "MOST_OPEN", "")]),
+    ("ended runs in the state", &[("state/src/recovery/run.rs", "MOST_ENDED", "")]),
+    (
+        "services of all ended runs",
+        &[("state/src/recovery/plan_runner/history.rs", "MOST_TARGETS", "")],
+    ),
+    ("age of a report of headroom", &[("state/src/recovery/run.rs", "FRESH_FOR", "")]),
+    ("services that are verified at once", &[("agent/src/recovery/verify_step.rs", "AT_ONCE", "")]),
+    (
+        "duration of an offline order",
+        &[("state/src/failover/offline_override.rs", "LONGEST_OFFLINE", "")],
+    ),
+    (
+        "lead of the signer's clock",
+        &[("state/src/failover/offline_override.rs", "SIGNED_AHEAD", "")],
+    ),
+    ("offline orders on an agent", &[("agent/src/failover/offline/ledger.rs", "MOST_ORDERS", "")]),
+    ("events in an agent's spool", &[("agent/src/failover/offline/ledger.rs", "MOST_EVENTS", "")]),
+    ("refusals among them", &[("agent/src/failover/offline/ledger.rs", "MOST_REFUSALS", "")]),
     ("duration of a drill", &[(DRILL, "LONGEST", "")]),
     ("lease of an agent that a drill cuts off", &[(DRILL_RUN, "LEASE", "")]),
     ("services of a drill that agents look up", &[(DRILL_RUN, "MOST_SERVICES", "")]),
@@ -134,27 +155,33 @@ const ROWS: &[(&str, &[Value])] = &[
     ("sign-offs of a drill's run", &[(DRILL_RUN, "MOST_SIGN_OFFS", "")]),
     (
         "records in the timeline of `drill verify`",
-        &[("cli/src/command/drill/evidence.rs", "MOST_SHOWN", "")],
+        &[("cli/src/command/recovery/drill/evidence.rs", "MOST_SHOWN", "")],
     ),
-    ("findings of one concern in a plan", &[("core/src/log/readiness.rs", "MOST_ALIKE", "")]),
-    ("questions to the hooks of a plan", &[("core/src/log/readiness.rs", "MOST_INQUIRIES", "")]),
-    ("questions to hooks that are under way", &[("core/src/log/readiness.rs", "MOST_ASKED", "")]),
+    ("findings of one concern in a plan", &[("state/src/recovery/readiness.rs", "MOST_ALIKE", "")]),
+    (
+        "questions to the hooks of a plan",
+        &[("state/src/recovery/readiness.rs", "MOST_INQUIRIES", "")],
+    ),
+    (
+        "questions to hooks that are under way",
+        &[("state/src/recovery/readiness.rs", "MOST_ASKED", "")],
+    ),
     (
         "time for one attempt of such a question",
-        &[("core/src/state/readiness/questions.rs", "PATIENCE", "")],
+        &[("state/src/recovery/check_readiness/questions.rs", "PATIENCE", "")],
     ),
     (
         "services that one log entry checks",
-        &[("core/src/state/readiness.rs", "MOST_PER_ENTRY", "")],
+        &[("state/src/recovery/check_readiness.rs", "MOST_PER_ENTRY", "")],
     ),
     ("entries that `slo simulate` replays", &[("report/src/what_if.rs", "MOST_ENTRIES", "")]),
     (
         "alerts about uses of the role `breakglass`",
-        &[("core/src/state/breakglass.rs", "MOST_ALERTS", "")],
+        &[("state/src/access/breakglass.rs", "MOST_ALERTS", "")],
     ),
     (
         "time that `--wait` goes on without a quorum",
-        &[("cli/src/command/plan/wait.rs", "LONGEST_SILENCE", "")],
+        &[("cli/src/command/recovery/plan/wait.rs", "LONGEST_SILENCE", "")],
     ),
     ("requests in one burst", &[(SERVER, "RATE", "1")]),
     ("requests that are not answered yet", &[(PLACES, "REQUESTS", "1"), (PLACES, "REQUESTS", "0")]),
@@ -169,11 +196,17 @@ const ROWS: &[(&str, &[Value])] = &[
     ),
     (
         "zones that are sent in parts at once",
-        &[("api/src/context.rs", "LARGE_ZONES", "1"), ("api/src/context.rs", "LARGE_ZONES", "0")],
+        &[
+            ("api/src/server/context.rs", "LARGE_ZONES", "1"),
+            ("api/src/server/context.rs", "LARGE_ZONES", "0"),
+        ],
     ),
     (
         "pages of the audit log that are read at once",
-        &[("api/src/readers.rs", "READERS", "1"), ("api/src/readers.rs", "READERS", "0")],
+        &[
+            ("api/src/audit/reader_pool.rs", "READERS", "1"),
+            ("api/src/audit/reader_pool.rs", "READERS", "0"),
+        ],
     ),
     ("runs of `apply` whose changes wait to be confirmed", &[(REVISION, "MOST_RUNS", "")]),
     ("declarations that one such run changes", &[(REVISION, "MOST_CHANGES", "")]),
@@ -184,24 +217,27 @@ const ROWS: &[(&str, &[Value])] = &[
     ("bytes of a request", &[(SERVER, "MAX_REQUEST_BYTES", "")]),
     ("bytes of a heartbeat", &[(ARRIVAL, "MAX_HEARTBEAT_BYTES", "")]),
     ("time for a message to arrive", &[(ARRIVAL, "ARRIVAL", "")]),
-    ("time for all parts of a zone to arrive", &[("api/src/services/zones.rs", "GATHERING", "")]),
+    ("time for all parts of a zone to arrive", &[("api/src/zones.rs", "GATHERING", "")]),
     ("requests at once on one connection", &[(SERVER, "MAX_CONCURRENT", "")]),
     (
         "bytes of the reason of an order or a change",
-        &[("core/src/health/overrides.rs", "LONGEST_REASON", "")],
+        &[("failover/src/overrides.rs", "LONGEST_REASON", "")],
     ),
     (
         "safety rules that one request overrides",
-        &[("api/src/services/overrides.rs", "MOST_OVERRIDDEN", "")],
+        &[("api/src/failover/overrides.rs", "MOST_OVERRIDDEN", "")],
     ),
-    ("bytes of the ticket of an order", &[("core/src/log/revision.rs", "LONGEST_NAME", "")]),
-    ("records on a page of the audit log", &[("api/src/services/mod.rs", "MAX_PAGE", "")]),
+    ("bytes of the ticket of an order", &[("state/src/resources/revision.rs", "LONGEST_NAME", "")]),
+    ("records on a page of the audit log", &[("api/src/server/services.rs", "MAX_PAGE", "")]),
     ("bytes on a page of the audit log", &[(AUDIT, "PAGE_BYTES", "")]),
-    ("points in the series of an objective", &[("api/src/services/slos.rs", "MOST_POINTS", "")]),
-    ("events in one report to an objective", &[("api/src/services/slos.rs", "MOST_EVENTS", "")]),
-    ("records that `audit tail` begins with", &[("api/src/services/audit.rs", "MAX_LAST", "")]),
-    ("changes of services from which a watch resumes", &[("api/src/feed.rs", "MAX_CHANGES", "")]),
-    ("endpoints in those changes", &[("api/src/feed.rs", "MAX_ENDPOINTS", "")]),
+    ("points in the series of an objective", &[("api/src/monitoring/slos.rs", "MOST_POINTS", "")]),
+    ("events in one report to an objective", &[("api/src/monitoring/slos.rs", "MOST_EVENTS", "")]),
+    ("records that `audit tail` begins with", &[("api/src/audit.rs", "MAX_LAST", "")]),
+    (
+        "changes of services from which a watch resumes",
+        &[("api/src/failover/watch_history.rs", "MAX_CHANGES", "")],
+    ),
+    ("endpoints in those changes", &[("api/src/failover/watch_history.rs", "MAX_ENDPOINTS", "")]),
     (
         "connections",
         &[
@@ -238,10 +274,13 @@ const ROWS: &[(&str, &[Value])] = &[
             (CALLS_PORT, "SILENCE", ""),
         ],
     ),
-    ("objectives that are asked for at once", &[("agent/src/objectives/turns.rs", "AT_ONCE", "")]),
+    (
+        "objectives that are asked for at once",
+        &[("agent/src/monitoring/slo/query_queue.rs", "AT_ONCE", "")],
+    ),
     (
         "objectives that are asked for at one URL at once",
-        &[("agent/src/objectives/turns.rs", "AT_ONE_SERVER", "")],
+        &[("agent/src/monitoring/slo/query_queue.rs", "AT_ONE_SERVER", "")],
     ),
     ("moments of one query", &[("notify/src/prometheus.rs", "MOST", "")]),
     ("time for an answer to a query", &[("notify/src/http.rs", "LIMIT", "")]),
@@ -251,7 +290,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("spans of one request", &[(FAILOVERS, "export.rs/BATCH", "")]),
     ("time for which a request is sent again", &[(FAILOVERS, "export.rs/PATIENCE", "")]),
     ("bytes of a call", &[(CALLS, "MOST_BYTES", "")]),
-    ("alerts of a call", &[("api/src/calls/report.rs", "MOST_ALERTS", "")]),
+    ("alerts of a call", &[("api/src/http/post_alerts.rs", "MOST_ALERTS", "")]),
     ("calls at once of programs with a token", &[(CALLS, "MOST_AT_ONCE", "")]),
     (
         "calls at once from PagerDuty and Slack, and with PagerDuty's change events",
@@ -262,28 +301,31 @@ const ROWS: &[(&str, &[Value])] = &[
     ("time for a call", &[(CALLS, "PATIENCE", "")]),
     (
         "time from a new connection to its first call with a token",
-        &[("api/src/calls/stay.rs", "FIRST_CALL", "")],
+        &[("api/src/http/connection_deadline.rs", "FIRST_CALL", "")],
     ),
-    ("time from one call with a token to the next", &[("api/src/calls/stay.rs", "NEXT_CALL", "")]),
+    (
+        "time from one call with a token to the next",
+        &[("api/src/http/connection_deadline.rs", "NEXT_CALL", "")],
+    ),
     ("programs with a token", &[("agent/src/config/calls.rs", "MOST_TOKENS", "")]),
-    ("labels of an alert", &[("core/src/alert/labels.rs", "MOST", "")]),
-    ("bytes of a label's value", &[("core/src/alert/labels.rs", "LONGEST_VALUE", "")]),
+    ("labels of an alert", &[("ops/src/alert/labels.rs", "MOST", "")]),
+    ("bytes of a label's value", &[("ops/src/alert/labels.rs", "LONGEST_VALUE", "")]),
     ("bytes of all annotations of an alert", &[(OUTSIDE, "MOST_BYTES", "")]),
     ("bytes of one annotation", &[(OUTSIDE, "LONGEST", "")]),
     (
         "alerts that one answer in PagerDuty or Slack acknowledges",
-        &[("api/src/calls/acknowledge.rs", "MOST_ALERTS", "")],
+        &[("api/src/http/acknowledge.rs", "MOST_ALERTS", "")],
     ),
     (
         "events in the calendar of maintenance windows",
         &[("calendar/src/maintenance.rs", "MOST_EVENTS", "")],
     ),
-    ("ended silences in a list", &[("core/src/resource/mod.rs", "LIMIT", "")]),
+    ("ended silences in a list", &[("ops/src/resource/mod.rs", "LIMIT", "")]),
     (
         "time for which a list has an ended silence",
-        &[("api/src/calls/silence_list.rs", "LISTED_FOR", "")],
+        &[("api/src/http/silence_list.rs", "LISTED_FOR", "")],
     ),
-    ("bytes of the id of a reported deployment", &[("api/src/calls/changes.rs", "LONGEST_ID", "")]),
+    ("bytes of the id of a reported deployment", &[("api/src/http/changes.rs", "LONGEST_ID", "")]),
     ("connections at once", &[(DNS, "max_connections", "")]),
     ("connections of one prefix (IPv4 /24, IPv6 /48)", &[(DNS, "max_per_prefix", "")]),
     ("time to the first query, with the TLS handshake", &[(DNS, "first_query_timeout", "")]),
@@ -318,60 +360,57 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("cli/src/command/ui/facts.rs", "MOST_RECORDS", "")],
     ),
     ("services", &[(APPLY, "service.rs/MAX_SERVICES", "")]),
-    ("bytes of a moving zone with its services", &[("core/src/log/regions.rs", "MOST_BYTES", "")]),
+    (
+        "bytes of a moving zone with its services",
+        &[("state/src/regions/registry.rs", "MOST_BYTES", "")],
+    ),
     (
         "zones that are frozen in a group at once",
-        &[("core/src/log/regions.rs", "MOST_RELEASES", "")],
+        &[("state/src/regions/registry.rs", "MOST_RELEASES", "")],
     ),
     (
         "bytes of each kind that region groups inherit, once there is such a group",
-        &[("core/src/state/ownership/heritage_room.rs", "MOST_BYTES", "")],
+        &[("state/src/regions/ownership/heritage_room.rs", "MOST_BYTES", "")],
     ),
-    ("apexes that have ever moved", &[("core/src/log/regions.rs", "MOST_OWNERS", "")]),
+    ("apexes that have ever moved", &[("state/src/regions/registry.rs", "MOST_OWNERS", "")]),
     ("zones", &[(APPLY, "zone.rs/MAX_ZONES", "")]),
-    ("members", &[("core/src/log/membership.rs", "MAX_MEMBERS", "")]),
-    ("TSIG keys", &[("core/src/zone/tsig.rs", "MAX_KEYS", "")]),
+    ("members", &[("state/src/cluster/membership.rs", "MAX_MEMBERS", "")]),
+    ("TSIG keys", &[("types/src/zone/tsig.rs", "MAX_KEYS", "")]),
     (
         "declarations of each other kind, such as silences",
-        &[("core/src/resource/mod.rs", "LIMIT", "")],
+        &[("ops/src/resource/mod.rs", "LIMIT", "")],
     ),
-    ("pauses of regions and services", &[("core/src/health/pauses.rs", "MOST_PAUSES", "")]),
+    ("pauses of regions and services", &[("failover/src/pauses.rs", "MOST_PAUSES", "")]),
     ("overrides in force", &[(APPLY, "set_override.rs/MAX_OVERRIDES", "")]),
-    ("alerts", &[("core/src/alert/mod.rs", "MOST", "")]),
-    ("notifications that wait", &[("core/src/alert/outbox.rs", "MOST", "")]),
-    ("bytes of a pattern", &[("core/src/alert/pattern.rs", "LONGEST", "")]),
+    ("alerts", &[("ops/src/alert/mod.rs", "MOST", "")]),
+    ("notifications that wait", &[("ops/src/alert/outbox.rs", "MOST", "")]),
+    ("bytes of a pattern", &[("ops/src/alert/pattern.rs", "LONGEST", "")]),
     (
         "characters of a pattern, with its repetitions written out",
-        &[("core/src/alert/pattern.rs", "MOST_STEPS", "")],
+        &[("ops/src/alert/pattern.rs", "MOST_STEPS", "")],
     ),
-    ("cost of a pattern", &[("core/src/alert/matcher.rs", "MOST_PATTERN_COST", "")]),
+    ("cost of a pattern", &[("ops/src/alert/matcher.rs", "MOST_PATTERN_COST", "")]),
     (
         "cost of a list of matchers, such as those of a silence or of one route",
-        &[("core/src/alert/matcher.rs", "MOST_LIST_COST", "")],
+        &[("ops/src/alert/matcher.rs", "MOST_LIST_COST", "")],
     ),
     (
         "cost of all lists of a declaration",
-        &[("core/src/resource/cost.rs", "MOST_DECLARATION_COST", "")],
+        &[("ops/src/resource/cost.rs", "MOST_DECLARATION_COST", "")],
     ),
-    (
-        "cost of all declarations of one kind",
-        &[("core/src/resource/cost.rs", "MOST_KIND_COST", "")],
-    ),
-    ("matchers of a declaration", &[("core/src/alert/matcher.rs", "MOST", "")]),
-    ("routes of an `AlertRoute`", &[("core/src/alert/route.rs", "MOST", "")]),
-    ("levels of these routes", &[("core/src/alert/route.rs", "DEEPEST", "")]),
-    ("duration of a silence", &[("core/src/alert/silence.rs", "LONGEST", "")]),
-    ("services of a journey", &[("core/src/resource/journey.rs", "MOST_SERVICES", "")]),
-    ("windows of an objective", &[("core/src/resource/slo.rs", "MOST_WINDOWS", "")]),
-    ("waivers of an objective", &[("core/src/resource/slo.rs", "MOST_WAIVERS", "")]),
-    ("events of an objective in a second", &[("core/src/objective/entry.rs", "MOST_A_SECOND", "")]),
-    ("slices by which events may be late", &[("core/src/objective/mod.rs", "OPEN_SLICES", "")]),
-    ("exact changes of an objective", &[("core/src/objective/ledger.rs", "MOST_MARKS", "")]),
-    (
-        "past maintenances of an objective",
-        &[("core/src/objective/mod.rs", "MOST_MAINTENANCES", "")],
-    ),
-    ("components of a status page", &[("core/src/resource/status_page.rs", "MOST_COMPONENTS", "")]),
+    ("cost of all declarations of one kind", &[("ops/src/resource/cost.rs", "MOST_KIND_COST", "")]),
+    ("matchers of a declaration", &[("ops/src/alert/matcher.rs", "MOST", "")]),
+    ("routes of an `AlertRoute`", &[("ops/src/alert/route.rs", "MOST", "")]),
+    ("levels of these routes", &[("ops/src/alert/route.rs", "DEEPEST", "")]),
+    ("duration of a silence", &[("ops/src/alert/silence.rs", "LONGEST", "")]),
+    ("services of a journey", &[("ops/src/resource/journey.rs", "MOST_SERVICES", "")]),
+    ("windows of an objective", &[("ops/src/resource/slo.rs", "MOST_WINDOWS", "")]),
+    ("waivers of an objective", &[("ops/src/resource/slo.rs", "MOST_WAIVERS", "")]),
+    ("events of an objective in a second", &[("ops/src/slo/entry.rs", "MOST_A_SECOND", "")]),
+    ("slices by which events may be late", &[("ops/src/slo/mod.rs", "OPEN_SLICES", "")]),
+    ("exact changes of an objective", &[("ops/src/slo/ledger.rs", "MOST_MARKS", "")]),
+    ("past maintenances of an objective", &[("ops/src/slo/mod.rs", "MOST_MAINTENANCES", "")]),
+    ("components of a status page", &[("ops/src/resource/status_page.rs", "MOST_COMPONENTS", "")]),
     ("open incidents", &[(INCIDENT, "mod.rs/MOST_OPEN", "")]),
     ("closed incidents", &[(INCIDENT, "mod.rs/MOST_CLOSED", "")]),
     ("bytes of an incident's texts, with a new note", &[(INCIDENT, "mod.rs/MOST_BYTES", "")]),
@@ -386,43 +425,43 @@ const ROWS: &[(&str, &[Value])] = &[
     ),
     (
         "records in the timeline of an incident",
-        &[("api/src/services/incidents.rs", "MOST_RECORDS", "")],
+        &[("api/src/monitoring/incidents.rs", "MOST_RECORDS", "")],
     ),
     ("changes from outside", &[(INCIDENT, "outside.rs/MOST", "")]),
     ("bytes of a text about such a change", &[(INCIDENT, "mod.rs/LONGEST_LINE", "")]),
     ("bytes of the link of such a change", &[(INCIDENT, "outside.rs/LONGEST_LINK", "")]),
     (
         "change events and follow-ups that wait for one receiver",
-        &[("core/src/alert/change_notice.rs", "MOST_CHANGES", "")],
+        &[("ops/src/alert/change_notice.rs", "MOST_CHANGES", "")],
     ),
     ("duration of an order", &[(APPLY, "mod.rs/LONGEST_ORDER", "")]),
     ("endpoints of a service", &[(SERVICE, "MAX_ENDPOINTS", "")]),
     ("pools of a service", &[(SERVICE, "MAX_POOLS", "")]),
-    ("lease of an exclusive service", &[("core/src/spec/exclusive.rs", "LONGEST_LEASE", "")]),
+    ("lease of an exclusive service", &[("types/src/spec/exclusive.rs", "LONGEST_LEASE", "")]),
     (
         "withdrawals that an agent ends in one log entry",
-        &[("core/src/health/authorization/watch.rs", "MOST", "")],
+        &[("failover/src/writer_lease/watch.rs", "MOST", "")],
     ),
     ("checks of a service", &[(SERVICE, "MAX_CHECKS", "")]),
     (
         "services that a service depends on",
-        &[("core/src/spec/context.rs", "MOST_DEPENDENCIES", "")],
+        &[("types/src/spec/context.rs", "MOST_DEPENDENCIES", "")],
     ),
     (
         "labels for the anti-affinity of a service",
-        &[("core/src/spec/resilience.rs", "MOST_LABELS", "")],
+        &[("types/src/spec/resilience.rs", "MOST_LABELS", "")],
     ),
     (
         "bytes of a header of a check; a [sealed secret](manifests.md#service-checks) has room for 3,026",
-        &[("core/src/spec/bounds.rs", "LONGEST_TEXT", "")],
+        &[("types/src/spec/bounds.rs", "LONGEST_TEXT", "")],
     ),
     ("records of a zone", &[(ZONE, "MAX_RECORDS", "")]),
     ("bytes of a zone's records", &[(ZONE, "MAX_BYTES", "")]),
     (
         "bytes of a zone in one `apply` or `zone import`",
-        &[("api/src/services/zones.rs", "MAX_ZONE_BYTES", "")],
+        &[("api/src/zones.rs", "MAX_ZONE_BYTES", "")],
     ),
-    ("bytes that a copied zone changes at once", &[("core/src/zone/copied.rs", "MAX_BYTES", "")]),
+    ("bytes that a copied zone changes at once", &[("types/src/zone/copied.rs", "MAX_BYTES", "")]),
     ("documents of a YAML file", &[("cli/src/manifest/mod.rs", "MAX_DOCUMENTS", "")]),
     ("bytes of a YAML file", &[("cli/src/manifest/mod.rs", "MAX_BYTES", "")]),
 ];

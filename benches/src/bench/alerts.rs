@@ -7,7 +7,7 @@ pub(super) mod outside;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use hickory_proto::rr::Name;
-use holdfast_core::authorization::over_after;
-use holdfast_core::time::millis;
+use holdfast_failover::writer_lease::over_after;
+use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use tokio::time::{Instant, sleep, timeout};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 use tokio::time::Instant;
 
 use self::workload::Workload;

@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use holdfast_core::resource::{RecoveryPlan, ResourceKind};
+use holdfast_ops::resource::{RecoveryPlan, ResourceKind};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::run_terms::Of;

@@ -2,11 +2,21 @@
 //!
 //! Nothing here depends on a feature.
 
+pub(crate) mod clock;
+pub(crate) mod data_dir_lock;
+pub(crate) mod disk_space;
+pub(crate) mod object_stores;
+pub(crate) mod otlp_collector;
+pub(crate) mod peers;
+pub(crate) mod raft_config;
+pub(crate) mod readiness;
+pub(crate) mod tasks;
+
 use holdfast_audit::AuditLog;
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_dns::AnswersSource;
 
-use crate::tasks::Tasks;
+use crate::context::tasks::Tasks;
 
 /// The handles from which a feature starts its tasks in one tier.
 pub(crate) struct AgentContext {

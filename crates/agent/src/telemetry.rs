@@ -5,12 +5,16 @@ mod drills;
 mod exposition;
 mod groups;
 mod help;
+pub(crate) mod http;
+pub(crate) mod node_status;
 mod objectives;
 mod otlp;
 pub(crate) mod push;
 mod readiness;
+pub(crate) mod region_status;
 mod runs;
 mod samples;
+pub(crate) mod self_checks;
 mod services;
 mod writers;
 
@@ -19,7 +23,7 @@ use std::io::IsTerminal as _;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use holdfast_core::propagation::LONGEST;
+use holdfast_failover::propagation::LONGEST;
 use metrics_exporter_prometheus::{
     BuildError, Matcher, PrometheusBuilder, PrometheusHandle, PrometheusRecorder,
 };
@@ -27,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tracing_subscriber::EnvFilter;
 
 use crate::config::Telemetry;
-use crate::convergence::CONVERGED;
+use crate::failover::convergence::CONVERGED;
 pub(crate) use exposition::Exposition;
 
 /// hickory logs every query at INFO; under a flood its log would be the outage.

@@ -7,17 +7,18 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use holdfast_consensus::{
-    Fatal, Group, GroupConfig, Member, MemoryDisk, NoAudit, Seams, Storage, SyncPolicy,
+    Fatal, Group, GroupConfig, GroupDeps, Member, MemoryDisk, NoAudit, Storage, SyncPolicy,
 };
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::{
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::{Actor, Command, Entry, State, View};
+use holdfast_types::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, NameServer, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
 };
-use holdfast_core::{Actor, AgentId, Command, Entry, GroupId, State, Timestamp, View};
+use holdfast_types::{AgentId, GroupId, Timestamp};
 use holdfast_wire::peer::{Message, PeerAddress, Wire, WireError};
 
-use crate::seams::{SystemClock, SystemEntropy};
+use crate::context::clock::{SystemClock, SystemEntropy};
 
 /// For how long a report of an endpoint holds.
 pub(crate) const BEAT_TTL: Duration = Duration::from_secs(6);
@@ -158,7 +159,7 @@ pub(crate) async fn led_group() -> Group {
 pub(crate) async fn leaderless_group() -> Group {
     let storage = Storage::Memory(MemoryDisk::new(SyncPolicy::Immediate));
     let config = GroupConfig::new("test", GroupId(1), me(), storage);
-    let seams = Seams {
+    let seams = GroupDeps {
         wire: Arc::new(Alone),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),

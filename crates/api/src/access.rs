@@ -9,22 +9,28 @@
 //! A region group is judged by the global group's rights, and inherits the latest of these before each change.
 
 mod agents;
-mod covering;
-mod ending;
+mod binding_expiry;
+pub(crate) mod check_secrets;
+pub(crate) mod credentials;
+pub(crate) mod elevations;
 mod inherited;
+pub(crate) mod key_rotation;
 mod object;
+pub(crate) mod quotas;
+pub(crate) mod sealing;
 mod visible;
+mod visible_windows;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use holdfast_core::access::{Ask, ReadScope, Rights, is_use_news};
-use holdfast_core::logic_version::RBAC;
-use holdfast_core::resource::Verb;
-use holdfast_core::spool::Deed;
-use holdfast_core::{Actor, Command};
+use holdfast_ops::resource::Verb;
+use holdfast_state::access::rbac::{Ask, ReadScope, Rights, is_use_news};
+use holdfast_state::audit::spool::Deed;
+use holdfast_state::{Actor, Command};
+use holdfast_types::logic_version::RBAC;
 use holdfast_wire::command::Proposal;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
@@ -35,11 +41,11 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 use tower::Layer;
 
-use crate::agreement::Consensus;
-use crate::caller::Caller;
-use crate::heir::Heir;
-use crate::offline::OfflineDesk;
-use crate::refusal::Refusal;
+use crate::consensus::Consensus;
+use crate::failover::offline_backend::OfflineDesk;
+use crate::regions::rbac_sync::RbacSync;
+use crate::server::caller::Caller;
+use crate::server::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
 const NEEDS: [(&str, Need); 125] = {
@@ -254,7 +260,7 @@ struct Access {
     agreement: Arc<dyn Consensus>,
     offline: Arc<dyn OfflineDesk>,
     /// Present if the group is a region's.
-    heir: Option<Arc<Heir>>,
+    heir: Option<Arc<RbacSync>>,
     recorded: Mutex<BTreeMap<(String, Verb), Instant>>,
 }
 
@@ -262,7 +268,7 @@ impl AccessLayer {
     pub(crate) fn new(
         agreement: Arc<dyn Consensus>,
         offline: Arc<dyn OfflineDesk>,
-        heir: Option<Arc<Heir>>,
+        heir: Option<Arc<RbacSync>>,
     ) -> Self {
         Self(Arc::new(Access { agreement, offline, heir, recorded: Mutex::default() }))
     }

@@ -1,7 +1,11 @@
 //! What the API asks of the node for a backup. The API only passes its encrypted bytes on.
 
+pub(crate) mod create;
+pub(crate) mod restore;
+pub mod restore_backend;
+
 use futures_util::stream::BoxStream;
-use holdfast_core::audit::{Hash, Head};
+use holdfast_state::audit::chain::{Hash, Head};
 
 /// Which audit records a backup has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

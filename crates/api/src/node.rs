@@ -5,16 +5,17 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use crate::compat::node::*;
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use holdfast_audit::AuditCheckpoint;
-use holdfast_core::observation::Target;
-use holdfast_core::propagation::{ParentSighting, Sighting};
-use holdfast_core::recovery::GroupTimes;
-use holdfast_core::spec::Zone;
-use holdfast_core::steer::Place;
-use holdfast_core::view::Answers;
-use holdfast_core::{AgentId, ResourceName, Timestamp};
+use holdfast_failover::answers::Answers;
+use holdfast_failover::observation::Target;
+use holdfast_failover::propagation::{ParentSighting, Sighting};
+use holdfast_failover::recovery_time::GroupTimes;
+use holdfast_failover::steer::Place;
+use holdfast_types::spec::Zone;
+use holdfast_types::{AgentId, ResourceName, Timestamp};
 use holdfast_wire::lookup::Lookup;
 use holdfast_wire::pb::v1::XdpFallback;
 
@@ -150,7 +151,7 @@ pub trait NodeFacts: Send + Sync + 'static {
         None
     }
     /// What its DNS has of another region's group, if anything.
-    fn answers_of(&self, group: holdfast_core::GroupId) -> Option<Arc<Answers>> {
+    fn answers_of(&self, group: holdfast_types::GroupId) -> Option<Arc<Answers>> {
         let _ = group;
         None
     }
@@ -226,7 +227,7 @@ pub trait HeartbeatSink: Send + Sync + 'static {
 
 /// What was seen from outside.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Looked {
+pub struct PropagationResults {
     /// What agents were told.
     pub sightings: Vec<Sighting>,
     /// The names of agents that did not answer.
@@ -240,7 +241,7 @@ pub struct Looked {
 pub trait Propagation: Send + Sync + 'static {
     /// Asks the zone's name servers, the resolvers that are configured, the targets of `lookup` and, where it says so,
     /// the parent zone. Never fails: who does not answer is told as such.
-    async fn look(&self, lookup: Lookup, zone: &Zone) -> Looked;
+    async fn look(&self, lookup: Lookup, zone: &Zone) -> PropagationResults;
 }
 
 /// A newer logic version than the one in force.

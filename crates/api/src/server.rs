@@ -3,12 +3,26 @@
 //! Stopping: health says so, then nothing more is accepted, streams end with a status that says so, requests that are at
 //! work are finished, and then it returns.
 
+pub(crate) mod admission;
+pub(crate) mod caller;
+pub(crate) mod concurrency_limit;
+pub(crate) mod context;
+pub(crate) mod fair_semaphore;
+pub(crate) mod grpc_errors;
+mod grpc_health;
+pub(crate) mod rate_limit;
+mod reflection;
+pub(crate) mod refusal;
+pub(crate) mod request_body;
+mod request_digest;
+pub(crate) mod services;
+
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_wire::door::{ConnectionLimits, Door, Port};
+use holdfast_wire::listener::{ConnectionLimits, LimitedListener, Port};
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -16,16 +30,16 @@ use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 
 use crate::access::AccessLayer;
-use crate::caller::Gate;
-use crate::context::{Context, Deps};
-use crate::feed::Feed;
-use crate::guests::Guests;
-use crate::intake::IntakeLayer;
-use crate::joins::Desk;
-use crate::limit::{Limiter, Rate};
-use crate::native::ExplainLayer;
-use crate::routing::RoutingLayer;
-use crate::services::routes;
+use crate::cluster::join::JoinHandler;
+use crate::failover::watch_history::Feed;
+use crate::regions::region_router::RegionRouter;
+use crate::regions::routing::RoutingLayer;
+use crate::server::admission::IntakeLayer;
+use crate::server::caller::CallerAdmission;
+use crate::server::context::{Context, Deps};
+use crate::server::grpc_errors::ExplainLayer;
+use crate::server::rate_limit::{Limiter, Rate};
+use crate::server::services::routes;
 
 /// The largest request, in bytes.
 pub const MAX_REQUEST_BYTES: usize = 1024 * 1024;
@@ -56,7 +70,7 @@ pub struct ApiConfig {
     /// Connections at once.
     pub connections: ConnectionLimits,
     /// The region groups that are served through the same port.
-    pub guests: Guests,
+    pub guests: RegionRouter,
 }
 
 impl Default for ApiConfig {
@@ -67,7 +81,7 @@ impl Default for ApiConfig {
             requests_per_second: RATE.0,
             burst: RATE.1,
             connections: CONNECTIONS,
-            guests: Guests::default(),
+            guests: RegionRouter::default(),
         }
     }
 }
@@ -113,10 +127,11 @@ pub async fn serve(
     let agreement = Arc::clone(&deps.agreement);
     let context = Context::new(deps, Arc::clone(&feed), closing.clone());
     let context = Context { tls: config.tls.clone(), ..context };
-    let tls = config.tls.clone().map(|tls| tls.with_desk(Arc::new(Desk::new(context.clone()))));
+    let tls =
+        config.tls.clone().map(|tls| tls.with_desk(Arc::new(JoinHandler::new(context.clone()))));
     let rate = Rate { per_second: config.requests_per_second, burst: config.burst };
     let limiter = Arc::new(Limiter::new(rate));
-    let gate = Gate {
+    let gate = CallerAdmission {
         cluster,
         common_names: config.common_names,
         tls: config.tls.clone(),
@@ -134,7 +149,8 @@ pub async fn serve(
         shutdown.await;
         closing.cancel();
     };
-    let incoming = Door::new(listener, Port::Api, config.connections, SILENCE).incoming();
+    let incoming =
+        LimitedListener::new(listener, Port::Api, config.connections, SILENCE).incoming();
     let router = server
         .layer(InterceptorLayer::new(gate.attested(context.attester.clone())))
         .layer(RoutingLayer::new(&context, config.guests.clone()))

@@ -6,12 +6,12 @@
 //! A restore continues the chain of a backup, and so abandons what came after that backup. A
 //! checkpoint of such records differs too, and is told apart by the time of the restore.
 
-use holdfast_core::Timestamp;
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 
 use crate::merkle::{self, Frontier};
-use crate::tree::TreeHead;
+use crate::merkle_tree::TreeHead;
 
 /// What the comparison with checkpoints found.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

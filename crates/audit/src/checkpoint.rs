@@ -4,13 +4,13 @@
 //! [`AuditCheckpoint::statement`], so the file may be reformatted. Making one adds no record to the
 //! chain. This crate neither signs nor judges certificates; it carries the signature.
 
-use holdfast_core::Timestamp;
-use holdfast_core::audit::{Hash, Head};
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_types::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::export::parse_hash;
 use crate::log::AuditLog;
-use crate::tree::{TreeError, TreeHead};
+use crate::merkle_tree::{TreeError, TreeHead};
 
 /// Name and version of the file's format, which is also the first signed line.
 const FORMAT: &str = "holdfast-audit-checkpoint/1";

@@ -8,11 +8,11 @@
 use std::io::{self, BufRead};
 use std::ops::ControlFlow;
 
-use holdfast_core::audit::{Content, Hash, Head, Record};
-use holdfast_core::event::Event;
-use holdfast_core::retention::Coverage;
-use holdfast_core::stored;
-use holdfast_core::{Actor, RequestId, ServiceId, Timestamp};
+use holdfast_state::Actor;
+use holdfast_state::audit::chain::{Content, Hash, Head, Record};
+use holdfast_state::audit::retention::Coverage;
+use holdfast_state::log::event::Event;
+use holdfast_types::{RequestId, ServiceId, Timestamp, stored};
 use serde::{Deserialize, Serialize};
 
 use crate::ExportError;

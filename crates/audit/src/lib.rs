@@ -20,46 +20,48 @@
 //! for the writer.
 #![warn(missing_docs)]
 
-mod alteration;
 mod anchor;
 mod checkpoint;
-mod due;
+mod compat;
 mod error;
 mod export;
 mod log;
+mod merkle_tree;
 mod metrics;
 mod open;
 mod position;
 mod prune;
+mod prune_selection;
 mod query;
 mod recovery;
 mod salvage;
 mod shared;
 mod siem;
 mod store;
-mod tree;
+mod tamper_detection;
 mod verify;
 mod votes;
 mod writer;
 
-pub use alteration::{Alteration, Scrubbed};
 pub use anchor::{Anchoring, Anchors, Mismatch};
 pub use checkpoint::AuditCheckpoint;
-pub use due::{DueCount, DueSearch};
+pub use compat::*;
 pub use error::{AppendError, BackfillError, ExportError, Halted, OpenError, StoreError};
 pub use export::{Contiguity, Exported, record_from_json, record_to_json, verify_export};
 pub use export::{parse_hash, verify_export_with};
-pub use holdfast_core::merkle;
+pub use holdfast_types::merkle;
 pub use log::{AuditLog, Config};
+pub use merkle_tree::{TreeError, TreeHead};
 pub use open::{Opened, Repair};
 pub use position::Durable;
+pub use prune_selection::{DueCount, DueSearch};
 pub use query::{Filter, PAGE_BYTES, Page, Query};
 pub use shared::Health;
 pub use siem::{cloud_event, syslog_message};
 pub use store::{AuditStore, MemoryStore, ScanOrder, SledStore, Visit};
-pub use tree::{TreeError, TreeHead};
+pub use tamper_detection::{Alteration, Scrubbed};
 pub use verify::{Tampering, TamperingKind, Verification};
-pub use votes::{JudgedVerdict, VoteAudit, VoteStanding, Voucher, Vouching};
+pub use votes::{JudgedVerdict, VoteAudit, VoteStanding, VoteVerifier, Vouching};
 pub use writer::Filled;
 
 #[cfg(test)]

@@ -10,21 +10,21 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use holdfast_core::GroupId;
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::logic_version::AUDIT_SEGMENTS;
-use holdfast_core::retention::Coverage;
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::audit::retention::Coverage;
+use holdfast_types::GroupId;
+use holdfast_types::logic_version::AUDIT_SEGMENTS;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::alteration::{Alterations, Witness};
+use crate::merkle_tree::Blocks;
 use crate::open::{Opened, OpenedStore, distrust, open_directory};
 use crate::position::{Durable, Position};
 use crate::recovery::recover;
 use crate::shared::{Health, Shared, lock};
 use crate::store::{AuditStore, StoreOpenError};
-use crate::tree::Blocks;
+use crate::tamper_detection::{Alterations, Witness};
 use crate::verify::{self, Verification};
-use crate::writer::{Filled, Work, Writer};
+use crate::writer::{Filled, Writer, WriterJob};
 use crate::{AppendError, BackfillError, Halted, OpenError, StoreError};
 
 /// The most pieces of work that wait for the writer.
@@ -72,7 +72,7 @@ impl Default for Config {
 #[derive(Debug)]
 enum Lane {
     /// A queue passes the work to the writer's thread.
-    Queue(mpsc::Sender<Work>),
+    Queue(mpsc::Sender<WriterJob>),
     /// The caller runs the writer itself.
     Inline(Box<Mutex<Writer>>),
 }
@@ -222,12 +222,12 @@ impl AuditLog {
     ///
     /// It changes nothing unless all of them are missing here. Returns when this is durable.
     pub async fn rebase(&self, base: Head) -> Result<(), Halted> {
-        self.submit(Work::Rebase(base)).await.map_err(into_halted)?;
+        self.submit(WriterJob::Rebase(base)).await.map_err(into_halted)?;
         self.settle().await.map(drop)
     }
 
     async fn reach(&self, head: Head, through: Option<u64>) -> Result<(), Halted> {
-        self.submit(Work::Reach { head, through }).await.map_err(into_halted)?;
+        self.submit(WriterJob::Reach { head, through }).await.map_err(into_halted)?;
         self.settle().await.map(drop)
     }
 
@@ -249,7 +249,7 @@ impl AuditLog {
             return Err(BackfillError::TooMany { given: records.len(), limit: TRANSFER_RECORDS });
         }
         let (reply, answer) = oneshot::channel();
-        self.submit(Work::Backfill { records, reply }).await.map_err(into_halted)?;
+        self.submit(WriterJob::Backfill { records, reply }).await.map_err(into_halted)?;
         answer.await.unwrap_or_else(|_| Err(self.gone().into()))
     }
 
@@ -259,7 +259,7 @@ impl AuditLog {
     /// Waits until all earlier appends are durable.
     pub async fn settle(&self) -> Result<Durable, Halted> {
         let (reply, answer) = oneshot::channel();
-        self.submit(Work::Settle { reply }).await.map_err(into_halted)?;
+        self.submit(WriterJob::Settle { reply }).await.map_err(into_halted)?;
         answer.await.unwrap_or_else(|_| Err(self.gone()))
     }
 
@@ -304,7 +304,7 @@ impl AuditLog {
             Some(_) => {}
         }
         let (reply, answer) = oneshot::channel();
-        let work = Work::Mend { reply };
+        let work = WriterJob::Mend { reply };
         match self.lane() {
             Lane::Inline(writer) => lock(writer).process(vec![work]),
             Lane::Queue(sender) => {
@@ -392,7 +392,7 @@ impl AuditLog {
         self.shared().halted().unwrap_or_else(ended)
     }
 
-    async fn submit(&self, work: Work) -> Result<(), AppendError> {
+    async fn submit(&self, work: WriterJob) -> Result<(), AppendError> {
         match self.lane() {
             Lane::Inline(writer) => self.run(writer, work),
             Lane::Queue(sender) => {
@@ -402,19 +402,19 @@ impl AuditLog {
         }
     }
 
-    fn run(&self, writer: &Mutex<Writer>, work: Work) -> Result<(), AppendError> {
+    fn run(&self, writer: &Mutex<Writer>, work: WriterJob) -> Result<(), AppendError> {
         self.enter(work, |work| lock(writer).process(vec![work]))?;
         self.shared().halted().map_or(Ok(()), |halted| Err(halted.into()))
     }
 
     /// Accepts work that continues the chain. `send` runs under the lock, which keeps the order.
-    fn enter(&self, work: Work, send: impl FnOnce(Work)) -> Result<(), AppendError> {
+    fn enter(&self, work: WriterJob, send: impl FnOnce(WriterJob)) -> Result<(), AppendError> {
         let mut accepted = lock(&self.inner.accepted);
         if let Some(halted) = self.shared().halted() {
             return Err(halted.into());
         }
         match &work {
-            Work::Append { records, .. } => {
+            WriterJob::Append { records, .. } => {
                 let head = admit(*accepted, records);
                 if let Err(error @ AppendError::Divergence { .. }) = &head {
                     self.shared().halt(&Halted { reason: error.to_string(), mendable: false });
@@ -422,12 +422,12 @@ impl AuditLog {
                 *accepted = head?;
                 self.shared().enqueued(records.len());
             }
-            Work::Reach { head, .. } if head.length > accepted.length => *accepted = *head,
-            Work::Reach { .. }
-            | Work::Rebase(_)
-            | Work::Backfill { .. }
-            | Work::Settle { .. }
-            | Work::Mend { .. } => {}
+            WriterJob::Reach { head, .. } if head.length > accepted.length => *accepted = *head,
+            WriterJob::Reach { .. }
+            | WriterJob::Rebase(_)
+            | WriterJob::Backfill { .. }
+            | WriterJob::Settle { .. }
+            | WriterJob::Mend { .. } => {}
         }
         send(work);
         Ok(())
@@ -470,7 +470,7 @@ fn admit(accepted: Head, records: &[Record]) -> Result<Head, AppendError> {
 }
 
 /// Splits an append into pieces of work. Only the last one completes the log index `through`.
-fn take_apart(mut records: Vec<Record>, through: u64) -> Result<Vec<Work>, AppendError> {
+fn take_apart(mut records: Vec<Record>, through: u64) -> Result<Vec<WriterJob>, AppendError> {
     for pair in records.windows(2) {
         if pair[1].sequence != pair[0].sequence + 1 {
             return Err(AppendError::Disordered { after: pair[0].sequence, got: pair[1].sequence });
@@ -479,9 +479,10 @@ fn take_apart(mut records: Vec<Record>, through: u64) -> Result<Vec<Work>, Appen
     let mut works = Vec::new();
     while records.len() > WORK_RECORDS {
         let rest = records.split_off(WORK_RECORDS);
-        works.push(Work::Append { records: std::mem::replace(&mut records, rest), through: 0 });
+        works
+            .push(WriterJob::Append { records: std::mem::replace(&mut records, rest), through: 0 });
     }
-    works.push(Work::Append { records, through });
+    works.push(WriterJob::Append { records, through });
     Ok(works)
 }
 
@@ -493,7 +494,7 @@ fn into_halted(error: AppendError) -> Halted {
 }
 
 /// Runs the writer's thread, which carries out waiting work in groups with one sync each.
-fn drive(mut writer: Writer, mut queue: mpsc::Receiver<Work>, shared: &Shared) {
+fn drive(mut writer: Writer, mut queue: mpsc::Receiver<WriterJob>, shared: &Shared) {
     while let Some(first) = queue.blocking_recv() {
         let mut group = vec![first];
         while group.len() < GROUP_WORKS

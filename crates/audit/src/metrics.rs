@@ -1,6 +1,6 @@
 //! The crate's metrics: names, descriptions and handles in one place.
 
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 use metrics::{Counter, Gauge, Histogram, Unit};
 
 /// Records appended or back-filled.

@@ -7,17 +7,15 @@
 //! A directory that is locked or not writable is not changed. On a full disk the log begins halted,
 //! and opens the store once there is room.
 
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
 
-use holdfast_core::audit::Head;
+use holdfast_state::audit::chain::Head;
 
-use crate::alteration::Witness;
 use crate::position::Position;
 use crate::recovery::recover;
 use crate::store::{SledStore, StoreOpenError};
+use crate::tamper_detection::Witness;
 use crate::{Config, OpenError};
 
 /// The state of the audit log when it was opened.

@@ -10,8 +10,8 @@
 
 use std::ops::RangeInclusive;
 
-use holdfast_core::audit::Head;
-use holdfast_core::stored;
+use holdfast_state::audit::chain::Head;
+use holdfast_types::stored;
 use serde::{Deserialize, Serialize};
 
 use crate::store::StoreOpenError;
@@ -103,7 +103,7 @@ impl Hole {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::audit::Hash;
+    use holdfast_state::audit::chain::Hash;
 
     use super::*;
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, RangeInclusive};
 
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::retention::{Coverage, Pruning, Uncovered};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::{Coverage, Pruning, Uncovered};
+use holdfast_state::log::event::Event;
 
 use crate::StoreError;
 use crate::store::{AuditStore, ScanOrder};

@@ -6,10 +6,10 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::retention::PrunedClass;
-use holdfast_core::{RequestId, ServiceId, Timestamp};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::PrunedClass;
+use holdfast_state::log::event::Event;
+use holdfast_types::{RequestId, ServiceId, Timestamp};
 
 use crate::StoreError;
 use crate::log::{AuditLog, TRANSFER_RECORDS};
@@ -44,7 +44,7 @@ pub struct Filter {
     /// Not the stub of a pruned record.
     pub whole_only: bool,
     /// Within what a team may read.
-    pub scope: Option<holdfast_core::access::ReadScope>,
+    pub scope: Option<holdfast_state::access::rbac::ReadScope>,
 }
 
 impl Filter {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use holdfast_core::audit::{Head, Link, Record};
+use holdfast_state::audit::chain::{Head, Link, Record};
 
 use crate::position::Position;
 use crate::prune::{carry_out, prunings_in};

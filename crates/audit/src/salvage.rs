@@ -5,7 +5,7 @@
 
 use std::ops::ControlFlow;
 
-use holdfast_core::audit::Record;
+use holdfast_state::audit::chain::Record;
 
 use crate::log::{AuditLog, TRANSFER_RECORDS};
 use crate::open::broken_beside;

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 use tokio::sync::watch;
 
 use crate::Halted;

@@ -8,8 +8,8 @@
 
 use std::fmt::Write as _;
 
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
 use serde_json::{Value, json};
 
 use crate::export::record_to_json;

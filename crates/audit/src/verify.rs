@@ -11,8 +11,8 @@
 use std::fmt;
 use std::ops::{ControlFlow, RangeInclusive};
 
-use holdfast_core::audit::{Hash, Head, Link};
-use holdfast_core::retention::{Coverage, Uncovered};
+use holdfast_state::audit::chain::{Hash, Head, Link};
+use holdfast_state::audit::retention::{Coverage, Uncovered};
 
 use crate::StoreError;
 use crate::position::Position;

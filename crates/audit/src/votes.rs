@@ -9,13 +9,13 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::audit::{Hash, Record};
-use holdfast_core::ballot::{Ballot, SignedVote, SignedVotes, chain_mark};
-use holdfast_core::event::Event;
-use holdfast_core::observation::{ObserverState, Target};
-use holdfast_core::octets::Octets;
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::{AgentId, BootId, GroupId, RegionName, Timestamp};
+use holdfast_failover::observation::{ObserverState, Target};
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_failover::vote_signature::{SignedVote, SignedVotes, VoteSignature, chain_mark};
+use holdfast_state::audit::chain::{Hash, Record};
+use holdfast_state::log::event::Event;
+use holdfast_types::octets::Octets;
+use holdfast_types::{AgentId, BootId, GroupId, RegionName, Timestamp};
 
 /// Most targets, certificates and judged signatures that are remembered, each.
 const MOST_KEPT: usize = 200_000;
@@ -32,7 +32,7 @@ pub enum Vouching {
 }
 
 /// Tells who has signed a statement, from its ballot and the certificates that this names.
-pub type Voucher<'a> = dyn FnMut(&[u8], &Ballot, &[Octets]) -> Vouching + 'a;
+pub type VoteVerifier<'a> = dyn FnMut(&[u8], &VoteSignature, &[Octets]) -> Vouching + 'a;
 
 /// What the signatures of a verdict of down prove.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -126,7 +126,11 @@ impl VoteAudit {
     }
 
     /// Takes the next record, and judges it if it is a verdict of down.
-    pub fn see(&mut self, record: &Record, voucher: &mut Voucher<'_>) -> Option<JudgedVerdict> {
+    pub fn see(
+        &mut self,
+        record: &Record,
+        voucher: &mut VoteVerifier<'_>,
+    ) -> Option<JudgedVerdict> {
         match &record.content.event {
             Event::ObserverCertified { certificates, .. } => {
                 keep(&mut self.certificates, chain_mark(certificates), certificates.clone());
@@ -154,7 +158,7 @@ impl VoteAudit {
         sequence: u64,
         case: Case<'_>,
         signed: Option<&SignedVotes>,
-        voucher: &mut Voucher<'_>,
+        voucher: &mut VoteVerifier<'_>,
     ) -> JudgedVerdict {
         let votes = signed.map_or(&[][..], |signed| signed.votes.as_slice());
         let (mut signers, mut problems, mut is_forged) = (Vec::new(), Vec::new(), false);
@@ -206,7 +210,7 @@ impl VoteAudit {
         &mut self,
         case: Case<'_>,
         vote: &SignedVote,
-        voucher: &mut Voucher<'_>,
+        voucher: &mut VoteVerifier<'_>,
     ) -> Result<String, Flaw> {
         let ballot = &*vote.ballot;
         let opinion = case.evidence.iter().find(|one| {
@@ -226,7 +230,7 @@ impl VoteAudit {
             return Err(Flaw::Forged("its vote is replayed from an earlier outage"));
         }
         let apart = case.at.since(ballot.signed_at).max(ballot.signed_at.since(case.at));
-        if apart > Ballot::LASTS {
+        if apart > VoteSignature::LASTS {
             let why = format!("it signed at {}, too far from the verdict", ballot.signed_at);
             return Err(Flaw::Unproven(why));
         }
@@ -240,12 +244,17 @@ impl VoteAudit {
         Ok(name)
     }
 
-    fn vouching(&mut self, statement: &[u8], ballot: &Ballot, ask: &mut Voucher<'_>) -> Vouching {
+    fn vouching(
+        &mut self,
+        statement: &[u8],
+        ballot: &VoteSignature,
+        ask: &mut VoteVerifier<'_>,
+    ) -> Vouching {
         let Some(certificates) = self.certificates.get(&ballot.signer) else {
             let why = "no earlier record has its certificate; begin with the first record";
             return Vouching::Untrusted(why.to_owned());
         };
-        let Ballot { signed_at, signer, signature, .. } = ballot;
+        let VoteSignature { signed_at, signer, signature, .. } = ballot;
         let parts = [statement, signer.0.as_slice(), signature.0.as_slice()].map(Hash::of);
         let key = Hash::of(format!("{signed_at}{parts:?}").as_bytes());
         if let Some(known) = self.vouched.get(&key) {

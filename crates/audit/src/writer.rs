@@ -23,16 +23,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use holdfast_core::audit::{Head, Link, Record};
+use holdfast_state::audit::chain::{Head, Link, Record};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::alteration::Witness;
 use crate::position::{Durable, Hole, Position};
 use crate::prune::{carry_out, pruning_in, prunings_in};
 use crate::recovery::{follows, recover};
 use crate::shared::Shared;
 use crate::store::{AuditStore, StoreOpenError};
+use crate::tamper_detection::Witness;
 use crate::{BackfillError, Halted, StoreError};
 
 /// The size limit of an encoded record, which no record of the core reaches.
@@ -40,7 +40,7 @@ pub(crate) const MAX_RECORD_BYTES: usize = 4 << 20;
 
 /// A piece of work for the writer.
 #[derive(Debug)]
-pub(crate) enum Work {
+pub(crate) enum WriterJob {
     /// Store records. With them, all records up to the log index `through` are complete.
     Append { records: Vec<Record>, through: u64 },
     /// Extend the chain to this head, and leave a hole.
@@ -113,11 +113,11 @@ impl Writer {
     }
 
     /// Carries out work, with one sync for all of it between two mends.
-    pub(crate) fn process(&mut self, works: Vec<Work>) {
+    pub(crate) fn process(&mut self, works: Vec<WriterJob>) {
         let mut group = Vec::new();
         for work in works {
             match work {
-                Work::Mend { reply } => {
+                WriterJob::Mend { reply } => {
                     self.process_group(std::mem::take(&mut group));
                     // Whoever asked may have left; then the log stays halted until somebody asks again.
                     drop(reply.send(self.mend()));
@@ -149,7 +149,7 @@ impl Writer {
     }
 
     /// Carries out a group of work with one sync.
-    fn process_group(&mut self, group: Vec<Work>) {
+    fn process_group(&mut self, group: Vec<WriterJob>) {
         let mut stage = Stage {
             position: self.position.clone(),
             puts: BTreeMap::new(),
@@ -174,9 +174,9 @@ impl Writer {
         }
     }
 
-    fn stage(&self, work: Work, stage: &mut Stage) -> Result<(), Halted> {
+    fn stage(&self, work: WriterJob, stage: &mut Stage) -> Result<(), Halted> {
         match work {
-            Work::Append { records, through } => {
+            WriterJob::Append { records, through } => {
                 self.shared.dequeued(records.len());
                 for record in &records {
                     self.stage_record(record, stage)?;
@@ -184,25 +184,25 @@ impl Writer {
                 stage.position.index = stage.position.index.max(through);
                 Ok(())
             }
-            Work::Reach { head, through } => {
+            WriterJob::Reach { head, through } => {
                 self.stage_reach(head, through, stage)?;
                 stage.position.index = stage.position.index.max(through.unwrap_or(0));
                 Ok(())
             }
-            Work::Rebase(base) => {
+            WriterJob::Rebase(base) => {
                 stage.position.rebase(base);
                 Ok(())
             }
-            Work::Backfill { records, reply } => {
+            WriterJob::Backfill { records, reply } => {
                 let result = stage_backfill(&records, stage);
                 stage.replies.push(DeferredReply::Filled(reply, result));
                 Ok(())
             }
-            Work::Settle { reply } => {
+            WriterJob::Settle { reply } => {
                 stage.replies.push(DeferredReply::Settled(reply));
                 Ok(())
             }
-            Work::Mend { .. } => unreachable!("it is done between two groups"),
+            WriterJob::Mend { .. } => unreachable!("it is done between two groups"),
         }
     }
 
@@ -356,13 +356,13 @@ impl Writer {
         }
     }
 
-    fn refuse(&self, work: Work, halted: &Halted) {
+    fn refuse(&self, work: WriterJob, halted: &Halted) {
         match work {
-            Work::Append { records, .. } => self.shared.dequeued(records.len()),
-            Work::Reach { .. } | Work::Rebase(_) => {}
-            Work::Backfill { reply, .. } => drop(reply.send(Err(halted.clone().into()))),
-            Work::Settle { reply } => drop(reply.send(Err(halted.clone()))),
-            Work::Mend { .. } => unreachable!("it is done between two groups"),
+            WriterJob::Append { records, .. } => self.shared.dequeued(records.len()),
+            WriterJob::Reach { .. } | WriterJob::Rebase(_) => {}
+            WriterJob::Backfill { reply, .. } => drop(reply.send(Err(halted.clone().into()))),
+            WriterJob::Settle { reply } => drop(reply.send(Err(halted.clone()))),
+            WriterJob::Mend { .. } => unreachable!("it is done between two groups"),
         }
     }
 }

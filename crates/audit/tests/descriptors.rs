@@ -3,9 +3,10 @@
 use std::fs::File;
 
 use holdfast_audit::{AuditLog, Config, Health};
-use holdfast_core::audit::{Content, Head, Record};
-use holdfast_core::event::Event;
-use holdfast_core::{Actor, Timestamp};
+use holdfast_state::Actor;
+use holdfast_state::audit::chain::{Content, Head, Record};
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 fn record_after(head: Head, bytes: usize) -> Record {

@@ -4,10 +4,10 @@
 
 use std::io::Write;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 use crate::error::WriteError;
-use crate::keys::{Locks, Recipient};
+use crate::keys::{EncryptionKeys, Recipient};
 
 const BLOCK: usize = 512;
 
@@ -35,7 +35,7 @@ pub fn bundle(
     now: Timestamp,
 ) -> Result<(), WriteError> {
     let headers: Vec<_> = files.iter().map(|file| header(file, now)).collect::<Result<_, _>>()?;
-    let mut out = Locks { recipients, sealer: None }.encrypt(None, out)?;
+    let mut out = EncryptionKeys { recipients, sealer: None }.encrypt(None, out)?;
     for (header, file) in headers.iter().zip(files) {
         out.write_all(header)?;
         out.write_all(&file.content)?;

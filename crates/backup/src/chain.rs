@@ -1,7 +1,7 @@
 //! Checks the audit records of one backup, for the writer and the reader alike.
 
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::retention::Coverage;
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::audit::retention::Coverage;
 
 /// Follows records from one head to another.
 #[derive(Debug)]

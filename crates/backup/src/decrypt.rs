@@ -7,12 +7,12 @@ use std::rc::Rc;
 
 use age::stream::StreamReader;
 use age::{DecryptError, Decryptor};
-use holdfast_core::audit::Head;
-use holdfast_core::sealed::SealingKeyId;
+use holdfast_state::audit::chain::Head;
+use holdfast_types::sealed::SealingKeyId;
 
 use crate::error::BackupError;
 use crate::frames::{MAGIC, PADDED_TO};
-use crate::keys::{Openers, Trial};
+use crate::keys::{DecryptionKeys, Trial};
 
 const AGE: &[u8] = b"age-encryption.org/v1\n";
 /// The most bytes of an age header.
@@ -165,7 +165,7 @@ impl<R: Read> Read for Decrypted<R> {
 
 /// Reads what a backup tells without a key.
 pub fn peek(input: impl Read) -> Result<Outside, BackupError> {
-    let none = Openers::default();
+    let none = DecryptionKeys::default();
     let trial = Trial::new(&none);
     match (Decrypted::open(input, &trial), trial.audit.get()) {
         (_, Some(audit_head)) => Ok(Outside { audit_head, sealing_key: trial.sealing_key.get() }),

@@ -4,8 +4,8 @@ use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::stored::LOGIC_VERSION;
+use holdfast_types::sealed::SealingKeyId;
+use holdfast_types::stored::LOGIC_VERSION;
 
 use crate::frames::BACKUP_FORMAT;
 use crate::keys::MOST_RECIPIENTS;

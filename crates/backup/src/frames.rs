@@ -11,7 +11,7 @@
 use std::fmt;
 use std::io::{self, BufRead, Read, Write};
 
-use holdfast_core::audit::Hash;
+use holdfast_state::audit::chain::Hash;
 use ring::digest::{Context, SHA256};
 
 use crate::error::{BackupError, WriteError};

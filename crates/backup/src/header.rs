@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use holdfast_core::audit::{Hash, Head};
-use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::state::Snapshot;
-use holdfast_core::{Sealed, Timestamp, stored};
+use holdfast_state::Snapshot;
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_types::sealed::SealingKeyId;
+use holdfast_types::{Sealed, Timestamp, stored};
 use serde::{Deserialize, Serialize};
 
 /// The header of a backup. A reader ignores fields that it does not know.
@@ -105,7 +105,7 @@ mod as_text {
     }
 
     pub(super) mod hash {
-        use holdfast_core::audit::Hash;
+        use holdfast_state::audit::chain::Hash;
         use serde::{Deserialize as _, Deserializer, Serializer};
 
         pub(crate) fn serialize<S: Serializer>(hash: &Hash, to: S) -> Result<S::Ok, S::Error> {
@@ -118,7 +118,7 @@ mod as_text {
     }
 
     pub(super) mod head {
-        use holdfast_core::audit::{Hash, Head};
+        use holdfast_state::audit::chain::{Hash, Head};
         use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
         #[derive(Serialize, Deserialize)]
@@ -138,7 +138,7 @@ mod as_text {
     }
 
     pub(super) mod keys {
-        use holdfast_core::sealed::SealingKeyId;
+        use holdfast_types::sealed::SealingKeyId;
         use serde::{Deserialize as _, Deserializer, Serializer};
 
         pub(crate) fn serialize<S: Serializer>(

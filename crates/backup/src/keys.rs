@@ -17,9 +17,9 @@ use std::{fmt, io};
 use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, EncryptError, pq, x25519};
 use age_core::format::{FileKey, Stanza};
-use holdfast_core::audit::{Hash, Head};
-use holdfast_core::sealed::SealingKeyId;
 use holdfast_seal::{Sealer, SealingKeys};
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_types::sealed::SealingKeyId;
 
 use crate::header::unhex;
 
@@ -149,14 +149,14 @@ fn keys_in<K: FromStr<Err = AgeKeyError>>(text: &str) -> Result<Vec<K>, AgeKeyEr
 
 /// To whom a backup is encrypted. Each of them can open it alone.
 #[derive(Debug, Clone, Default)]
-pub struct Locks {
+pub struct EncryptionKeys {
     /// Recipients of age.
     pub recipients: Vec<Recipient>,
     /// Sealer whose key in force opens the backup. One without keys counts as absent.
     pub sealer: Option<Sealer>,
 }
 
-impl Locks {
+impl EncryptionKeys {
     /// Whether nobody could open the backup.
     pub fn is_empty(&self) -> bool {
         self.recipients.is_empty() && self.sealing().is_none()
@@ -207,7 +207,7 @@ impl age::Recipient for OwnStanzas<'_> {
 
 /// The keys with which somebody tries to open a backup.
 #[derive(Debug, Clone, Default)]
-pub struct Openers {
+pub struct DecryptionKeys {
     /// Sealing keys.
     pub sealing: SealingKeys,
     /// Identities of age.
@@ -216,14 +216,14 @@ pub struct Openers {
 
 /// Tries the openers on the stanzas of a file, and notes what these tell in clear text.
 pub(crate) struct Trial<'a> {
-    openers: &'a Openers,
+    openers: &'a DecryptionKeys,
     pub(crate) audit: Cell<Option<Head>>,
     pub(crate) sealing_key: Cell<Option<SealingKeyId>>,
     pub(crate) recipients: Cell<usize>,
 }
 
 impl<'a> Trial<'a> {
-    pub(crate) fn new(openers: &'a Openers) -> Self {
+    pub(crate) fn new(openers: &'a DecryptionKeys) -> Self {
         Self {
             openers,
             audit: Cell::default(),
@@ -237,7 +237,7 @@ impl<'a> Trial<'a> {
         self.sealing_key.set(Some(key));
         self.openers.sealing.ids().find(|id| *id == key)?;
         let opened = stanza.body.split_first_chunk().and_then(|(nonce, rest)| {
-            let sealed = holdfast_core::Sealed { key, nonce: *nonce, ciphertext: rest.to_vec() };
+            let sealed = holdfast_types::Sealed { key, nonce: *nonce, ciphertext: rest.to_vec() };
             let bytes = self.openers.sealing.open(&sealed, CONTEXT).ok()?;
             Some(FileKey::new(Box::new(bytes.try_into().ok()?)))
         });

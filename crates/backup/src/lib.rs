@@ -12,7 +12,9 @@
 //! it differs; a refusal without its reason; memory that grows with the audit chain.
 
 mod bundle;
+mod catalog;
 mod chain;
+mod compat;
 mod decrypt;
 mod error;
 mod frames;
@@ -21,24 +23,24 @@ mod keys;
 mod read;
 mod rehearsal;
 mod series;
-mod shelf;
 pub mod store;
 mod write;
 
 pub use bundle::{BundledFile, bundle};
+pub use catalog::{BackupCatalog, KeepingRules, head_of, series_of};
+pub use compat::*;
 pub use decrypt::{Outside, peek};
 pub use error::{BackupError, SeriesError, WriteError};
 pub use frames::{BACKUP_FORMAT, Summed};
 pub use header::{BackupHeader, keys_needed};
 pub use keys::{
-    AgeIdentity, AgeKeyError, Locks, MOST_RECIPIENTS, Openers, Recipient, identities_in,
-    recipients_in,
+    AgeIdentity, AgeKeyError, DecryptionKeys, EncryptionKeys, MOST_RECIPIENTS, Recipient,
+    identities_in, recipients_in,
 };
 pub use read::{BackupReader, RecordSink, Verified, verify, verify_plain};
 pub use rehearsal::{Rehearsed, Rehearser};
 pub use series::Series;
-pub use shelf::{KeepingRules, Shelf, head_of, series_of};
-pub use write::{Circumstances, RecordSource, Written, write};
+pub use write::{BackupMetadata, RecordSource, Written, write};
 
 #[cfg(test)]
 mod tests;

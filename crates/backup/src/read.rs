@@ -4,10 +4,9 @@ use std::fmt;
 use std::io::{self, BufReader, Read};
 
 use flate2::bufread::GzDecoder;
-use holdfast_core::State;
-use holdfast_core::audit::Record;
-use holdfast_core::state::Snapshot;
-use holdfast_core::stored::{self, LOGIC_VERSION};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::{Snapshot, State};
+use holdfast_types::stored::{self, LOGIC_VERSION};
 use serde::Deserialize;
 
 use crate::chain::Chain;
@@ -15,7 +14,7 @@ use crate::decrypt::Decrypted;
 use crate::error::BackupError;
 use crate::frames::{self, BACKUP_FORMAT, MAGIC, Summed};
 use crate::header::BackupHeader;
-use crate::keys::{Openers, Trial};
+use crate::keys::{DecryptionKeys, Trial};
 
 /// Takes audit records in their order.
 pub type RecordSink<'a> = &'a mut dyn FnMut(Record) -> io::Result<()>;
@@ -51,7 +50,7 @@ impl<R> fmt::Debug for BackupReader<R> {
 
 impl<R: Read> BackupReader<R> {
     /// Opens a backup, and reads its header.
-    pub fn open(input: R, openers: &Openers) -> Result<Self, BackupError> {
+    pub fn open(input: R, openers: &DecryptionKeys) -> Result<Self, BackupError> {
         Plain::open(Decrypted::open(input, &Trial::new(openers))?).map(Self)
     }
 
@@ -67,7 +66,7 @@ impl<R: Read> BackupReader<R> {
 }
 
 /// Reads all of a backup, and restores its state in memory.
-pub fn verify(input: impl Read, openers: &Openers) -> Result<Verified, BackupError> {
+pub fn verify(input: impl Read, openers: &DecryptionKeys) -> Result<Verified, BackupError> {
     BackupReader::open(input, openers)?.0.verify()
 }
 

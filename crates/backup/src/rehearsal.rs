@@ -8,20 +8,19 @@
 
 use std::io;
 
-use holdfast_core::View;
-use holdfast_core::audit::Hash;
-use holdfast_core::backups::BackupEntry;
-use holdfast_core::resource::secret_context::stored_contexts;
-use holdfast_core::revision::Declaration;
-use holdfast_core::sealed_parts::SealedPart;
-use holdfast_core::state::Snapshot;
+use holdfast_ops::resource::secret_context::stored_contexts;
 use holdfast_seal::{SealError, SealingKeys, check_context};
+use holdfast_state::access::sealed_parts::SealedPart;
+use holdfast_state::audit::chain::Hash;
+use holdfast_state::backup::ledger::BackupEntry;
+use holdfast_state::resources::revision::Declaration;
+use holdfast_state::{Snapshot, View};
 
+use crate::catalog::head_of;
 use crate::error::BackupError;
 use crate::header::BackupHeader;
-use crate::keys::Openers;
+use crate::keys::DecryptionKeys;
 use crate::read::{BackupReader, Verified};
-use crate::shelf::head_of;
 
 /// What a rehearsal has checked.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,14 +34,14 @@ pub struct Rehearsed {
 /// A rehearsal under way. It takes a whole backup, and then those that follow it.
 #[derive(Debug)]
 pub struct Rehearser {
-    openers: Openers,
+    openers: DecryptionKeys,
     records: u64,
     last: Option<Box<(BackupHeader, Snapshot)>>,
 }
 
 impl Rehearser {
     /// Begins a rehearsal with these keys.
-    pub fn new(openers: Openers) -> Self {
+    pub fn new(openers: DecryptionKeys) -> Self {
         Self { openers, records: 0, last: None }
     }
 

@@ -4,12 +4,12 @@ use std::fs::File;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::state::Snapshot;
+use holdfast_state::Snapshot;
+use holdfast_state::audit::chain::{Head, Record};
 
 use crate::error::{BackupError, SeriesError};
 use crate::header::BackupHeader;
-use crate::keys::Openers;
+use crate::keys::DecryptionKeys;
 use crate::read::{BackupReader, RecordSink, Verified};
 
 /// Backups of one cluster whose audit records leave no gap. It has at least one.
@@ -19,7 +19,7 @@ pub struct Series {
     parts: Vec<Part>,
     /// Position of the newest in `parts`.
     newest: usize,
-    openers: Openers,
+    openers: DecryptionKeys,
 }
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ struct Part {
     header: BackupHeader,
 }
 
-fn open(file: &Path, openers: &Openers) -> Result<BackupReader<File>, BackupError> {
+fn open(file: &Path, openers: &DecryptionKeys) -> Result<BackupReader<File>, BackupError> {
     let unreadable = |error: std::io::Error| BackupError::Unreadable(error.to_string());
     // Each file is opened twice, which a pipe does not allow.
     if !file.metadata().map_err(unreadable)?.is_file() {
@@ -47,7 +47,7 @@ impl Series {
     /// Errors: a file is refused or of another cluster, or records between two files are missing.
     pub fn open(
         files: &[PathBuf],
-        openers: &Openers,
+        openers: &DecryptionKeys,
         cluster: Option<&str>,
     ) -> Result<Self, SeriesError> {
         let mut parts: Vec<Part> = Vec::new();

@@ -5,19 +5,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_core::audit::{Content, Hash, Head, Record};
-use holdfast_core::event::Event;
-use holdfast_core::seam::Entropy;
-use holdfast_core::state::Snapshot;
-use holdfast_core::stored::LOGIC_VERSION;
-use holdfast_core::{Actor, GroupId, Timestamp};
 use holdfast_seal::{Sealer, SealingKeys};
+use holdfast_state::audit::chain::{Content, Hash, Head, Record};
+use holdfast_state::log::event::Event;
+use holdfast_state::{Actor, Snapshot};
+use holdfast_types::seam::Entropy;
+use holdfast_types::stored::LOGIC_VERSION;
+use holdfast_types::{GroupId, Timestamp};
 
 use crate::frames::MAGIC;
+use crate::write;
 use crate::write::write_plain;
 use crate::{
-    AgeIdentity, BackupError, BackupHeader, BackupReader, Circumstances, Locks, Openers, Series,
-    WriteError, identities_in, peek, recipients_in, verify, verify_plain, write,
+    AgeIdentity, BackupError, BackupHeader, BackupMetadata, BackupReader, DecryptionKeys,
+    EncryptionKeys, Series, WriteError, identities_in, peek, recipients_in, verify, verify_plain,
 };
 
 struct Counter(AtomicU64);
@@ -28,13 +29,13 @@ impl Entropy for Counter {
     }
 }
 
-fn sealed() -> Locks {
+fn sealed() -> EncryptionKeys {
     let sealer = Sealer::new(SealingKeys::new([[1; 32]]), Arc::new(Counter(AtomicU64::new(0))));
-    Locks { recipients: Vec::new(), sealer: Some(sealer) }
+    EncryptionKeys { recipients: Vec::new(), sealer: Some(sealer) }
 }
 
-fn key(byte: u8) -> Openers {
-    Openers { sealing: SealingKeys::new([[byte; 32]]), identities: Vec::new() }
+fn key(byte: u8) -> DecryptionKeys {
+    DecryptionKeys { sealing: SealingKeys::new([[byte; 32]]), identities: Vec::new() }
 }
 
 /// A chain of so many records; `history` tells chains apart.
@@ -62,7 +63,7 @@ fn head(records: &[Record]) -> Head {
 fn taken(records: &[Record], after: usize) -> (BackupHeader, Snapshot) {
     let (audit, empty) = (head(records), Snapshot::empty(GroupId(1)));
     let state = Snapshot { index: audit.length, audit, logic_version: LOGIC_VERSION, ..empty };
-    let circumstances = Circumstances {
+    let circumstances = BackupMetadata {
         cluster: "prod".into(),
         agent: "a1".into(),
         taken_at: Timestamp(9000),
@@ -79,7 +80,7 @@ fn pages(records: &[Record]) -> impl FnMut(u64) -> Result<Vec<Record>, String> {
 }
 
 fn written(
-    locks: &Locks,
+    locks: &EncryptionKeys,
     (header, state): (BackupHeader, Snapshot),
     records: &[Record],
 ) -> Result<Vec<u8>, WriteError> {
@@ -101,9 +102,9 @@ fn refusal(file: &[u8]) -> BackupError {
 fn what_was_written_is_read_with_either_key_and_with_no_other() {
     let (records, identity) = (chain(20, 0), AgeIdentity::generate());
     let (header, state) = taken(&records, 5);
-    let locks = Locks { recipients: vec![identity.recipient()], ..sealed() };
+    let locks = EncryptionKeys { recipients: vec![identity.recipient()], ..sealed() };
     let file = written(&locks, (header.clone(), state.clone()), &records).expect("it is intact");
-    for openers in [key(1), Openers { identities: vec![identity], ..key(2) }] {
+    for openers in [key(1), DecryptionKeys { identities: vec![identity], ..key(2) }] {
         let reader = BackupReader::open(&file[..], &openers).expect("the key fits");
         assert_eq!(*reader.header(), header);
         let mut read = Vec::new();
@@ -113,7 +114,7 @@ fn what_was_written_is_read_with_either_key_and_with_no_other() {
         });
         assert_eq!((restored, &read[..]), (Ok(state.clone()), &records[5..]));
     }
-    let stranger = Openers { identities: vec![AgeIdentity::generate()], ..key(2) };
+    let stranger = DecryptionKeys { identities: vec![AgeIdentity::generate()], ..key(2) };
     let sealing_key = key(1).sealing.ids().next();
     let refused = verify(&file[..], &stranger).map(drop);
     assert_eq!(refused, Err(BackupError::Locked { sealing_key, recipients: 1 }));
@@ -125,9 +126,10 @@ fn what_was_written_is_read_with_either_key_and_with_no_other() {
 fn the_most_post_quantum_recipients_fit_beside_a_sealing_key_and_beside_no_others() {
     let secret = age::pq::Identity::generate().to_string();
     let identities = identities_in(age::secrecy::ExposeSecret::expose_secret(&secret));
-    let openers = Openers { identities: identities.expect("it is one"), ..key(2) };
+    let openers = DecryptionKeys { identities: identities.expect("it is one"), ..key(2) };
     let recipient = openers.identities[0].recipient().to_string().parse().expect("it is one");
-    let mut locks = Locks { recipients: vec![recipient; crate::MOST_RECIPIENTS], ..sealed() };
+    let mut locks =
+        EncryptionKeys { recipients: vec![recipient; crate::MOST_RECIPIENTS], ..sealed() };
     let records = chain(3, 0);
     let file = written(&locks, taken(&records, 0), &records).expect("they fit");
     assert_eq!(verify(&file[..], &openers).map(drop), Ok(()));
@@ -141,7 +143,7 @@ fn nothing_is_written_in_clear_text_or_with_a_broken_chain() {
     let records = chain(20, 0);
     let keyless = Sealer::new(SealingKeys::new([]), Arc::new(Counter(AtomicU64::new(0))));
     for sealer in [None, Some(keyless)] {
-        let refused = written(&Locks { sealer, ..sealed() }, taken(&records, 0), &records);
+        let refused = written(&EncryptionKeys { sealer, ..sealed() }, taken(&records, 0), &records);
         assert!(matches!(refused, Err(WriteError::NoLock)), "{refused:?}");
     }
     let other = chain(20, 1);

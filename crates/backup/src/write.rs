@@ -5,19 +5,19 @@ use std::io::{self, BufWriter, Read as _, Write};
 use age::stream::StreamWriter;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use holdfast_core::audit::{Hash, Head, Record};
-use holdfast_core::state::Snapshot;
-use holdfast_core::{Timestamp, stored};
+use holdfast_state::Snapshot;
+use holdfast_state::audit::chain::{Hash, Head, Record};
+use holdfast_types::{Timestamp, stored};
 
 use crate::chain::Chain;
 use crate::error::WriteError;
 use crate::frames::{self, BACKUP_FORMAT, MAGIC, PADDED_TO, Summed};
 use crate::header::{BackupHeader, keys_needed};
-use crate::keys::{Locks, MOST_RECIPIENTS};
+use crate::keys::{EncryptionKeys, MOST_RECIPIENTS};
 
 /// What the header says beside the facts of the state. See [`BackupHeader`] for the fields.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Circumstances {
+pub struct BackupMetadata {
     /// Name of the cluster.
     pub cluster: String,
     /// Name of the agent.
@@ -50,7 +50,7 @@ pub type RecordSource<'a> = &'a mut dyn FnMut(u64) -> Result<Vec<Record>, String
 
 impl BackupHeader {
     /// The header of a backup of this state.
-    pub fn of(state: &Snapshot, circumstances: Circumstances) -> Self {
+    pub fn of(state: &Snapshot, circumstances: BackupMetadata) -> Self {
         Self {
             cluster: circumstances.cluster,
             generation: state.generation,
@@ -71,7 +71,7 @@ impl BackupHeader {
     }
 }
 
-impl Locks {
+impl EncryptionKeys {
     /// Errors: no backup can be encrypted to these.
     pub fn check(&self) -> Result<(), WriteError> {
         if self.recipients.len() > MOST_RECIPIENTS {
@@ -100,7 +100,7 @@ impl Locks {
 /// output.
 pub fn write(
     out: &mut impl Write,
-    locks: &Locks,
+    locks: &EncryptionKeys,
     header: BackupHeader,
     state: &Snapshot,
     records: RecordSource<'_>,

@@ -3,8 +3,8 @@
 //! Times with a zone would need that zone's rules in the feed. Texts of users are escaped, so that
 //! no text adds a line or an event.
 
-use holdfast_core::Timestamp;
-use holdfast_core::signs::changes_direction;
+use holdfast_types::Timestamp;
+use holdfast_types::control_chars::changes_direction;
 
 use crate::stamp::stamp;
 use crate::window::Interval;

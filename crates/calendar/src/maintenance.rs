@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::ResourceSpec;
-use holdfast_core::{ResourceName, Timestamp};
+use holdfast_ops::resource::ResourceSpec;
+use holdfast_types::{ResourceName, Timestamp};
 
 use crate::feed::{Planned, feed};
 use crate::planning::window_of;
@@ -50,7 +50,7 @@ pub fn maintenance_feed<'a>(
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::resource::{Maintenance, Period};
+    use holdfast_ops::resource::{Maintenance, Period};
 
     use super::*;
 

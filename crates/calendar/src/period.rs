@@ -6,11 +6,11 @@
 
 use std::fmt;
 
-use holdfast_core::Timestamp;
-use holdfast_core::alert::Span;
-use holdfast_core::objective::Objective;
-use holdfast_core::resource::{CalendarUnit, SloWindow};
-use holdfast_core::spec::SpecError;
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{CalendarUnit, SloWindow};
+use holdfast_ops::slo::Objective;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::SpecError;
 use jiff::ToSpan as _;
 use jiff::civil::{Date, ISOWeekDate, Weekday};
 use jiff::tz::TimeZone;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::alert::Span;
-use holdfast_core::plan::Plan;
-use holdfast_core::resource::{ResourceSpec, ResourceState, Timetable};
-use holdfast_core::spec::SpecError;
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{ResourceSpec, ResourceState, Timetable};
+use holdfast_state::resources::window_schedule::Plan;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::SpecError;
 
 use crate::period::check_zones;
 use crate::window::{Interval, Window};
@@ -82,7 +82,7 @@ pub fn planning(state: &ResourceState, plan: Option<&Plan>, now: Timestamp) -> O
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::resource::{Freeze, Period, Risk};
+    use holdfast_ops::resource::{Freeze, Period, Risk};
 
     use super::*;
 

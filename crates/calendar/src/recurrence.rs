@@ -7,8 +7,8 @@ use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use holdfast_core::Timestamp;
-use holdfast_core::spec::SpecError;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::SpecError;
 
 use crate::stamp::{read_stamp, stamp};
 

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display};
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use jiff::civil::Date;
 
 use crate::recurrence::{DAYS, Frequency, NthDay, Recurrence};

@@ -1,6 +1,6 @@
 //! Moments as calendars write them: `20270328T013000Z`.
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 /// Writes a moment in UTC, without its milliseconds.
 pub(crate) fn stamp(moment: Timestamp) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::iter::successors;
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use jiff::Span;
 use jiff::civil::{Date, date};
 use jiff::tz::TimeZone;

@@ -7,9 +7,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::spec::SpecError;
-use holdfast_core::time::spelled;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::SpecError;
+use holdfast_types::time::spelled;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{self, TimeZone};
 

@@ -1,6 +1,6 @@
 //! The command line: every command with its arguments.
 
-mod habit;
+mod suggestions;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -8,17 +8,22 @@ use std::path::Path;
 use clap::CommandFactory as _;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
-use crate::command::{
-    alert, apply, audit, ca, change, check, cluster, completion, coverage, dns, doctor, drill,
-    endpoint, events, exclusion, export, freeze, gate, incident, maintenance, man, overrides, page,
-    pause, policy, report, resources, safety, secret, service, settings, silence, slo, status,
-    tsig, wait_applied, zone,
+use crate::command::access::{ca, secret};
+use crate::command::audit::{self, events, report};
+use crate::command::cluster::{self, doctor, settings};
+use crate::command::failover::{check, endpoint, overrides, pause, policy, service, status};
+use crate::command::monitoring::{
+    alert, change, deploy_gate, exclusion, incident, page, silence, slo,
 };
+use crate::command::recovery::{coverage, drill, safety};
+use crate::command::resources::{self, apply, export, freeze, maintenance};
+use crate::command::zones::{dns, tsig, wait_applied, zone};
+use crate::command::{completion, man};
 use crate::manifest;
 use crate::options::Options;
 use crate::server_args::ServerCommand;
 
-pub(crate) use self::habit::meant;
+pub(crate) use self::suggestions::meant;
 
 /// Keeps services reachable: agents probe endpoints, agree which ones are down, and answer DNS accordingly.
 #[derive(Debug, clap::Parser)]
@@ -73,11 +78,11 @@ pub(crate) enum Command {
     Endpoint(endpoint::Args),
     /// Run a program only while its endpoint is the one writer of an exclusive service.
     #[cfg(target_os = "linux")]
-    Guard(crate::command::guard::Args),
+    Guard(crate::command::failover::guard::Args),
     /// Keep the program of a guard; `guard` starts this itself.
     #[command(hide = true)]
     #[cfg(target_os = "linux")]
-    GuardKeeper(crate::command::guard::keeper::Args),
+    GuardKeeper(crate::command::failover::guard::keeper::Args),
     /// Run a check from this machine.
     #[command(subcommand)]
     Check(check::Args),
@@ -86,10 +91,10 @@ pub(crate) enum Command {
     Override(overrides::Args),
     /// Run recovery plans, follow their steps, and approve, pause or undo them.
     #[command(subcommand)]
-    Plan(crate::command::plan::Args),
+    Plan(crate::command::recovery::plan::Args),
     /// Give regions groups of their own; move all services out of a region, and back.
     #[command(subcommand)]
-    Region(crate::command::region::Args),
+    Region(crate::command::regions::Args),
     /// Turn the switches of safety rules on and off.
     #[command(subcommand)]
     Switch(safety::SwitchArgs),
@@ -107,7 +112,7 @@ pub(crate) enum Command {
     Freeze(freeze::Args),
     /// Test hooks.
     #[command(subcommand)]
-    Hook(crate::command::hook::Args),
+    Hook(crate::command::recovery::hook::Args),
     /// Show objectives and their error budgets.
     #[command(subcommand)]
     Slo(slo::Args),
@@ -116,7 +121,7 @@ pub(crate) enum Command {
     Exclusion(exclusion::Args),
     /// Ask whether error budgets allow a change, for pipelines.
     #[command(subcommand)]
-    Gate(gate::Args),
+    Gate(deploy_gate::Args),
     /// Rehearse recoveries, and show what they measured and what is overdue.
     #[command(subcommand)]
     Drill(drill::Args),
@@ -135,7 +140,7 @@ pub(crate) enum Command {
     #[command(alias = "unpause")]
     Resume(pause::ResumeArgs),
     /// Make another endpoint the writer of an exclusive service, and wait for it.
-    Switchover(crate::command::switchover::Args),
+    Switchover(crate::command::failover::switchover::Args),
     /// Show and change the members of the cluster, and recover or upgrade it.
     #[command(subcommand)]
     Cluster(cluster::Args),
@@ -143,10 +148,10 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Backup(crate::command::backup::BackupCommand),
     /// Restore one declaration from a backup, or all of it into an empty cluster.
-    Restore(crate::command::restore::Args),
+    Restore(crate::command::backup::restore::Args),
     /// Check that agents may be replaced by a newer program, and replace them in order.
     #[command(subcommand)]
-    Upgrade(crate::command::upgrade::Args),
+    Upgrade(cluster::upgrade::Args),
     /// Show and change the settings of the whole group.
     #[command(subcommand)]
     Settings(settings::Args),

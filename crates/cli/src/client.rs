@@ -10,8 +10,8 @@
 //! What [`Client::call`] does not do: wait and go round again. A quorum that is missing is told at once. [`Client::settle`]
 //! does, for changes: as long as it is not known whether one was made, and where the cluster has answered this command before.
 
-mod aim;
 mod stubs;
+mod target_group;
 mod waiting;
 
 use std::cell::Cell;
@@ -23,9 +23,9 @@ use std::time::Duration;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use holdfast_core::hash::Hash;
-use holdfast_core::time::millis;
-use holdfast_core::{RequestId, Timestamp};
+use holdfast_types::hash::Hash;
+use holdfast_types::time::millis;
+use holdfast_types::{RequestId, Timestamp};
 use holdfast_wire::pb::v1::ChangeNote;
 use holdfast_wire::tls::TlsMaterial;
 use prost::Message as _;
@@ -36,8 +36,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, ConnectError, Request, Response, Status};
 use tonic_types::StatusExt as _;
 
-use self::aim::Aim;
 pub use self::stubs::*;
+use self::target_group::GroupTarget;
 use crate::context::{Connection, Security};
 use crate::exit::Exit;
 use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
@@ -120,7 +120,7 @@ pub(crate) struct Client {
     /// What is said of each change.
     note: Option<ChangeNote>,
     intent: Option<Hash>,
-    aim: Aim,
+    aim: GroupTarget,
 }
 
 #[derive(Debug, Clone)]
@@ -188,7 +188,7 @@ impl Client {
             as_of: AsOf::default(),
             note: None,
             intent: None,
-            aim: Aim::default(),
+            aim: GroupTarget::default(),
         })
     }
 

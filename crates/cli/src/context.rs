@@ -7,15 +7,15 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use holdfast_core::Timestamp;
 use holdfast_host::mistakes;
+use holdfast_types::Timestamp;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
 use serde::Deserialize;
 
+use crate::certificate_reload::Following;
 use crate::failure::Failure;
-use crate::following::Following;
 use crate::options::{Options, parse_group};
-use crate::saved;
+use crate::text_input;
 
 /// The most members that are asked one after the other.
 pub(crate) const MAX_MEMBERS: usize = 32;
@@ -101,7 +101,7 @@ pub(crate) struct Connection {
 impl ContextFile {
     /// Reads a context file; relative paths in it are relative to it. Errors: what is wrong, with line and column.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
-        let text = saved::read(path).map_err(|error| {
+        let text = text_input::read(path).map_err(|error| {
             Failure::error(format!("cannot read the context file {}: {error}", path.display()))
                 .next("pass --context FILE, or --endpoint HOST:PORT with --ca, --cert and --key")
         })?;

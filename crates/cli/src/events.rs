@@ -1,38 +1,38 @@
 //! One line per fact, for people: when, about what, what kind, and what came of what.
 
+pub(crate) mod access;
 pub(crate) mod backups;
 mod convergence;
-pub(crate) mod custody;
 mod regional;
 pub(crate) mod retention;
-mod sentence;
+pub(crate) mod sentence;
 
-use holdfast_core::call::CallResult;
-use holdfast_core::explain::too_few_can_judge;
-use holdfast_core::guidance::GuidanceChange;
-use holdfast_core::objective::LedgerEntry;
-use holdfast_core::overrides::with_ticket;
-use holdfast_core::spec::Settings;
-use holdfast_core::time::millis;
-use holdfast_core::{Generation, Timestamp};
+use holdfast_failover::overrides::with_ticket;
+use holdfast_failover::placement::GuidanceChange;
+use holdfast_ops::slo::LedgerEntry;
+use holdfast_state::analysis::explain::too_few_can_judge;
+use holdfast_state::recovery::hook_call::CallResult;
+use holdfast_types::spec::Settings;
+use holdfast_types::time::millis;
+use holdfast_types::{Generation, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use pb::event::Event;
 
+use crate::humanize;
 use crate::output::shown;
-use crate::words;
 
 pub(crate) use self::sentence::sentence;
 
 /// What happened to a region group, or to the owner of a zone.
 fn ownership(news: &pb::OwnershipNews) -> String {
-    let news = holdfast_core::regions::OwnershipNews::from_proto(news.clone());
+    let news = holdfast_state::regions::registry::OwnershipNews::from_proto(news.clone());
     news.map_or(String::new(), |news| news.told())
 }
 
 /// What happened on an agent without a quorum.
 fn spooled(record: &pb::Spooled) -> String {
-    let event = record.event.clone().map(holdfast_core::spool::SpooledEvent::from_proto);
+    let event = record.event.clone().map(holdfast_state::audit::spool::SpooledEvent::from_proto);
     event.and_then(Result::ok).map_or(String::new(), |event| event.told(&record.agent))
 }
 
@@ -44,10 +44,10 @@ pub(crate) fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> Stri
         true => format!(
             "#{} {} {subject} {}",
             record.sequence,
-            words::moment(record.at_ms),
+            humanize::moment(record.at_ms),
             record.kind
         ),
-        false => format!("{} {subject} {}", words::near(record.at_ms, now), record.kind),
+        false => format!("{} {subject} {}", humanize::near(record.at_ms, now), record.kind),
     };
     for part in [detail, by(record)] {
         if !part.is_empty() {
@@ -59,7 +59,7 @@ pub(crate) fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> Stri
         line = format!(
             "{line} [index {} request {} hash {short}]",
             record.index,
-            words::dash(&record.request_id)
+            humanize::dash(&record.request_id)
         );
     }
     shown(&line).into_owned()
@@ -119,21 +119,27 @@ fn detail(event: &Event) -> String {
             "the rules do not settle: report it with this log".to_owned()
         }
         Event::MoveBlocked(e) => {
-            format!("{} holds back {}", words::block(e.reason), words::selection(e.wanted.as_ref()))
+            format!(
+                "{} holds back {}",
+                humanize::block(e.reason),
+                humanize::selection(e.wanted.as_ref())
+            )
         }
-        Event::MoveWithheld(e) => format!("would answer {}", words::selection(e.wanted.as_ref())),
+        Event::MoveWithheld(e) => {
+            format!("would answer {}", humanize::selection(e.wanted.as_ref()))
+        }
         Event::OverrideSet(order) => format!(
             "{} by {} until {}: {} (override {})",
-            words::order(order.order.as_ref()),
+            humanize::order(order.order.as_ref()),
             order.actor,
-            words::moment(order.expires_at_ms),
+            humanize::moment(order.expires_at_ms),
             with_ticket(&order.reason, &order.ticket),
             order.id
         ),
         Event::OverrideEnded(e) => {
             let order = e.r#override.as_ref();
             let number = order.map_or(0, |order| order.id);
-            let what = words::order(order.and_then(|order| order.order.as_ref()));
+            let what = humanize::order(order.and_then(|order| order.order.as_ref()));
             with_reason(format!("{what} ended by {} (override {number})", e.by), &e.reason)
         }
         Event::Guided(change) => guided(change).unwrap_or_default(),
@@ -141,10 +147,10 @@ fn detail(event: &Event) -> String {
         Event::AutomationResumed(e) => with_reason(format!("by {}", e.by), &e.reason),
         Event::PartPaused(e) => {
             let pause = e.pause.as_ref().map(paused).unwrap_or_default();
-            format!("{} {pause}", words::paused_part(e.part.as_ref()))
+            format!("{} {pause}", humanize::paused_part(e.part.as_ref()))
         }
         Event::PartResumed(e) => {
-            let part = words::paused_part(e.part.as_ref());
+            let part = humanize::paused_part(e.part.as_ref());
             with_reason(format!("{part} by {}", e.by), &e.reason)
         }
         Event::CallOpened(e) => {
@@ -161,23 +167,23 @@ fn detail(event: &Event) -> String {
         }
         Event::BreakglassUsed(e) => format!("{} (binding {})", e.command, e.binding),
         Event::SealingKeyUsed(e) => e.key.clone(),
-        Event::SecretsResealed(e) => format!("{} under {}", words::first(&e.names, 5), e.key),
-        Event::AccessChanged(e) => custody::request(e),
-        Event::LockdownBegan(e) => custody::lockdown(e),
+        Event::SecretsResealed(e) => format!("{} under {}", humanize::first(&e.names, 5), e.key),
+        Event::AccessChanged(e) => access::request(e),
+        Event::LockdownBegan(e) => access::lockdown(e),
         Event::LockdownEnded(e) => with_reason(format!("incident {}", e.incident), &e.reason),
         Event::RunStarted(e) => with_reason(format!("run {} of plan {}", e.run, e.plan), &e.reason),
         Event::RunStepChanged(e) => {
-            let state = holdfast_core::run::StepState::from_proto(e.state);
+            let state = holdfast_state::recovery::run::StepState::from_proto(e.state);
             let (state, wave) = (state.map_or("", |state| state.label()), u64::from(e.wave) + 1);
             with_reason(format!("run {}, wave {wave}: {} {state}", e.run, e.step), &e.note)
         }
         Event::RunChanged(e) => {
-            let change = holdfast_core::run::RunChange::from_proto(e.change);
+            let change = holdfast_state::recovery::run::RunChange::from_proto(e.change);
             let change = change.map_or("change", |change| change.label());
             with_reason(format!("{change} of run {}", e.run), &e.reason)
         }
         Event::RunEnded(e) => {
-            let state = holdfast_core::run::RunState::from_proto(e.state);
+            let state = holdfast_state::recovery::run::RunState::from_proto(e.state);
             let state = state.map_or("", |state| state.label());
             with_reason(format!("run {} of plan {} {state}", e.run, e.plan), &e.note)
         }
@@ -186,11 +192,11 @@ fn detail(event: &Event) -> String {
             entry.map_or_else(|| e.slo.clone(), |entry| format!("{} {entry}", e.slo))
         }
         Event::AuthorizationChanged(e) => {
-            let step = holdfast_core::authorization::AuthorizationStep::from_proto(e.step);
+            let step = holdfast_failover::writer_lease::AuthorizationStep::from_proto(e.step);
             format!("{} {} (epoch {})", e.endpoint, step.map_or("?", |step| step.label()), e.epoch)
         }
         Event::CheckUnjudged(e) => {
-            let why = words::abstention(e.why.as_ref());
+            let why = humanize::abstention(e.why.as_ref());
             too_few_can_judge((&e.check, &e.endpoint), e.endpoints as usize, &why)
         }
         Event::CheckJudged(e) => format!("observers can judge check {} again", e.check),
@@ -199,7 +205,7 @@ fn detail(event: &Event) -> String {
         Event::Spooled(e) => spooled(e),
         Event::DrillSkipped(e) => with_reason(e.drill.clone(), &e.why),
         Event::DrillEnded(e) => {
-            let outcome = words::drill_outcome(e.outcome);
+            let outcome = humanize::drill_outcome(e.outcome);
             with_reason(format!("{} (run {}) {outcome}", e.drill, e.id), &e.note)
         }
         Event::RetentionChanged(e) => with_reason(retention::changed(e), &e.reason),
@@ -227,7 +233,7 @@ fn detail(event: &Event) -> String {
             short(&e.digest)
         ),
         Event::ZoneStale(e) => {
-            let what = match holdfast_core::copied::Problem::of(Some(&e.problem)).failure {
+            let what = match holdfast_types::zone::copied::Problem::of(Some(&e.problem)).failure {
                 Some(_) => "its primaries give no newer copy: ",
                 None => "",
             };
@@ -242,8 +248,8 @@ fn detail(event: &Event) -> String {
             .join(", ticket "),
         Event::ChangeConfirmed(e) => format!("the changes of {} stay", e.id),
         Event::ChangeStays(e) => format!("{} could not be taken back: {}", e.name, e.problem),
-        Event::ResourceApplied(e) => words::declared(e.resource.as_ref()),
-        Event::ResourceDeleted(e) => words::resource(e.key.as_ref()),
+        Event::ResourceApplied(e) => humanize::declared(e.resource.as_ref()),
+        Event::ResourceDeleted(e) => humanize::resource(e.key.as_ref()),
         Event::TsigKeyApplied(e) => format!("{} ({})", e.key, e.algorithm),
         Event::TsigKeyRemoved(e) => e.key.clone(),
         Event::ZoneSigningChanged(e) => {
@@ -284,13 +290,13 @@ fn detail(event: &Event) -> String {
 }
 
 fn paused(pause: &pb::Pause) -> String {
-    let until = words::moment(pause.expires_at_ms);
+    let until = humanize::moment(pause.expires_at_ms);
     format!("by {} until {until}: {}", pause.actor, with_ticket(&pause.reason, &pause.ticket))
 }
 
 /// How long all members know newer rules before the group decides by them.
 pub(crate) fn upgrade_after(settings: &pb::Settings) -> String {
-    words::duration(settings.upgrade_after_ms.unwrap_or(millis(Settings::UPGRADE_AFTER)))
+    humanize::duration(settings.upgrade_after_ms.unwrap_or(millis(Settings::UPGRADE_AFTER)))
 }
 
 /// The settings that differ.
@@ -299,10 +305,10 @@ fn settings(event: &pb::SettingsChanged) -> String {
     let moves = |most: Option<u32>| most.map_or("none".to_owned(), |most| most.to_string());
     let of = |settings: pb::Settings| {
         [
-            ("ttl_floor", words::seconds(settings.ttl_floor_ms)),
-            ("warm_up", words::seconds(settings.warm_up_ms)),
+            ("ttl_floor", humanize::seconds(settings.ttl_floor_ms)),
+            ("warm_up", humanize::seconds(settings.warm_up_ms)),
             ("max_moves", moves(settings.max_moves)),
-            ("window", words::seconds(settings.window_ms)),
+            ("window", humanize::seconds(settings.window_ms)),
             ("upgrade_after", upgrade_after(&settings)),
             ("max_removed_percent", moves(settings.max_removed_percent)),
             ("panic_percent", moves(settings.panic_percent)),
@@ -335,7 +341,7 @@ fn zone_updated(event: &pb::ZoneUpdated) -> String {
 fn restored(event: &pb::GroupRestored) -> String {
     let pb::GroupRestored { agent, index, state_hash, .. } = event;
     // A generation is the moment of its restore.
-    let age = words::duration(event.generation.saturating_sub(event.known_until_ms));
+    let age = humanize::duration(event.generation.saturating_sub(event.known_until_ms));
     let until = Timestamp(event.known_until_ms);
     let text = format!(
         "from the backup of {until} ({age} old) by {agent}, index {index}, state {state_hash:.12}"
@@ -401,8 +407,8 @@ fn verdict_changed(e: &pb::VerdictChanged) -> String {
     let mut text = format!(
         "{} {} → {} by check {}",
         e.endpoint,
-        words::verdict(e.before),
-        words::verdict(e.after),
+        humanize::verdict(e.before),
+        humanize::verdict(e.after),
         e.check
     );
     if agree > 0 {
@@ -417,7 +423,11 @@ fn verdict_changed(e: &pb::VerdictChanged) -> String {
     let abstained: Vec<_> = e.evidence.iter().filter_map(|one| one.abstention.as_ref()).collect();
     match abstained.first() {
         Some(why) => {
-            format!("{text}; {} cannot judge ({})", abstained.len(), words::abstention(Some(why)))
+            format!(
+                "{text}; {} cannot judge ({})",
+                abstained.len(),
+                humanize::abstention(Some(why))
+            )
         }
         None => text,
     }
@@ -425,29 +435,29 @@ fn verdict_changed(e: &pb::VerdictChanged) -> String {
 
 /// Why a probe failed: `connect refused: no listener`.
 pub(crate) fn failure(failure: &pb::Failure) -> String {
-    let (phase, kind) = (words::phase(failure.phase), words::failure_kind(failure.kind));
+    let (phase, kind) = (humanize::phase(failure.phase), humanize::failure_kind(failure.kind));
     with_reason(format!("{phase} {kind}"), &failure.detail)
 }
 
 fn ttl_changed(e: &pb::TtlChanged) -> String {
     let told = format!(
         "{} → {} cause {}",
-        words::seconds(e.before_ms),
-        words::seconds(e.after_ms),
-        words::ttl_cause(e.cause)
+        humanize::seconds(e.before_ms),
+        humanize::seconds(e.after_ms),
+        humanize::ttl_cause(e.cause)
     );
     if e.after_ms >= e.before_ms {
         return told;
     }
-    format!("{told}, longer answers are forgotten at {}", words::moment(e.forgotten_at_ms))
+    format!("{told}, longer answers are forgotten at {}", humanize::moment(e.forgotten_at_ms))
 }
 
 fn selection_changed(e: &pb::SelectionChanged) -> String {
     format!(
         "{} → {} cause {}{} (epoch {})",
-        words::selection(e.before.as_ref()),
-        words::selection(e.after.as_ref()),
-        words::cause(e.cause),
+        humanize::selection(e.before.as_ref()),
+        humanize::selection(e.after.as_ref()),
+        humanize::cause(e.cause),
         all_down(e),
         e.epoch
     )
@@ -456,15 +466,15 @@ fn selection_changed(e: &pb::SelectionChanged) -> String {
 /// What chose an answer where it was not the verdicts.
 fn all_down(e: &pb::SelectionChanged) -> String {
     e.all_down.as_ref().map_or(String::new(), |policy| {
-        let policy = words::all_down(policy);
+        let policy = humanize::all_down(policy);
         format!(": nothing is up, so the all-down policy chose: {policy}")
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::PoolName;
-    use holdfast_core::spec::AllDown;
+    use holdfast_types::PoolName;
+    use holdfast_types::spec::AllDown;
 
     use super::*;
 

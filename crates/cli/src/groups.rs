@@ -23,16 +23,16 @@ use std::time::Duration;
 
 use clap::{ArgMatches, FromArgMatches as _};
 use futures_util::future::{join, join_all};
-use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::hints::Told;
+pub(crate) use self::hints::GroupHints;
 use self::reach::{Reach, is_of, reach_of};
 use self::scope::Scope;
 use crate::cli::{Cli, Command};
 use crate::client::{Client, rpc};
-use crate::command::status::NO_MATCH;
+use crate::command::failover::status::NO_MATCH;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{AsOf, GroupPart, Output, Page, is_captured, note};

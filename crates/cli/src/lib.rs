@@ -3,45 +3,46 @@
 //! The crate does not depend on the agent, so it builds beside it, and on systems other than Linux.
 //! Nothing is decided here that the cluster has to decide: commands send and show.
 
+mod certificate_reload;
 mod cli;
 pub mod client;
 pub mod clock;
 pub mod command;
+mod compat;
 mod context;
 mod dns_client;
 pub mod durable;
 mod events;
 pub mod exit;
 pub mod failure;
-mod following;
 mod groups;
+mod humanize;
 mod manifest;
 mod number;
 pub mod options;
 pub mod output;
 pub mod placement;
 mod polling;
-mod reading;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]
 mod released;
 #[cfg(test)]
 #[path = "../../../tests/released/keys.rs"]
 mod released_keys;
-mod saved;
 pub mod server_args;
 pub mod session;
+mod stale_reads;
 mod survey;
 #[cfg(test)]
 mod testing;
-mod words;
+mod text_input;
 
 use std::path::Path;
 
 use clap::error::ContextKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use futures_util::future::LocalBoxFuture;
-use holdfast_core::pem;
+use holdfast_types::pem;
 use tokio::runtime::Runtime;
 
 use crate::cli::{Cli, Command};

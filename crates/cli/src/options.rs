@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::builder::{OsStringValueParser, TypedValueParser};
 
+use crate::humanize::parse_duration;
 use crate::output::Format;
-use crate::words::parse_duration;
 
 const HEADING: &str = "Global options";
 
@@ -70,7 +70,7 @@ pub struct Options {
 }
 
 /// The number of a request.
-pub(crate) use holdfast_core::RequestId;
+pub(crate) use holdfast_types::RequestId;
 
 /// How long a command may wait for answers where nobody says.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -89,7 +89,7 @@ fn file() -> impl TypedValueParser<Value = PathBuf> {
 
 /// Takes an empty name as well: an empty variable is an unset one.
 pub(crate) fn parse_group(text: &str) -> Result<String, String> {
-    if text.is_empty() || holdfast_core::RegionName::new(text).is_ok() {
+    if text.is_empty() || holdfast_types::RegionName::new(text).is_ok() {
         return Ok(text.to_owned());
     }
     Err(format!("{text:?} is no name of a group; write global, or a region such as eu"))

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::placement::{self, Loss, Placed};
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::spec::Quorum;
-use holdfast_core::{RegionName, State};
+use holdfast_state::State;
+use holdfast_state::analysis::agent_placement::{self, Loss, Placed};
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_types::RegionName;
+use holdfast_types::spec::Quorum;
 use holdfast_wire::pb::v1 as pb;
 
 /// The losses after which nothing could be decided, under the usual rule and this logic version.
@@ -15,12 +16,12 @@ pub(crate) fn blind_after(members: &[pb::Member], logic_version: u32) -> Vec<Los
         Some(Placed { region, votes: member.voter, probes: roles_of(member).prober })
     };
     let agents: Vec<Placed> = members.iter().filter_map(placed).collect();
-    placement::blind_after(&Quorum::default(), &agents, logic_version)
+    agent_placement::blind_after(&Quorum::default(), &agents, logic_version)
 }
 
 /// The same of the first members of a new cluster.
 pub fn blind_at_first(agents: &[Placed]) -> Vec<Loss> {
-    placement::blind_after(&Quorum::default(), agents, State::LOGIC_VERSION)
+    agent_placement::blind_after(&Quorum::default(), agents, State::LOGIC_VERSION)
 }
 
 /// The roles of a member; all, where it names none.

@@ -2,8 +2,8 @@
 
 use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
 
-use holdfast_core::RequestId;
-use holdfast_core::hash::Hash;
+use holdfast_types::RequestId;
+use holdfast_types::hash::Hash;
 
 use crate::client::Client;
 use crate::clock;

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_core::regions::GLOBAL_NAME;
-use holdfast_core::{Generation, Timestamp};
+use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_types::{Generation, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Answer, Client, cluster};
@@ -56,7 +56,7 @@ pub(crate) fn stopped(node: &pb::Node) -> Option<&str> {
 /// What there is to know of an agent that the group goes on without, and the next step; `None` for all others.
 pub(crate) fn dismissal(seen: &pb::GetClusterResponse) -> Option<(String, &'static str)> {
     let name = seen.node.as_ref().map_or("this agent", |node| &node.name);
-    let text = match holdfast_core::GroupId(seen.group).is_regional() {
+    let text = match holdfast_types::GroupId(seen.group).is_regional() {
         true => format!(
             "the group of its region goes on without {name}; that alone does not stop its DNS"
         ),

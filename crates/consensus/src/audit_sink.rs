@@ -4,7 +4,7 @@
 //! record that neither this store nor a quorum of the members' has made durable. A store that is full or slow says so,
 //! and mutations are refused with its reason; observations, time and leadership go on.
 
-use holdfast_core::audit::{Head, Record};
+use holdfast_state::audit::chain::{Head, Record};
 
 /// Where the audit records of one group go.
 pub trait AuditSink: Send + Sync + 'static {

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::seam::Clock;
-use holdfast_core::{AgentId, Timestamp};
+use holdfast_types::seam::Clock;
+use holdfast_types::{AgentId, Timestamp};
 use tokio::time::Instant;
 
 /// A clock that is no further than this from the middle is as right as any.

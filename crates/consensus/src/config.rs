@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::seam::{Clock, Entropy};
-use holdfast_core::{AgentId, GroupId};
+use holdfast_types::seam::{Clock, Entropy};
+use holdfast_types::{AgentId, GroupId};
 use holdfast_wire::peer::{PeerAddress, Wire};
 use openraft::{Config, SnapshotPolicy};
 
@@ -36,7 +36,7 @@ impl Member {
 
 /// Where an agent listens, as its own configuration says: both `IP:PORT`, as others reach it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Listens {
+pub struct ListenAddresses {
     /// For other agents.
     pub peer: String,
     /// For clients of its API.
@@ -117,7 +117,7 @@ pub struct GroupConfig {
     /// This agent.
     pub me: Member,
     /// Where it listens, which it tells the others after a move; absent where it does not know how it is reached.
-    pub listens: Option<Listens>,
+    pub listens: Option<ListenAddresses>,
     /// Where it stores.
     pub storage: Storage,
     /// How fast it is.
@@ -163,7 +163,7 @@ impl GroupConfig {
     }
 
     pub(crate) fn raft(&self) -> Result<Config, openraft::ConfigError> {
-        let millis = holdfast_core::time::millis;
+        let millis = holdfast_types::time::millis;
         let timings = &self.timings;
         Config {
             cluster_name: format!("{}/{}", self.cluster, self.group),
@@ -195,7 +195,7 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the group needs of the world.
 #[derive(Clone)]
-pub struct Seams {
+pub struct GroupDeps {
     /// The way to other agents.
     pub wire: Arc<dyn Wire>,
     /// Wall time, for stamps.
@@ -208,7 +208,7 @@ pub struct Seams {
     pub fatal: Fatal,
 }
 
-impl std::fmt::Debug for Seams {
+impl std::fmt::Debug for GroupDeps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Seams")
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use holdfast_core::{AgentId, Generation};
+use holdfast_types::{AgentId, Generation};
 
 use crate::group::LogEnd;
 

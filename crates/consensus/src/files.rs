@@ -9,13 +9,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::audit::Hash;
+use holdfast_state::audit::chain::Hash;
 use rustix::io::Errno;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Storage;
+use crate::disk_reserve;
 use crate::log_store::MemoryDisk;
-use crate::room;
 
 impl Storage {
     /// The content of a file, where there is one.
@@ -113,17 +113,17 @@ impl Storage {
         let Self::Directory(directory) = self else { return };
         let directory = directory.clone();
         // It is tried again; a panic there is no reason to end here.
-        let _ = tokio::task::spawn_blocking(move || room::keep(&directory)).await;
+        let _ = tokio::task::spawn_blocking(move || disk_reserve::keep(&directory)).await;
     }
 }
 
 /// Writes files anew that were deleted while the group runs: without them it could not start again.
-pub(crate) struct Keeper {
+pub(crate) struct FileRestorer {
     storage: Storage,
     known: BTreeMap<&'static str, Option<Bytes>>,
 }
 
-impl Keeper {
+impl FileRestorer {
     /// How often it looks.
     const EVERY: Duration = Duration::from_secs(5);
 
@@ -197,7 +197,7 @@ pub fn replace_file(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<()
         file.write_all(bytes)?;
         file.sync_all()
     };
-    if let Err(error) = room::with(directory, bytes.len() as u64, write) {
+    if let Err(error) = disk_reserve::with(directory, bytes.len() as u64, write) {
         // What it holds is of no use, and others need its room.
         let _ = File::create(&temporary);
         return Err(error);
@@ -218,7 +218,7 @@ mod tests {
     async fn a_file_that_is_deleted_while_the_group_runs_is_written_anew() {
         let directory = tempfile::tempdir().expect("a directory");
         let storage = Storage::Directory(directory.path().to_owned());
-        let mut keeper = Keeper::new(&storage, &["identity", "absent"]);
+        let mut keeper = FileRestorer::new(&storage, &["identity", "absent"]);
         keeper.look().await;
         storage.replace("identity", "mine".into()).expect("written");
         keeper.look().await;

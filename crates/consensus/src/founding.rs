@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use holdfast_core::AgentId;
-use holdfast_core::membership::Member as Recorded;
+use holdfast_state::cluster::membership::Member as Recorded;
+use holdfast_types::AgentId;
 
 use crate::config::{Member, Storage};
 use crate::files::{checked, with_sum};

@@ -97,7 +97,7 @@ impl Stored {
 }
 
 /// The generation of a group's member that runs.
-pub(crate) struct Life {
+pub(crate) struct CurrentGeneration {
     storage: Storage,
     /// The log of the directory, once it is open.
     log: OnceLock<LogStore>,
@@ -112,7 +112,7 @@ pub(crate) struct Life {
     is_blank: AtomicBool,
 }
 
-impl Life {
+impl CurrentGeneration {
     /// That of the directory. Errors: the file cannot be read, or is damaged.
     pub(crate) fn load(storage: &Storage) -> io::Result<Self> {
         let stored = Stored::load(storage)?;

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerHandler, PeerRefusal, RefusalReason, Sender, WireError,
 };

@@ -27,7 +27,7 @@ use std::fs::{self, File};
 use std::io;
 
 use bytes::Bytes;
-use holdfast_core::{AgentId, BootId, Timestamp};
+use holdfast_types::{AgentId, BootId, Timestamp};
 
 use crate::config::Storage;
 use crate::files::{checked, with_sum};

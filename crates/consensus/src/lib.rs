@@ -15,8 +15,9 @@
 mod audit_sink;
 mod clocks;
 mod codec;
+mod compat;
 mod config;
-mod contacts;
+mod disk_reserve;
 mod error;
 mod files;
 mod founding;
@@ -24,13 +25,13 @@ mod generation;
 mod group;
 mod groups;
 mod identity;
+mod known_peers;
 mod log_store;
 mod metrics;
 mod network;
 mod promises;
 mod recovery;
 mod restoration;
-mod room;
 mod rt;
 mod scope;
 mod state_machine;
@@ -41,7 +42,8 @@ mod testing_net;
 mod types;
 
 pub use audit_sink::{AuditSink, NoAudit};
-pub use config::{GroupConfig, Listens, Member, Seams, Storage, Timings};
+pub use compat::*;
+pub use config::{GroupConfig, GroupDeps, ListenAddresses, Member, Storage, Timings};
 pub use error::{
     Attempts, ChangeError, ProposeError, ReadError, RecoverError, RestoreError, StartError,
 };

@@ -18,7 +18,7 @@ use std::fmt::Write as _;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use holdfast_core::{AgentId, BootId};
+use holdfast_types::{AgentId, BootId};
 use openraft::vote::RaftLeaderId as _;
 
 use crate::config::Storage;
@@ -46,13 +46,13 @@ pub(crate) struct Promises {
     began: Promise,
     /// Where this member's own promises are stored; absent until the group runs.
     log: OnceLock<LogStore>,
-    known: Mutex<Known>,
+    known: Mutex<KnownPromises>,
     /// Whether the others were asked for what this member promised.
     vouched: AtomicBool,
 }
 
 #[derive(Default)]
-struct Known {
+struct KnownPromises {
     members: BTreeMap<AgentId, Promise>,
     /// What is on disk of it.
     stored: BTreeMap<AgentId, Promise>,
@@ -202,7 +202,7 @@ impl Promises {
         Some(text)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Known> {
+    fn lock(&self) -> MutexGuard<'_, KnownPromises> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

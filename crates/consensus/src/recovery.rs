@@ -4,7 +4,7 @@
 //! … last entry │ rules that know recoveries │ membership: the survivor votes, kept members learn │ RecoverGroup: who, when, why
 //! ```
 //!
-//! The order was made durable while the group ran ([`Life::order`](crate::generation::Life::order)). The next
+//! The order was made durable while the group ran ([`CurrentGeneration::order`](crate::generation::CurrentGeneration::order)). The next
 //! start carries it out before Raft opens the log: it writes the entries in one step, as a leader of a later term would
 //! have. Everything that was in the log stays, agreed on or not, because a lost member may have acknowledged it. Raft
 //! then finds itself the only voter, leads, and applies all.
@@ -17,7 +17,8 @@ use std::io::{Error, ErrorKind, Result};
 
 use bytes::Bytes;
 use data_encoding::HEXLOWER_PERMISSIVE;
-use holdfast_core::{Actor, AgentId, Command, Entry};
+use holdfast_state::{Actor, Command, Entry};
+use holdfast_types::AgentId;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
@@ -146,7 +147,7 @@ impl Recovery {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use holdfast_core::Timestamp;
+    use holdfast_types::Timestamp;
 
     use super::*;
     use crate::testing::person;

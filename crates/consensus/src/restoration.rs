@@ -21,7 +21,7 @@ use openraft::vote::RaftLeaderId as _;
 
 use crate::codec;
 use crate::config::Storage;
-use crate::generation::Life;
+use crate::generation::CurrentGeneration;
 use crate::group::perform;
 use crate::log_store::{LogIo, Write};
 use crate::state_machine::SnapshotIo;
@@ -60,7 +60,7 @@ impl Restore {
 ///
 /// The audit store of that generation must be in place before that start.
 pub fn ordered_restore(storage: &Storage) -> io::Result<Option<u64>> {
-    Ok(Life::load(storage)?.ordered_restore())
+    Ok(CurrentGeneration::load(storage)?.ordered_restore())
 }
 
 /// Reads the seed. Errors: it is gone or damaged.
@@ -70,7 +70,11 @@ pub(crate) fn seed(storage: &Storage) -> io::Result<(SnapshotMeta, Bytes)> {
 }
 
 /// Completes the restore that is ordered, if there is one; durable when it returns.
-pub(crate) async fn carry_out(life: &Life, storage: &Storage, log: &dyn LogIo) -> io::Result<()> {
+pub(crate) async fn carry_out(
+    life: &CurrentGeneration,
+    storage: &Storage,
+    log: &dyn LogIo,
+) -> io::Result<()> {
     if life.ordered_restore().is_some() {
         let (meta, body) = seed(storage)?;
         let last = meta.last_log_id.ok_or(ErrorKind::InvalidData)?;

@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::spec::{NameServer, Soa, Zone};
-use holdfast_core::{Actor, ActorKind, Command, DnsName, Entry, Timestamp};
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::{Actor, ActorKind, Command, Entry};
+use holdfast_types::spec::{NameServer, Soa, Zone};
+use holdfast_types::{DnsName, Timestamp};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 use openraft::vote::{RaftLeaderId as _, RaftVote as _};
@@ -25,7 +26,7 @@ thread_local! {
     pub(crate) static MONITORING_FAILS_FROM: Cell<u64> = const { Cell::new(u64::MAX) };
 }
 
-pub(crate) fn is_monitoring_broken(state: &holdfast_core::State) -> bool {
+pub(crate) fn is_monitoring_broken(state: &holdfast_state::State) -> bool {
     state.index() >= MONITORING_FAILS_FROM.get() && state.snapshot().monitoring_stopped.is_none()
 }
 

@@ -9,9 +9,10 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::seam::{Clock, Entropy};
-use holdfast_core::{Actor, AgentId, Command, GroupId, Outcome, RequestId, State, Timestamp, View};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Actor, Command, Outcome, State, View};
+use holdfast_types::seam::{Clock, Entropy};
+use holdfast_types::{AgentId, GroupId, RequestId, Timestamp};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerAddress, PeerHandler as _, PeerRefusal, RefusalReason, Sender, Wire,
@@ -22,8 +23,8 @@ use tokio::time::Instant;
 use crate::codec::rpc::{Answer, Call, decode_append, without_hint};
 use crate::testing::{Records, mutation, person};
 use crate::{
-    Fatal, Group, GroupConfig, GroupStatus, Groups, Listens, Member, MemoryDisk, ProposeError,
-    RaftRole, Seams, StartError, Storage, SyncPolicy, Timings,
+    Fatal, Group, GroupConfig, GroupDeps, GroupStatus, Groups, ListenAddresses, Member, MemoryDisk,
+    ProposeError, RaftRole, StartError, Storage, SyncPolicy, Timings,
 };
 
 const LATENCY: Duration = Duration::from_millis(1);
@@ -407,7 +408,7 @@ impl Cluster {
         let usual = GroupConfig::new("test", GroupId(1), member(id), storage);
         GroupConfig {
             timings: self.timings.unwrap_or(usual.timings),
-            listens: Some(Listens { peer, api: api_address }),
+            listens: Some(ListenAddresses { peer, api: api_address }),
             snapshot_every: self.snapshot_every,
             keep_entries: 0,
             ..usual
@@ -420,8 +421,8 @@ impl Cluster {
         self.clocks.entry(id).or_insert_with(clock).clone()
     }
 
-    fn seams(&mut self, id: u64, audit: Arc<Records>, alive: Arc<AtomicBool>) -> Seams {
-        Seams {
+    fn seams(&mut self, id: u64, audit: Arc<Records>, alive: Arc<AtomicBool>) -> GroupDeps {
+        GroupDeps {
             wire: Arc::new(End { net: self.net.clone(), alive }),
             clock: self.clock(id),
             entropy: Arc::new(Dice),
@@ -446,7 +447,8 @@ impl Cluster {
     /// Starts another process of an agent, on another disk.
     pub(crate) async fn start_twin(&mut self, id: u64, address: &str, disk: MemoryDisk) -> Group {
         let storage = Storage::Memory(disk);
-        let listens = Some(Listens { peer: address.to_owned(), api: member(id).api_address });
+        let listens =
+            Some(ListenAddresses { peer: address.to_owned(), api: member(id).api_address });
         let config = GroupConfig { storage, listens, ..self.config(id) };
         let seams = self.seams(id, Arc::default(), Arc::new(AtomicBool::new(true)));
         let group = Group::start(config, seams).await.expect("the group starts");
@@ -473,7 +475,7 @@ impl Cluster {
 
     /// The wall clocks of `ids` are this far ahead of the time that passes; returns what they show.
     pub(crate) fn put_clocks_ahead(&mut self, ids: &[u64], ahead: Duration) -> Timestamp {
-        let ahead_ms = holdfast_core::time::millis(ahead);
+        let ahead_ms = holdfast_types::time::millis(ahead);
         let shown = ids.iter().map(|id| {
             let clock = self.clock(*id);
             clock.ahead_ms.store(ahead_ms, Ordering::SeqCst);

@@ -6,8 +6,8 @@
 use std::fmt;
 
 use bytes::Bytes;
-use holdfast_core::Outcome;
-use holdfast_core::membership::Member;
+use holdfast_state::Outcome;
+use holdfast_state::cluster::membership::Member;
 use openraft::alias::{EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf};
 use openraft::impls::leader_id_std;
 

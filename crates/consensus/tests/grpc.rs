@@ -7,14 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_consensus::{
-    Fatal, Group, GroupConfig, Groups, Member, NoAudit, RaftRole, Seams, Storage,
+    Fatal, Group, GroupConfig, GroupDeps, Groups, Member, NoAudit, RaftRole, Storage,
 };
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::seam::{Clock, Entropy};
-use holdfast_core::spec::{NameServer, Record, RecordData, Soa, Zone};
-use holdfast_core::{
-    Actor, ActorKind, AgentId, Command, GroupId, Outcome, RequestId, Timestamp, View,
-};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Actor, ActorKind, Command, Outcome, View};
+use holdfast_types::seam::{Clock, Entropy};
+use holdfast_types::spec::{NameServer, Record, RecordData, Soa, Zone};
+use holdfast_types::{AgentId, GroupId, RequestId, Timestamp};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{GrpcWire, GrpcWireConfig, serve};
 use tokio::net::TcpListener;
@@ -70,7 +69,7 @@ impl Cluster {
             patience: PATIENCE,
             ..GroupConfig::new("test", GroupId(1), me, storage)
         };
-        let seams = Seams {
+        let seams = GroupDeps {
             wire: Arc::new(GrpcWire::new(GrpcWireConfig::default())),
             clock: Arc::new(Steady(tokio::time::Instant::now())),
             entropy: self.entropy.clone(),

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 
 use crate::query::Query;
 use crate::screen::Link;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use holdfast_core::time::spelled;
+use holdfast_types::time::spelled;
 
 use crate::source::{LaneState, Shade, StateMark};
 
@@ -90,7 +90,7 @@ impl Lane {
             let lasted = until.min(window.end).saturating_sub(from.max(window.start));
             down_ms += if state == LaneState::Down { lasted } else { 0 };
             let width = (place(until) - place(from)).max(LEAST);
-            let (word, since) = (meaning.of(state).0, holdfast_core::Timestamp(from));
+            let (word, since) = (meaning.of(state).0, holdfast_types::Timestamp(from));
             let told = format!("{word} from {since}");
             spans.push(Span { x: place(from).min(WIDTH - width), width, state, told });
         }

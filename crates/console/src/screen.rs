@@ -150,7 +150,7 @@ impl Screen {
         let section = |(page, name, key): (&str, &str, char)| {
             (Link { is_current: name == self.section, ..Link::new(name, page) }, key)
         };
-        let made = holdfast_core::Timestamp(pulse.now_ms).to_string();
+        let made = holdfast_types::Timestamp(pulse.now_ms).to_string();
         let made = made.get("2027-01-15T".len().."2027-01-15T12:00:00".len()).unwrap_or_default();
         let sections = SECTIONS.map(section).into();
         match (Html { screen: self, pulse, sections, made: made.to_owned() }).render() {

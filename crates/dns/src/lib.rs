@@ -9,7 +9,7 @@
 //!
 //! Each group has such a lane, and queries get one view that joins them (`view/publish/lanes.rs`).
 //!
-//! The pure `holdfast_core::answer` decides the answers.
+//! The pure `holdfast_failover::answer` decides the answers.
 //!
 //! - Plain questions (addresses, no data, no such name) are answered from a compiled table, without
 //!   allocation or locks. Each publication compiles only what changed.
@@ -45,36 +45,31 @@ mod testing;
 mod view;
 
 // A module is named without its folder.
-use base::*;
-use exchange::*;
-use reply::*;
-use serve::*;
-use view::*;
 
-pub use beside::beside_other_tasks;
-pub use config::{DnsConfig, DnsError, EncryptedConfig, TcpConfig};
-pub use cookie::{CookieSecret, CookieSecretError, Cookies, MAX_SECRETS};
+pub use base::blocking::beside_other_tasks;
+pub use base::peer::{Peer, Transport};
 pub use dnssec::{SigningContext, Unsignable, UnsignableReason};
-pub use geo::{Geo, GeoConfig, GeoError};
-pub use handler::{ChaosConfig, Handler, ReplySettings};
-pub use inherit::Inherited;
-pub use lkg::LkgError;
-pub use lkg_writer::{LastKnownGood, OnDisk};
-pub use parts::Parts;
-pub use peer::{Peer, Transport};
-pub use presign::Presigner;
-pub use publish::{
-    AnswersSource, Position, PublishOutcome, Published, Publisher, channel, signing_channel,
-};
-pub use query_log::QueryLogConfig;
-pub use rate_limit::RateLimit;
-pub use respond::Responder;
-pub use server::DnsServer;
-pub use streams::{Append, Finish, Messages, Special, Streams};
-pub use transfer::{
+pub use exchange::transfer::{
     FetchError, Incoming, Notices, Notifier, NotifyRules, Received, Source, TransferError,
     TransferProgress, Transfers, Wanted,
 };
-pub use update::{Agreement, Decided, UpdatePlace, UpdatePlaces, read_update};
+pub use exchange::update::{Agreement, Decided, UpdatePlace, UpdatePlaces, read_update};
+pub use reply::cookie::{CookieSecret, CookieSecretError, Cookies, MAX_SECRETS};
+pub use reply::geo::{Geo, GeoConfig, GeoError};
+pub use reply::handler::{ChaosConfig, Handler, ReplySettings};
+pub use reply::query_log::QueryLogConfig;
+pub use reply::rate_limit::RateLimit;
+pub use reply::respond::Responder;
+pub use reply::streams::{Append, Finish, Messages, Special, Streams};
+pub use serve::config::{DnsConfig, DnsError, EncryptedConfig, TcpConfig};
+pub use serve::liveness::Parts;
+pub use serve::server::DnsServer;
+pub use serve::socket_handover::Inherited;
+pub use serve::xdp::{XdpFallback, XdpStatus};
 pub use view::lkg;
-pub use xdp::{XdpFallback, XdpStatus};
+pub use view::lkg::LkgError;
+pub use view::lkg_writer::{LastKnownGood, OnDisk};
+pub use view::presign::Presigner;
+pub use view::publish::{
+    AnswersSource, Position, PublishOutcome, Published, Publisher, channel, signing_channel,
+};

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_core::seam::{Clock, Entropy};
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_types::seam::{Clock, Entropy};
+use holdfast_types::{DnsName, Timestamp};
 
 /// What the clock shows, in seconds since 1970.
 pub(crate) const NOW: u64 = 1_700_000_000;

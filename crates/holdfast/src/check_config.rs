@@ -1,17 +1,16 @@
 //! `holdfast check-config FILE`: says whether an agent would start with this file, without starting one.
 
+use holdfast_agent::certificate;
 use holdfast_agent::config::Tls;
 use holdfast_agent::{
-    AgentConfig, CertificateError, ConfigError, certificate, check_calls, check_collectors,
-    check_commands,
+    AgentConfig, CertificateError, ConfigError, check_calls, check_collectors, check_commands,
 };
-use holdfast_cli::clock;
 use holdfast_cli::exit::Exit;
 use holdfast_cli::failure::Failure;
 use holdfast_cli::output::Page;
-use holdfast_cli::placement;
 use holdfast_cli::server_args::{CheckConfigArgs, Variables};
 use holdfast_cli::session::{Outcome, Session};
+use holdfast_cli::{clock, placement};
 use holdfast_wire::tls::TlsError;
 use serde_json::json;
 

@@ -2,8 +2,8 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 
 /// The system's wall clock.
 #[derive(Debug, Clone, Copy, Default)]

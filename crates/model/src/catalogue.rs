@@ -6,12 +6,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
 use std::time::Duration;
 
-use holdfast_core::observation::Target;
-use holdfast_core::spec::{
+use holdfast_failover::observation::Target;
+use holdfast_types::spec::{
     Address, AllDown, Check, CheckKind, Endpoint, Exclusive, Failback, FailoverRules, NameServer,
     Policy, Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{DnsName, EndpointName, RegionName};
+use holdfast_types::{DnsName, EndpointName, RegionName};
 
 use crate::swarm::Offer;
 use crate::{ModelSabotage, Swarm};

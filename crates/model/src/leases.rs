@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::Command;
-use holdfast_core::authorization::{Authorization, LeaseWatch, held_for, renew_every};
+use holdfast_failover::writer_lease::{Authorization, LeaseWatch, held_for, renew_every};
+use holdfast_state::Command;
 use rand::Rng as _;
 
 use crate::observing::micros;

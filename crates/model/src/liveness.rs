@@ -1,6 +1,6 @@
 //! The properties that time alone can break: S5, L1 and L3, and L5 after the faults.
 
-use holdfast_core::quorum::Verdict;
+use holdfast_failover::quorum::Verdict;
 
 use crate::catalogue::ROAMING;
 use crate::net::Meets;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::overrides::Order;
-use holdfast_core::{Command, State};
+use holdfast_failover::overrides::Order;
+use holdfast_state::{Command, State};
 
 use crate::leases::Lease;
 use crate::raft::group_id;

@@ -7,14 +7,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_core::round::ProbeRound;
-use holdfast_core::sample::{
+use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::probe_round::ProbeRound;
+use holdfast_failover::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
 };
-use holdfast_core::sampler::Sampler;
-use holdfast_core::stagger::Stagger;
-use holdfast_core::{BootId, Command, Timestamp};
+use holdfast_failover::sampler::Sampler;
+use holdfast_failover::stagger::Stagger;
+use holdfast_state::Command;
+use holdfast_types::{BootId, Timestamp};
 use rand::Rng as _;
 
 use crate::net::Meets;

@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use holdfast_core::answer::Code;
-use holdfast_core::audit::Record;
-use holdfast_core::authorization::AuthorizationStep;
-use holdfast_core::decision::{Basis, Cause};
-use holdfast_core::event::Event;
-use holdfast_core::invariant::{Checker, Observed, Witness};
-use holdfast_core::observation::ObserverState;
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::regions::OwnershipStep;
-use holdfast_core::sample::Finding;
-use holdfast_core::{Timestamp, View};
+use holdfast_failover::answer::Code;
+use holdfast_failover::decision::{Basis, Cause};
+use holdfast_failover::observation::ObserverState;
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_failover::sample::Finding;
+use holdfast_failover::writer_lease::AuthorizationStep;
+use holdfast_state::View;
+use holdfast_state::analysis::invariant::{Checker, Observed, Witness};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
+use holdfast_state::regions::registry::OwnershipStep;
+use holdfast_types::Timestamp;
 
 use crate::catalogue::{Catalogue, ROAMING, TTL};
 use crate::observing::micros;

@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::alert::{
-    AlertFamily, AlertKey, AttemptResult, Destination, FailoverEvent, Letter, OutboxChange,
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_ops::alert::{
+    AlertFamily, AlertKey, AttemptResult, Destination, FailoverEvent, OutboxChange,
+    PendingNotification,
 };
-use holdfast_core::quorum::Verdict;
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::view::ServiceStatus;
-use holdfast_core::{Command, ServiceId, Timestamp};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::Command;
+use holdfast_types::{ServiceId, Timestamp};
 use serde_json::json;
 
 use crate::catalogue::named;
@@ -39,7 +41,7 @@ pub(crate) struct Pager {
 }
 
 impl Pager {
-    fn receive(&mut self, to: &Destination, letter: &Letter) {
+    fn receive(&mut self, to: &Destination, letter: &PendingNotification) {
         if to.is_failover() {
             for failover in letter.firing.iter().filter_map(FailoverEvent::of) {
                 self.failovers.remove(&(failover.service, failover.at));

@@ -4,11 +4,12 @@
 //! that are cut off fall silent, and the others report the pattern one by one. The outcome is
 //! compared with the rule of the manual, which is counted here without the core.
 
-use holdfast_core::invariant::{Checker, Witness};
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report};
-use holdfast_core::quorum::Verdict;
-use holdfast_core::sample::{Failure, FailureKind, Phase};
-use holdfast_core::{Actor, BootId, Command, Entry, State};
+use holdfast_failover::observation::{Extent, Observation, ObserverState, Report};
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::sample::{Failure, FailureKind, Phase};
+use holdfast_state::analysis::invariant::{Checker, Witness};
+use holdfast_state::{Actor, Command, Entry, State};
+use holdfast_types::BootId;
 
 use crate::swarm::Offer;
 use crate::world::{World, id_of, stamp};

@@ -11,9 +11,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use holdfast_core::membership::Member;
-use holdfast_core::overrides::Order;
-use holdfast_core::{Actor, Command, Entry, GroupId, State, View};
+use holdfast_failover::overrides::Order;
+use holdfast_state::cluster::membership::Member;
+use holdfast_state::{Actor, Command, Entry, State, View};
+use holdfast_types::GroupId;
 use rand::Rng as _;
 
 use crate::catalogue::{named, region_name};

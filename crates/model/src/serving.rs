@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use holdfast_core::answer::{AnswerData, Code, Kind, answer};
-use holdfast_core::spec::{Address, RecordData};
-use holdfast_core::steer::Client;
-use holdfast_core::view::Answers;
+use holdfast_failover::answer::{AnswerData, Code, Kind, answer};
+use holdfast_failover::answers::Answers;
+use holdfast_failover::steer::Client;
+use holdfast_types::spec::{Address, RecordData};
 use rand::Rng as _;
 
 use crate::catalogue::apex;

@@ -8,9 +8,10 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::observation::Report;
-use holdfast_core::sample::Sample;
-use holdfast_core::{AgentId, Command, State, Timestamp, View};
+use holdfast_failover::observation::Report;
+use holdfast_failover::sample::Sample;
+use holdfast_state::{Command, State, View};
+use holdfast_types::{AgentId, Timestamp};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 

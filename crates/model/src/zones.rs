@@ -1,8 +1,9 @@
 //! Founds the region groups, and moves zones between groups with the product's courier.
 
-use holdfast_core::courier::errands;
-use holdfast_core::regions::{RegionChange, ZoneMove};
-use holdfast_core::{Command, GroupId, State, View};
+use holdfast_state::regions::registry::{RegionChange, ZoneMove};
+use holdfast_state::regions::zone_migration::errands;
+use holdfast_state::{Command, State, View};
+use holdfast_types::GroupId;
 
 use crate::SECOND;
 use crate::catalogue::{ROAMING, apex, named, region_name, zone};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::alert::{Labels, PASSED};
+use holdfast_ops::alert::{Labels, PASSED};
+use holdfast_types::Timestamp;
 use serde_json::{Map, Value, json};
 
 use crate::delivery::Delivery;

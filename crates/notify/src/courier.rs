@@ -7,20 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use url::Url;
 
 use crate::alertmanager::{self, Alertmanager, MOST_AT_ONCE, RepeatedAlert};
 use crate::delivery::{Delivery, MessageRef};
 use crate::dial::Dialer;
 use crate::http::{Http, Post};
-use crate::names::LOOKUP;
 use crate::notification::Notification;
 use crate::otlp::{self, OtlpAttributes, OtlpBatch, OtlpCollector, OtlpTaken};
 use crate::outbound::{Files, Origin, Outbound};
 use crate::prometheus::{PrometheusServer, QueryFailure, QueryMoments, QuerySeries};
 use crate::published_page::PublishedPage;
 use crate::receiver::{Instance, OpenReceiver};
+use crate::resolver::LOOKUP;
 use crate::secret::Secret;
 use crate::slack::{Act, Call, SlackBot};
 use crate::smtp::Accounts;

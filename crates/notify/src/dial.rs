@@ -3,17 +3,16 @@
 //! The policy is asked about each address that the name of a receiver has at that moment. The
 //! connection leads to that very address, so a name cannot change in between.
 
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::delivery::Delivery;
-use crate::names::{LOOKUP, Names};
+use crate::resolver::{LOOKUP, Names};
 
 /// The most addresses of a name that are tried.
 const MOST_ADDRESSES: usize = 4;

@@ -3,9 +3,9 @@
 //! The hooks here have their secrets opened, and no result shows one. The caller ends an attempt
 //! that takes too long.
 
-use holdfast_core::Timestamp;
-use holdfast_core::call::{Call, CallResult, CallStatus, PING};
-use holdfast_core::resource::{Hook, HookNumber};
+use holdfast_ops::resource::{Hook, HookNumber};
+use holdfast_state::recovery::hook_call::{Call, CallResult, CallStatus, PING};
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::courier::Courier;

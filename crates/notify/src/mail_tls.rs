@@ -5,14 +5,14 @@
 
 use std::sync::Arc;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use lettre::transport::smtp::extension::ClientId;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::delivery::Delivery;
 use crate::http::Stream;
-use crate::line_wise::LineWise;
+use crate::line_reader::LineWise;
 use crate::smtp::{Smtp, judge};
 use crate::tls::{Tls, authorities_in};
 

@@ -1,7 +1,7 @@
 //! The content of a notification, whoever receives it.
 
-use holdfast_core::Timestamp;
-use holdfast_core::alert::{Acknowledgement, Severity};
+use holdfast_ops::alert::{Acknowledgement, Severity};
+use holdfast_types::Timestamp;
 
 use crate::text::cut;
 

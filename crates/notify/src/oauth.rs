@@ -1,6 +1,6 @@
 //! Access tokens of OAuth 2.0 for mail servers (RFC 6749, 4.4 and 6).
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::Value;
 use url::form_urlencoded::{Serializer, byte_serialize};
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::delivery::{Delivery, cleaned};

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::Value;
 use url::form_urlencoded;
 

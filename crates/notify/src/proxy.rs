@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use hyper::Uri;
 use hyper::header::HeaderValue;
 use hyper_util::client::proxy::matcher::Matcher;
@@ -14,8 +14,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use crate::delivery::Delivery;
 use crate::dial::connect_first;
 use crate::http::{Http, Stream};
-use crate::names::{BRIEF_LOOKUP, LOOKUP};
 use crate::outbound::Origin;
+use crate::resolver::{BRIEF_LOOKUP, LOOKUP};
 use crate::secret::Secret;
 
 /// The most bytes of a proxy's response to `CONNECT`.

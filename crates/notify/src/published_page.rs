@@ -1,6 +1,6 @@
 //! The files of a status page as one event for a signed webhook.
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::http::Post;

@@ -9,7 +9,7 @@
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};

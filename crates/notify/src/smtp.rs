@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use data_encoding::BASE64;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use lettre::message::header::{Header, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, MultiPart};
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
@@ -65,7 +65,7 @@ pub struct Smtp {
 }
 
 /// A mail that is ready to be sent.
-pub(crate) struct Letter {
+pub(crate) struct OutgoingMail {
     text: Vec<u8>,
     from: Address,
     to: Vec<Address>,
@@ -106,7 +106,7 @@ impl Header for AutoSubmitted {
 
 impl Smtp {
     /// Writes a notification as mail. Errors: the field of the receiver that is wrong, and why.
-    pub(crate) fn letter(&self, notification: &Notification) -> Result<Letter, String> {
+    pub(crate) fn letter(&self, notification: &Notification) -> Result<OutgoingMail, String> {
         authorities_in(self.ca_pem.as_deref())?;
         let from = mailbox("from", &self.from)?;
         let to = self.to.iter().map(|to| mailbox("to", to)).collect::<Result<Vec<_>, _>>()?;
@@ -128,7 +128,7 @@ impl Smtp {
         }
         let message = message.multipart(MultiPart::alternative_plain_html(mail.text, mail.html));
         let message = message.map_err(|error| format!("from: {error}"))?;
-        Ok(Letter {
+        Ok(OutgoingMail {
             text: message.formatted(),
             from: from.email,
             to: to.into_iter().map(|to| to.email).collect(),
@@ -221,7 +221,7 @@ impl Smtp {
     }
 }
 
-impl Letter {
+impl OutgoingMail {
     /// Sends the mail, and returns the outcome for each recipient. Errors: the outcome for all.
     async fn hand_over(&self, to: &mut AsyncSmtpConnection) -> Result<Vec<Delivery>, Delivery> {
         let is_ascii = |address: &Address| AsRef::<str>::as_ref(address).is_ascii();

@@ -2,7 +2,7 @@
 //!
 //! Each value is escaped for the content type, and is never read as a template itself.
 
-use holdfast_core::resource::{ContentType, Markup, Template};
+use holdfast_ops::resource::{ContentType, Markup, Template};
 use serde_json::Value;
 use url::Url;
 use url::form_urlencoded::byte_serialize;

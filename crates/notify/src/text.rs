@@ -1,8 +1,8 @@
 //! Words, order and bounds of texts, which all receivers share.
 
 use data_encoding::HEXLOWER;
-use holdfast_core::alert::Acknowledgement;
-use holdfast_core::time::spelled;
+use holdfast_ops::alert::Acknowledgement;
+use holdfast_types::time::spelled;
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 use url::Url;
@@ -176,7 +176,7 @@ impl Notification {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::Timestamp;
+    use holdfast_types::Timestamp;
 
     use super::*;
     use crate::notification::tests::{checkout_down, checkout_up};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use data_encoding::BASE64;
-use holdfast_core::Timestamp;
-use holdfast_core::alert::Acknowledgement;
-use holdfast_core::resource::{ContentType, Receiver, WebhookRequest};
+use holdfast_ops::alert::Acknowledgement;
+use holdfast_ops::resource::{ContentType, Receiver, WebhookRequest};
+use holdfast_types::Timestamp;
 use ring::hmac;
 use serde_json::{Map, Value, json};
 use url::form_urlencoded::byte_serialize;

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 use crate::model::{PageIncident, PageMaintenance, PageUpdate, PublicPage};
 use crate::words::{readable, rss_date, shown, zone};

@@ -4,18 +4,19 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::alert::{Labels, Matchers, labels_of_service};
-use holdfast_core::outages::{Outage, Outages};
-use holdfast_core::resource::{
+use holdfast_failover::outages::{Outage, Outages};
+use holdfast_ops::alert::{Labels, Matchers, labels_of_service};
+use holdfast_ops::resource::{
     PageComponent, PageServices, ResourceKey, ResourceKind, ResourceSpec, StatusPage,
 };
-use holdfast_core::{ResourceName, ServiceId, Timestamp, View};
+use holdfast_state::View;
+use holdfast_types::{ResourceName, ServiceId, Timestamp};
 
 use crate::model::{
     ComponentState, MOST_MAINTENANCE, PageIncident, PageMaintenance, PublicComponent, PublicDay,
     PublicGroup, PublicPage,
 };
-use crate::news::{News, news};
+use crate::news::{PublicUpdates, news};
 
 /// Returns the declared page of this name; `None` if there is none.
 pub fn declared_page<'a>(view: &'a View, name: &ResourceName) -> Option<&'a StatusPage> {
@@ -50,7 +51,7 @@ pub fn public_page(
 pub(crate) fn with_news(
     view: &View,
     (name, declared): (&ResourceName, &StatusPage),
-    news: News,
+    news: PublicUpdates,
     at: Timestamp,
 ) -> PublicPage {
     let mut services = services_of(view, declared).into_iter();

@@ -1,7 +1,7 @@
 //! The HTML page: one file that needs no script, no further file and no network.
 
 use askama::Template;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::bars::{Bars, bars};

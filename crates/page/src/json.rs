@@ -1,6 +1,6 @@
 //! JSON files in the format of Statuspage (version 2), and the badge for shields.io.
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::model::{

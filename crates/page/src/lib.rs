@@ -38,8 +38,8 @@ pub use model::{
 pub use public_names::public_names;
 pub use words::check_page;
 
-use holdfast_core::Timestamp;
-use holdfast_core::signs::changes_direction;
+use holdfast_types::Timestamp;
+use holdfast_types::control_chars::changes_direction;
 
 /// A file of a status page.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 /// A status page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -5,18 +5,19 @@
 //! Maintenance ──▶ `public`, planned times ───┴▶ News
 //! ```
 //!
-//! This is the one place that reads them from a view. Everything else gets [`News`].
+//! This is the one place that reads them from a view. Everything else gets [`PublicUpdates`].
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::alert::{Labels, Severity, Span, labels_of_endpoint};
-use holdfast_core::incident::{IncidentStatus, PublicIncident as Approved};
-use holdfast_core::resource::{
+use holdfast_ops::alert::{Labels, Severity, Span, labels_of_endpoint};
+use holdfast_ops::incident::{IncidentStatus, PublicIncident as Approved};
+use holdfast_ops::resource::{
     Announcement, DeclarationKey, Maintenance, ResourceKey, ResourceSpec,
 };
-use holdfast_core::{ResourceName, ServiceId, Timestamp, View};
+use holdfast_state::View;
+use holdfast_types::{ResourceName, ServiceId, Timestamp};
 
 use crate::model::{PageIncident, PageMaintenance, PageUpdate, PublicImpact, PublicStage};
 
@@ -31,7 +32,7 @@ const MAY_FAIL: &str = "Some components may not work during this time.";
 ///
 /// `components` of the parts are empty: they follow from the services.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct PublicUpdates {
     /// Incidents with approved updates, the newest first.
     pub(crate) incidents: Vec<(PageIncident, Vec<ServiceId>)>,
     /// Planned maintenance, the earliest first; what is over comes last.
@@ -41,7 +42,7 @@ pub(crate) struct News {
 }
 
 /// Returns the news of a view at a moment.
-pub(crate) fn news(view: &View, at: Timestamp) -> News {
+pub(crate) fn news(view: &View, at: Timestamp) -> PublicUpdates {
     let approved = view.incidents.iter().filter_map(|(id, one)| one.published(*id));
     let mut approved: Vec<Approved> = approved.collect();
     approved.sort_by_key(|one| Reverse(one.id));
@@ -57,7 +58,7 @@ pub(crate) fn news(view: &View, at: Timestamp) -> News {
         maintenance.extend(times.into_iter().map(|one| (one, services.clone())));
     }
     maintenance.sort_by_key(|(one, _)| (one.until <= at, one.from));
-    News { incidents: approved.into_iter().map(incident).collect(), maintenance, expected }
+    PublicUpdates { incidents: approved.into_iter().map(incident).collect(), maintenance, expected }
 }
 
 /// Returns an incident with the services that it is about.

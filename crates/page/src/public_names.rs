@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::alert::{Labels, labels_of_service};
-use holdfast_core::resource::{PageServices, ResourceSpec, StatusPage};
-use holdfast_core::{ServiceId, View};
+use holdfast_ops::alert::{Labels, labels_of_service};
+use holdfast_ops::resource::{PageServices, ResourceSpec, StatusPage};
+use holdfast_state::View;
+use holdfast_types::ServiceId;
 
 use crate::from_view::services_of_journey;
 
@@ -48,8 +49,8 @@ pub fn public_names(view: &View, services: &BTreeSet<ServiceId>) -> Vec<String> 
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::ResourceName;
-    use holdfast_core::resource::{ResourceKey, ResourceKind, ResourceState};
+    use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceState};
+    use holdfast_types::ResourceName;
     use serde_json::{Value, json};
 
     use super::*;

@@ -5,14 +5,15 @@ mod published;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::outages::{Outage, Outages};
-use holdfast_core::resource::{PageComponent, PageGroup, StatusPage};
-use holdfast_core::{ResourceName, ServiceId, Timestamp, View};
+use holdfast_failover::outages::{Outage, Outages};
+use holdfast_ops::resource::{PageComponent, PageGroup, StatusPage};
+use holdfast_state::View;
+use holdfast_types::{ResourceName, ServiceId, Timestamp};
 use serde_json::{Value, json};
 
 use super::*;
 use crate::from_view::with_news;
-use crate::news::News;
+use crate::news::PublicUpdates;
 
 fn time(text: &str) -> Timestamp {
     text.parse().expect("a time")
@@ -291,7 +292,7 @@ fn view() -> View {
     view
 }
 
-fn shown(view: &View, page: &StatusPage, news: News) -> PublicPage {
+fn shown(view: &View, page: &StatusPage, news: PublicUpdates) -> PublicPage {
     let name = ResourceName::new("public").expect("valid");
     with_news(view, (&name, page), news, now())
 }
@@ -303,7 +304,7 @@ fn an_outage_over_midnight_is_in_the_bars_of_both_days() {
         service: Some(shop()),
         ..PageComponent::default()
     };
-    let page = shown(&view(), &declared(checkout), News::default());
+    let page = shown(&view(), &declared(checkout), PublicUpdates::default());
     let component = &page.groups[0].components[0];
     assert_eq!((component.state, component.days.len()), (ComponentState::Operational, 90));
     let minutes = |duration: Duration| duration.as_secs() / 60;
@@ -321,7 +322,8 @@ fn a_component_is_under_maintenance_while_that_of_its_service_is_under_way() {
     };
     let mut planned = example().maintenance.remove(0);
     (planned.from, planned.until) = (now(), time("2026-11-21T15:00:00Z"));
-    let news = News { maintenance: vec![(planned, vec![shop()])], ..News::default() };
+    let news =
+        PublicUpdates { maintenance: vec![(planned, vec![shop()])], ..PublicUpdates::default() };
     let page = shown(&view(), &declared(checkout), news);
     let component = &page.groups[0].components[0];
     assert_eq!(component.state, ComponentState::UnderMaintenance);
@@ -337,7 +339,7 @@ fn a_component_with_a_journey_has_its_outages() {
     view.journeys.insert(name.clone(), Arc::new(fails));
     let checkout =
         PageComponent { name: "Checkout".into(), journey: Some(name), ..PageComponent::default() };
-    let page = shown(&view, &declared(checkout), News::default());
+    let page = shown(&view, &declared(checkout), PublicUpdates::default());
     let component = &page.groups[0].components[0];
     assert_eq!(component.state, ComponentState::PartialOutage);
     let today = component.days.last().expect("there are 90");
@@ -349,7 +351,7 @@ fn an_empty_page_says_so() {
     let other = ServiceId::new("other").expect("valid");
     let unknown =
         PageComponent { name: "Other".into(), service: Some(other), ..PageComponent::default() };
-    let page = shown(&view(), &declared(unknown), News::default());
+    let page = shown(&view(), &declared(unknown), PublicUpdates::default());
     assert!(page.groups.is_empty());
     assert!(read(&file(&page, "index.html")).contains("This page has no components yet."));
     assert_eq!(parsed(&page, "badge.json")["message"], "unknown");

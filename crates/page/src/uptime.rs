@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::time::millis;
+use holdfast_types::time::millis;
 
 use crate::model::PublicDay;
 

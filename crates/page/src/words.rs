@@ -1,8 +1,8 @@
 //! Times in the time zone of a page, and texts of users.
 
-use holdfast_core::Timestamp;
-use holdfast_core::resource::StatusPage;
-use holdfast_core::spec::SpecError;
+use holdfast_ops::resource::StatusPage;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::SpecError;
 use jiff::tz::TimeZone;
 
 /// A time for programs and for people.

@@ -10,15 +10,15 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use holdfast_core::Timestamp;
-use holdfast_core::round::{ProbeRound, RoundPlan};
-use holdfast_core::sample::{Abstention, AbstentionKind, Finding, Sample};
-use holdfast_core::seam::Clock;
+use holdfast_failover::probe_round::{ProbeRound, RoundPlan};
+use holdfast_failover::sample::{Abstention, AbstentionKind, Finding, Sample};
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::board::SlotId;
-use crate::gate::{Gate, Lane, Place, Rank, Tenant};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Place, Rank, Tenant};
 use crate::metrics::Meters;
+use crate::probe_queue::SlotId;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
 use crate::sentinels::Sentinels;
@@ -51,11 +51,11 @@ pub(crate) struct Done {
 }
 
 /// What all attempts of a scheduler use.
-pub(crate) struct Means {
+pub(crate) struct AttemptContext {
     pub(crate) prober: Arc<dyn Prober>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) sentinels: Arc<dyn Sentinels>,
-    pub(crate) global: Gate,
+    pub(crate) global: ConcurrencyLimit,
     pub(crate) meters: Meters,
     /// Takes the targets that all observers should look at.
     pub(crate) overdue: ConfirmHandle,
@@ -70,14 +70,14 @@ pub(crate) struct Attempt {
     pub(crate) patience: Duration,
     pub(crate) lane: Lane,
     pub(crate) rank: Rank,
-    pub(crate) host: Arc<Gate>,
+    pub(crate) host: Arc<ConcurrencyLimit>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
-    pub(crate) means: Arc<Means>,
+    pub(crate) means: Arc<AttemptContext>,
 }
 
 /// A place at the gate of the host, and one at that of the agent.
-type Places<'a> = (Place<'a>, Place<'a>);
+type ProbePermits<'a> = (Place<'a>, Place<'a>);
 
 impl Attempt {
     pub(crate) async fn run(self) -> Done {
@@ -97,7 +97,7 @@ impl Attempt {
     }
 
     /// Waits at both gates. Errors: what took until after `latest`.
-    async fn places(&self, latest: Instant) -> Result<Places<'_>, &'static str> {
+    async fn places(&self, latest: Instant) -> Result<ProbePermits<'_>, &'static str> {
         if Instant::now() > latest {
             return Err(OVERLOADED);
         }
@@ -117,7 +117,7 @@ impl Attempt {
         places.ok().filter(|_| Instant::now() <= latest).ok_or(why)
     }
 
-    async fn round(&self, first: Start, places: Places<'_>) -> Done {
+    async fn round(&self, first: Start, places: ProbePermits<'_>) -> Done {
         let (mut round, mut open) = (ProbeRound::new(self.plan), Vec::new());
         open.push(Box::pin(self.probe((0, self.plan.timeout), first, places)));
         let (mut last_start, mut was_overdue, mut has_room) = (first.at, false, true);
@@ -155,7 +155,7 @@ impl Attempt {
     }
 
     /// Places for a probe that joins; `None` if there is no room, or the target is removed.
-    fn free_places(&self) -> Option<Places<'_>> {
+    fn free_places(&self) -> Option<ProbePermits<'_>> {
         self.declared.upgrade()?;
         self.try_places(if self.lane == Lane::Quick { Lane::Slow } else { self.lane })
     }
@@ -164,13 +164,13 @@ impl Attempt {
         Tenant::of(self.spec.target.service.namespace())
     }
 
-    fn try_places(&self, lane: Lane) -> Option<Places<'_>> {
+    fn try_places(&self, lane: Lane) -> Option<ProbePermits<'_>> {
         let tenant = self.tenant();
         Some((self.host.try_enter(tenant, lane)?, self.means.global.try_enter(tenant, lane)?))
     }
 
     fn start(&self) -> Start {
-        let Means { clock, sentinels, .. } = &*self.means;
+        let AttemptContext { clock, sentinels, .. } = &*self.means;
         Start { at: Instant::now(), wall: clock.now(), answered: sentinels.answered() }
     }
 
@@ -178,7 +178,7 @@ impl Attempt {
         &self,
         (place, timeout): (usize, Duration),
         start: Start,
-        places: Places<'_>,
+        places: ProbePermits<'_>,
     ) -> (usize, Sample, Start) {
         let (kind, mut spec) = (self.spec.check.kind.label(), self.spec.clone());
         if timeout != spec.timeout {

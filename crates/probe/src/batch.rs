@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use holdfast_core::spec::{Check, CheckKind, HttpVersion};
+use holdfast_types::spec::{Check, CheckKind, HttpVersion};
 use tokio::sync::Notify;
 use tokio::task::coop::unconstrained;
 use tokio::task::{JoinSet, yield_now};
@@ -129,12 +129,12 @@ struct Woken {
 }
 
 /// Wakes one round.
-struct Bell {
+struct RoundWaker {
     woken: Arc<Woken>,
     seat: usize,
 }
 
-impl Wake for Bell {
+impl Wake for RoundWaker {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
@@ -160,7 +160,10 @@ impl<F: Future> Batch<F> {
     fn of(rounds: impl Iterator<Item = F>) -> Self {
         let woken = Arc::<Woken>::default();
         let seated = |(seat, round): (usize, F)| {
-            Some((Box::pin(round), Waker::from(Arc::new(Bell { woken: woken.clone(), seat }))))
+            Some((
+                Box::pin(round),
+                Waker::from(Arc::new(RoundWaker { woken: woken.clone(), seat })),
+            ))
         };
         let seats: Vec<_> = rounds.enumerate().map(seated).collect();
         Self { ended: Vec::with_capacity(seats.len()), seats, woken, begun: 0 }

@@ -13,18 +13,18 @@ use std::io::{self, Write as _};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::spec::Address;
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_types::DnsName;
+use holdfast_types::spec::Address;
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpStream;
 
 use crate::batch::give_way;
+use crate::happy_eyeballs::first_of;
+use crate::lazy_tcp::Plain;
 use crate::names::Missing;
-use crate::plain::Plain;
-use crate::prober::{Course, ProbeSpec};
-use crate::race::first_of;
+use crate::prober::{ProbeContext, ProbeSpec};
 use crate::tls::alerts::refuses_client;
 use crate::trace::{Awaited, Step, Stop, abstained, failed};
 
@@ -36,7 +36,7 @@ const STAGGER: (Duration, Duration) = (Duration::from_millis(10), Duration::from
 /// A request of so many bytes fits into one segment (RFC 9293, 3.7.1), which the kernel never holds back.
 const ONE_SEGMENT: usize = 500;
 
-impl Course<'_> {
+impl ProbeContext<'_> {
     /// The addresses of a host that may be probed, at least one.
     pub(crate) async fn resolve(&mut self, host: &Address, port: u16) -> Step<Vec<SocketAddr>> {
         self.trace.enter(Phase::Resolve);

@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::observation::{Observation, ObserverState, Target};
-use holdfast_core::sample::AbstentionKind;
+use holdfast_failover::observation::{Observation, ObserverState, Target};
+use holdfast_failover::sample::AbstentionKind;
 use tokio::sync::Notify;
 
 /// The latest opinion on every target.
@@ -206,8 +206,8 @@ fn reason(observation: &Observation) -> Option<AbstentionKind> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::Timestamp;
-    use holdfast_core::sample::Abstention;
+    use holdfast_failover::sample::Abstention;
+    use holdfast_types::Timestamp;
 
     use super::*;
 

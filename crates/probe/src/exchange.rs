@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
-use holdfast_core::sample::{FailureKind, Phase};
+use holdfast_failover::sample::{FailureKind, Phase};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::{http1, http2};
@@ -33,7 +33,7 @@ const MAX_HEADERS: usize = 512;
 
 /// How much of an answer is waited for.
 #[derive(Clone, Copy)]
-pub(crate) enum Upto<'a> {
+pub(crate) enum ReadExtent<'a> {
     /// Its head: the status decides, however the body ends.
     Head,
     /// Its body, until this says that it is enough.
@@ -42,7 +42,7 @@ pub(crate) enum Upto<'a> {
     End,
 }
 
-impl Upto<'_> {
+impl ReadExtent<'_> {
     /// Whether this much of an answer is enough, although its body goes on.
     pub(crate) fn is_reached(self, answer: &Answer) -> bool {
         match self {
@@ -82,7 +82,7 @@ pub(crate) async fn exchange(
     trace: &mut Trace,
     stream: Box<dyn Stream>,
     request: Request<Full<Bytes>>,
-    upto: Upto<'_>,
+    upto: ReadExtent<'_>,
 ) -> Step<Answer> {
     trace.enter(Phase::Send);
     let tasks = Tasks::default();
@@ -101,7 +101,7 @@ pub(crate) async fn read_again(
     trace: &mut Trace,
     heard: Heard,
     method: &Method,
-    upto: Upto<'_>,
+    upto: ReadExtent<'_>,
 ) -> Step<Answer> {
     let tasks = Tasks::default();
     let (mut sender, connection) = http1::Builder::new()
@@ -121,7 +121,11 @@ pub(crate) async fn read_again(
     read(trace, response.map_err(|error| spoken(Phase::FirstByte, &error))?, upto).await
 }
 
-async fn read(trace: &mut Trace, response: Response<Incoming>, upto: Upto<'_>) -> Step<Answer> {
+async fn read(
+    trace: &mut Trace,
+    response: Response<Incoming>,
+    upto: ReadExtent<'_>,
+) -> Step<Answer> {
     let (head, mut incoming) = response.into_parts();
     trace.enter(Phase::Body);
     trace.wait_for(Awaited::Body(head.status.as_u16()));

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::spec::{BodyExpectation, StatusRange};
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_types::spec::{BodyExpectation, StatusRange};
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::exchange::BODY_LIMIT;

@@ -13,10 +13,10 @@ use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode}
 use hickory_proto::rr::rdata::opt::{EdnsCode, EdnsOption};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::BinDecodable as _;
-use holdfast_core::DnsName;
-use holdfast_core::propagation::{Delegation, QueryType, Seen};
-use holdfast_core::signing::{Ds, ds};
-use holdfast_core::spec::Kind;
+use holdfast_failover::propagation::{Delegation, QueryType, Seen};
+use holdfast_types::DnsName;
+use holdfast_types::spec::Kind;
+use holdfast_types::zone::signing::{Ds, ds};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 

@@ -13,20 +13,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use holdfast_core::observation::Target;
-use holdfast_core::sample::{Abstention, AbstentionKind, Failure, FailureKind, Finding, Sample};
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::{Address, Check, Endpoint};
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_failover::observation::Target;
+use holdfast_failover::sample::{
+    Abstention, AbstentionKind, Failure, FailureKind, Finding, Sample,
+};
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Address, Check, Endpoint};
+use holdfast_types::{DnsName, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
 use crate::connect::no_address;
+use crate::connection_pool::ConnectionPool;
+use crate::cpu_starvation::{Pace, Watch};
 use crate::expect::Patterns;
 use crate::kind;
 use crate::names::{Missing, Names};
-use crate::pace::{Pace, Watch};
 use crate::policy::AddressPolicy;
-use crate::reuse::Spares;
 use crate::tls::TlsClients;
 use crate::trace::{ProbeReport, Step, Stop, Trace};
 
@@ -72,14 +74,14 @@ pub struct NetProber {
     pub(crate) tls: TlsClients,
     pub(crate) patterns: Patterns,
     pub(crate) names: Arc<Names>,
-    pub(crate) spares: Arc<Spares>,
+    pub(crate) spares: Arc<ConnectionPool>,
     pace: Arc<Pace>,
     clock: WallClock,
 }
 
 /// The state that the steps of one probe share.
 #[derive(Debug)]
-pub(crate) struct Course<'a> {
+pub(crate) struct ProbeContext<'a> {
     pub(crate) net: &'a NetProber,
     pub(crate) trace: &'a mut Trace,
     pub(crate) spec: &'a ProbeSpec,
@@ -140,7 +142,7 @@ impl NetProber {
         };
         let (started, wall) = (Instant::now(), self.clock.0.now());
         let watch = self.pace.watch();
-        let course = Course { net: self, trace: &mut trace, spec, found };
+        let course = ProbeContext { net: self, trace: &mut trace, spec, found };
         let outcome = match answered {
             Ok(()) => within(spec.timeout, &watch, pin!(kind::probe(course, spec))).await,
             missing => Some(missing),
@@ -244,8 +246,9 @@ impl std::fmt::Debug for WallClock {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_failover::sample::Phase;
+
     use super::*;
-    use holdfast_core::sample::Phase;
 
     #[test]
     fn faults_of_this_node_are_told_apart() {

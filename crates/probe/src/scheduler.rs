@@ -20,25 +20,25 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
-use holdfast_core::AgentName;
-use holdfast_core::observation::{ObserverState, Target};
-use holdfast_core::sample::{Abstention, AbstentionKind, Finding};
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::Address;
-use holdfast_core::stagger::Stagger;
-use holdfast_core::view::input::FailoverView;
+use holdfast_failover::input::FailoverView;
+use holdfast_failover::observation::{ObserverState, Target};
+use holdfast_failover::sample::{Abstention, AbstentionKind, Finding};
+use holdfast_failover::stagger::Stagger;
+use holdfast_types::AgentName;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::Address;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::attempt::{Attempt, Done, Means};
+use crate::attempt::{Attempt, AttemptContext, Done};
 use crate::batch::Batches;
-use crate::board::{Board, Change, Services, SlotId};
+use crate::concurrency_limit::ConcurrencyLimit;
 use crate::descriptors::Descriptors;
 use crate::digest::Digest;
-use crate::gate::Gate;
 use crate::metrics;
+use crate::probe_queue::{Change, ProbeQueue, Services, SlotId};
 use crate::prober::Prober;
 use crate::sentinels::{NoSentinels, SentinelSilence, Sentinels};
 use crate::slot::Slot;
@@ -119,7 +119,7 @@ pub struct Scheduler {
     confirms: ConfirmHandle,
     /// The targets whose probes are overdue, until all observers are asked to look.
     overdue: ConfirmHandle,
-    board: Board,
+    board: ProbeQueue,
     /// Whether downs in doubt are shown as unknown.
     masking: bool,
     /// When the sentinels had answered, and whether other endpoints did without them, at the last look for them.
@@ -132,7 +132,7 @@ pub struct Scheduler {
     batches: Batches<Done>,
     /// No round begins before this.
     gathers_until: Instant,
-    hosts: BTreeMap<Address, Arc<Gate>>,
+    hosts: BTreeMap<Address, Arc<ConcurrencyLimit>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
     /// When the log last said that a gate is full.
@@ -158,7 +158,7 @@ impl Scheduler {
         digest: Arc<Digest>,
     ) -> Self {
         Self {
-            board: Board::new(agent.clone(), config.max_targets),
+            board: ProbeQueue::new(agent.clone(), config.max_targets),
             agent,
             prober,
             clock,
@@ -221,11 +221,13 @@ impl Scheduler {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
-            let means = Arc::new(Means {
+            let means = Arc::new(AttemptContext {
                 prober: self.prober.clone(),
                 clock: self.clock.clone(),
                 sentinels: self.sentinels.clone(),
-                global: Gate::new(Descriptors::of_process().probes(self.config.max_concurrency)),
+                global: ConcurrencyLimit::new(
+                    Descriptors::of_process().probes(self.config.max_concurrency),
+                ),
                 meters: metrics::Meters::default(),
                 overdue: overdue.clone(),
             });
@@ -281,11 +283,11 @@ impl Scheduler {
         self.look_for_sentinels();
     }
 
-    fn start_due(&mut self, means: &Arc<Means>) {
+    fn start_due(&mut self, means: &Arc<AttemptContext>) {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
         while let Some((id, slot)) = self.board.take_due(now) {
             let spec = slot.spec.clone();
-            let new_gate = || Arc::new(Gate::new(self.config.per_host));
+            let new_gate = || Arc::new(ConcurrencyLimit::new(self.config.per_host));
             let of_host = || {
                 self.hosts.entry(spec.endpoint.probed().0.clone()).or_insert_with(new_gate).clone()
             };

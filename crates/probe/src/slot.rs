@@ -4,19 +4,19 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::observation::{Observation, ObserverState, Target};
-use holdfast_core::round::RoundPlan;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Finding, Sample};
-use holdfast_core::sampler::{Recorded, Sampler};
-use holdfast_core::spec::{Check, Endpoint};
+use holdfast_failover::observation::{Observation, ObserverState, Target};
+use holdfast_failover::probe_round::RoundPlan;
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Finding, Sample};
+use holdfast_failover::sampler::{Recorded, Sampler};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Check, Endpoint};
 use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
 use crate::batch;
-use crate::gate::{Gate, Lane, Rank};
+use crate::cadence::{Cadence, ObserverPhase};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank};
 use crate::prober::ProbeSpec;
-use crate::rhythm::{Rhythm, Turn};
 use crate::sentinels::SentinelSilence;
 
 /// The failures after a sentinel's answer that prove a fault of the endpoint.
@@ -67,7 +67,7 @@ pub(crate) struct Slot {
     /// What its probes ask, which the round under way shares.
     pub(crate) spec: Arc<ProbeSpec>,
     /// The gate of its host, from its first probe on.
-    pub(crate) gate: Option<Arc<Gate>>,
+    pub(crate) gate: Option<Arc<ConcurrencyLimit>>,
     pub(crate) lane: Lane,
     /// The rounds in a row that were late, or left a run undecided.
     in_vain: u32,
@@ -77,7 +77,7 @@ pub(crate) struct Slot {
     pub(crate) is_shown: bool,
     fingerprint: u64,
     sampler: Sampler,
-    rhythm: Rhythm,
+    rhythm: Cadence,
     /// True if the service's answers depend on latency.
     pub(crate) steers: bool,
     /// The thresholds of the service's objectives about latency.
@@ -103,7 +103,7 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    pub(crate) fn new(target: Target, asked: TargetSpec, rhythm: Rhythm) -> Self {
+    pub(crate) fn new(target: Target, asked: TargetSpec, rhythm: Cadence) -> Self {
         Self {
             sampler: Sampler::new(&asked.check),
             fingerprint: asked.fingerprint,
@@ -152,7 +152,7 @@ impl Slot {
     }
 
     /// Probes at this turn, from the probe after the next one on.
-    pub(crate) fn take_turn(&mut self, turn: Option<Turn>) {
+    pub(crate) fn take_turn(&mut self, turn: Option<ObserverPhase>) {
         self.rhythm = self.rhythm.in_turn(turn, &self.target);
     }
 

@@ -6,21 +6,20 @@
 
 pub(crate) mod alerts;
 mod algorithms;
+mod certificate_errors;
 mod expiry;
 mod roots;
 mod verify;
-mod words;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::pem;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::{Address, TlsOptions};
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Address, TlsOptions};
+use holdfast_types::{DnsName, pem};
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::server::ParsedCertificate;
@@ -34,11 +33,11 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use self::alerts::Shown;
+use self::certificate_errors::{example_of, in_words};
 use self::roots::SystemRoots;
 use self::verify::{Judge, Trust};
-use self::words::{example_of, in_words};
 use crate::connect::broken;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop, Trace, abstained, failed};
 
 /// The most client configurations kept; beyond it they are made anew.
@@ -219,7 +218,7 @@ impl TlsClients {
     }
 }
 
-impl Course<'_> {
+impl ProbeContext<'_> {
     /// Starts TLS on an open connection to the endpoint.
     pub(crate) async fn start_tls(
         &mut self,

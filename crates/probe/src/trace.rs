@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use holdfast_core::sample::{
+use holdfast_failover::sample::{
     Abstention, AbstentionKind, EndpointRole, Failure, FailureKind, Phase, Sample,
 };
 use tokio::time::Instant;

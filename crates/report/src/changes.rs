@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_core::audit::Content;
-use holdfast_core::event::Event;
-use holdfast_core::id::ChangeId;
-use holdfast_core::incident::{ChangeDetails, OutsideChange, OutsideChanges, likely_changes};
-use holdfast_core::time::millis;
-use holdfast_core::{ServiceId, Timestamp};
+use holdfast_ops::incident::{ChangeDetails, OutsideChange, OutsideChanges, likely_changes};
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_types::id::ChangeId;
+use holdfast_types::time::millis;
+use holdfast_types::{ServiceId, Timestamp};
 
 use crate::request::Span;
 use crate::sheet::{Figure, Layout, Sheet};

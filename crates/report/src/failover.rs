@@ -6,10 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::decision::{Basis, Cause, Selection, Served};
-use holdfast_core::propagation::{Ending, Figures};
-use holdfast_core::time::millis;
-use holdfast_core::{Epoch, ServiceId, Timestamp};
+use holdfast_failover::decision::{Basis, Cause, Selection, Served};
+use holdfast_failover::propagation::{Ending, Figures};
+use holdfast_types::time::millis;
+use holdfast_types::{Epoch, ServiceId, Timestamp};
 
 use crate::sheet::{Figure, Layout};
 

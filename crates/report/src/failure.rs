@@ -9,8 +9,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::time::millis;
-use holdfast_core::{EndpointName, ServiceId, Timestamp};
+use holdfast_types::time::millis;
+use holdfast_types::{EndpointName, ServiceId, Timestamp};
 
 use crate::failover::Judged;
 use crate::sheet::{Figure, Layout};

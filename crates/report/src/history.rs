@@ -10,16 +10,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_core::alert::{AlertFamily, AlertKey};
-use holdfast_core::audit::Content;
-use holdfast_core::authorization::AuthorizationStep::{Unwritable, Writable};
-use holdfast_core::decision::{Cause, Selection};
-use holdfast_core::event::Event;
-use holdfast_core::propagation::Convergence;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::regions::{OwnershipStep, ServiceStanding};
-use holdfast_core::time::millis;
-use holdfast_core::{EndpointName, ServiceId, Timestamp};
+use holdfast_failover::decision::{Cause, Selection};
+use holdfast_failover::propagation::Convergence;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::writer_lease::AuthorizationStep::{Unwritable, Writable};
+use holdfast_ops::alert::{AlertFamily, AlertKey};
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_state::regions::registry::{OwnershipStep, ServiceStanding};
+use holdfast_types::time::millis;
+use holdfast_types::{EndpointName, ServiceId, Timestamp};
 
 use crate::changes::Changes;
 use crate::failover::{Failover, Followed, Judged, left, way};

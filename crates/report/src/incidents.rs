@@ -6,13 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::alert::AlertKey;
-use holdfast_core::audit::Content;
-use holdfast_core::event::Event;
-use holdfast_core::id::IncidentId;
-use holdfast_core::incident::{IncidentCause, IncidentStatus};
-use holdfast_core::time::millis;
-use holdfast_core::{ServiceId, Timestamp};
+use holdfast_ops::alert::AlertKey;
+use holdfast_ops::incident::{IncidentCause, IncidentStatus};
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_types::id::IncidentId;
+use holdfast_types::time::millis;
+use holdfast_types::{ServiceId, Timestamp};
 
 use crate::recipe::Formulas;
 use crate::request::{Periods, ReportScope, Span};

@@ -13,11 +13,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Content;
-use holdfast_core::event::Event;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::regions::{OwnershipNews, OwnershipStep, ServiceStanding};
-use holdfast_core::{EndpointName, ServiceId, Timestamp};
+use holdfast_failover::quorum::Verdict;
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_state::regions::registry::{OwnershipNews, OwnershipStep, ServiceStanding};
+use holdfast_types::{EndpointName, ServiceId, Timestamp};
 
 use crate::changes::Changes;
 use crate::history::{ServiceHistory, Setting};

@@ -71,9 +71,9 @@ pub enum ReportError {
     )]
     Pruned {
         /// Class of the records.
-        class: holdfast_core::retention::RetentionClass,
+        class: holdfast_state::audit::retention::RetentionClass,
         /// Time up to which the first such pruning reached.
-        through: holdfast_core::Timestamp,
+        through: holdfast_types::Timestamp,
     },
     /// One audit log was given for two groups.
     #[error("the audit log of group {0} is that of another group too")]

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::Timestamp;
-use holdfast_core::audit::{Hash, Head, Record};
-use holdfast_core::event::Event;
-use holdfast_core::resource::{ResourceKind, ResourceSpec};
+use holdfast_ops::resource::{ResourceKind, ResourceSpec};
+use holdfast_state::audit::chain::{Hash, Head, Record};
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 
 use crate::recipe::Formulas;
 use crate::request::{Periods, ReportRequest, ReportScope};

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::alert::Span as Window;
-use holdfast_core::audit::Content;
-use holdfast_core::event::Event;
-use holdfast_core::objective::{Attainment, LedgerEntry, LevelStep, Objective};
-use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec};
-use holdfast_core::{ResourceName, Timestamp};
+use holdfast_ops::alert::Span as Window;
+use holdfast_ops::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec};
+use holdfast_ops::slo::{Attainment, LedgerEntry, LevelStep, Objective};
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_types::{ResourceName, Timestamp};
 
 use crate::ReportError;
 use crate::recipe::Formulas;

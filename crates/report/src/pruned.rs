@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::Timestamp;
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::retention::{Coverage, HoldScope, RetentionClass, RetentionNews};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::{Coverage, HoldScope, RetentionClass, RetentionNews};
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 
 use crate::ReportError;
 use crate::request::{Periods, ReportScope};

@@ -55,7 +55,7 @@ pub struct OtherSource {
     /// Sequence of the last record.
     pub through: u64,
     /// Time after which the log told nothing, if that is before the end of the report.
-    pub known_until: Option<holdfast_core::Timestamp>,
+    pub known_until: Option<holdfast_types::Timestamp>,
 }
 
 impl ReportRecipe {

@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::ServiceId;
-use holdfast_core::audit::Content;
-use holdfast_core::drill::DrillRun;
-use holdfast_core::event::Event;
-use holdfast_core::run::RunSummary;
-use holdfast_core::time::millis;
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_state::recovery::drill::DrillRun;
+use holdfast_state::recovery::run::RunSummary;
+use holdfast_types::ServiceId;
+use holdfast_types::time::millis;
 
 use crate::failover::named;
 use crate::request::{ReportScope, Span};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::ServiceId;
-use holdfast_core::time::millis;
+use holdfast_types::ServiceId;
+use holdfast_types::time::millis;
 
 use crate::failover::{self, Failover};
 use crate::failure::{self, Failure};

@@ -7,8 +7,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::audit::{Hash, Head, Record};
-use holdfast_core::{ServiceId, Timestamp};
+use holdfast_state::audit::chain::{Hash, Head, Record};
+use holdfast_types::{ServiceId, Timestamp};
 
 use crate::ReportError;
 use crate::changes::Changes;

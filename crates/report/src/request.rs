@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use holdfast_calendar::CalendarPeriod;
-use holdfast_core::time::millis;
-use holdfast_core::{ResourceName, ServiceId, Timestamp};
+use holdfast_types::time::millis;
+use holdfast_types::{ResourceName, ServiceId, Timestamp};
 use jiff::tz::TimeZone;
 use serde::{Deserialize, Serialize};
 

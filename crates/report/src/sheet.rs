@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::time::spelled;
+use holdfast_types::Timestamp;
+use holdfast_types::time::spelled;
 use jiff::tz::TimeZone;
 use serde_json::Value;
 

@@ -7,11 +7,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::ServiceId;
-use holdfast_core::audit::{Content, Record};
-use holdfast_core::event::Event;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::regions::{GLOBAL_NAME, OwnershipNews, OwnershipStep};
+use holdfast_failover::quorum::Verdict;
+use holdfast_state::audit::chain::{Content, Record};
+use holdfast_state::log::event::Event;
+use holdfast_state::regions::registry::{GLOBAL_NAME, OwnershipNews, OwnershipStep};
+use holdfast_types::ServiceId;
 
 use crate::changes::Changes;
 
@@ -81,7 +81,7 @@ impl Trails {
             return;
         }
         let mut content = record.content.clone();
-        let began = content.first_probe(holdfast_core::Timestamp(0)).unwrap_or(content.at);
+        let began = content.first_probe(holdfast_types::Timestamp(0)).unwrap_or(content.at);
         if let Event::VerdictChanged { to, evidence, probed_at, signed, .. } = &mut content.event {
             *signed = None;
             if probed_at.is_some() || *to == Verdict::Unknown {

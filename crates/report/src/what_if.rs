@@ -4,12 +4,12 @@
 //! events, but no latencies. So another threshold of latency cannot be tried.
 
 use holdfast_calendar::CalendarPeriod;
-use holdfast_core::alert::Span;
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::objective::{Attainment, BurnEpisode, LedgerEntry, Replayed, SloTerms, replay};
-use holdfast_core::resource::{BudgetMethod, Percent, Period, SloWindow};
-use holdfast_core::{ResourceName, Timestamp};
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{BudgetMethod, Percent, Period, SloWindow};
+use holdfast_ops::slo::{Attainment, BurnEpisode, LedgerEntry, Replayed, SloTerms, replay};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
+use holdfast_types::{ResourceName, Timestamp};
 
 use crate::ReportError;
 

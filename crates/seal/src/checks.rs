@@ -3,8 +3,8 @@
 
 use std::convert::Infallible;
 
-use holdfast_core::ServiceId;
-use holdfast_core::spec::{Check, CheckKind, DatabaseCheck};
+use holdfast_types::ServiceId;
+use holdfast_types::spec::{Check, CheckKind, DatabaseCheck};
 
 use crate::is_sealed;
 

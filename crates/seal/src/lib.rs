@@ -25,9 +25,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use holdfast_core::Sealed;
-use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::seam::Entropy;
+use holdfast_types::Sealed;
+use holdfast_types::sealed::SealingKeyId;
+use holdfast_types::seam::Entropy;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::{digest, hmac};
 

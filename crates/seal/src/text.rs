@@ -3,8 +3,8 @@
 //!
 //! `sealed:` is followed by the key's id, a colon, and nonce and ciphertext in base64.
 
-use holdfast_core::Sealed;
-use holdfast_core::sealed::SealingKeyId;
+use holdfast_types::Sealed;
+use holdfast_types::sealed::SealingKeyId;
 use ring::aead::AES_256_GCM;
 
 use crate::{SealError, Sealer, SealingKeys};
@@ -61,8 +61,8 @@ impl SealingKeys {
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::seam::Entropy;
-    use holdfast_core::spec::{
+    use holdfast_types::seam::Entropy;
+    use holdfast_types::spec::{
         CheckKind, DatabaseCheck, DatabaseEngine, GrpcCheck, HttpCheck, TcpCheck, TlsCheck,
         TlsOptions,
     };

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use holdfast_core::seam::Entropy;
-use holdfast_core::spec::KeyAlgorithm;
+use holdfast_types::seam::Entropy;
+use holdfast_types::spec::KeyAlgorithm;
 use p256::ecdsa::signature::Signer as _;
 use ring::digest;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};

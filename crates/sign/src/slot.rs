@@ -12,7 +12,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 /// The times of a signature, in seconds since 1970; on the wire they are taken modulo 2^32 (RFC 4034, 3.1.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,11 +4,11 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use holdfast_core::spec::{
+use holdfast_types::spec::{
     Address, AllDown, Check, CheckKind, Endpoint, Exclusive, Failback, FailoverRules, NameServer,
     Policy, Pool, Quorum, RegionRule, Service, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{AgentId, CheckName, DnsName, EndpointName, PoolName, ServiceId};
+use holdfast_types::{AgentId, CheckName, DnsName, EndpointName, PoolName, ServiceId};
 
 /// Services that clients write to.
 pub(crate) const LEDGERS: u64 = 4;

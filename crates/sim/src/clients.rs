@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::overrides::{Order, Scope};
-use holdfast_core::{Actor, ActorKind, Command, RequestId};
+use holdfast_failover::overrides::{Order, Scope};
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::RequestId;
 use tokio::task::JoinSet;
 
 use crate::catalogue::{self, LEDGERS};

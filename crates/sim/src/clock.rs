@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::seam::Clock;
-use holdfast_core::{AgentId, Timestamp};
+use holdfast_types::seam::Clock;
+use holdfast_types::{AgentId, Timestamp};
 use tokio::time::Instant;
 
 use crate::coverage::Coverage;

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 use tokio::time::Instant;
 
 use crate::reach::Connectivity;

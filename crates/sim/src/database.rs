@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
-use holdfast_core::spec::Service;
-use holdfast_core::{Actor, Command};
 use holdfast_model::ModelSabotage;
 use holdfast_model::database::{Database, QuorumRead, ServerCondition};
+use holdfast_state::{Actor, Command};
+use holdfast_types::spec::Service;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::nemesis::Nemesis;

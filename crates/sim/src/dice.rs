@@ -4,8 +4,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::seam::Entropy;
-use holdfast_core::stored;
+use holdfast_types::seam::Entropy;
+use holdfast_types::stored;
 use rand::{Rng as _, RngCore as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 

@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use holdfast_agent::world::{AuditStore, MemoryStore, ScanOrder, StoreError, Visit};
 use holdfast_consensus::{Damage, DiskTrouble, MemoryDisk, SyncPolicy};
-use holdfast_core::AgentId;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::AgentId;
 
 use crate::plan::Plan;
 use crate::sabotage::Sabotage;

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::audit::Record;
-use holdfast_core::{Command, Outcome, RequestId, View};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::{Command, Outcome, View};
+use holdfast_types::RequestId;
 
 /// The requests of all clients; clones are the same.
 #[derive(Clone, Default)]
@@ -156,8 +157,9 @@ fn check_stored(view: &View, index: u64, command: &Command) -> Result<(), String
 
 #[cfg(test)]
 mod tests {
+    use holdfast_state::Reply;
+
     use super::*;
-    use holdfast_core::Reply;
 
     fn outcome(index: u64) -> Outcome {
         Outcome { index, result: Ok(Reply::Stored { revision: index, changed: true }) }

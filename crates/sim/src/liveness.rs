@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::quorum::Verdict;
-use holdfast_core::spec::{Address, Service};
-use holdfast_core::view::ServiceStatus;
-use holdfast_core::{AgentId, PoolName, State};
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_state::State;
+use holdfast_types::spec::{Address, Service};
+use holdfast_types::{AgentId, PoolName};
 
 use crate::catalogue::{self, SHOP};
 use crate::members;
@@ -122,8 +123,11 @@ async fn fail_over(
 }
 
 /// The addresses that answers have for a service.
-pub(crate) fn served(answers: &holdfast_core::view::Answers, service: &Service) -> Vec<Address> {
-    use holdfast_core::spec::RecordData;
+pub(crate) fn served(
+    answers: &holdfast_failover::answers::Answers,
+    service: &Service,
+) -> Vec<Address> {
+    use holdfast_types::spec::RecordData;
     let sets = answers.names.get(&service.dns.name).map(|name| name.sets.all()).unwrap_or_default();
     let records = sets.iter().flat_map(|set| &set.records);
     let addresses = records.filter_map(|(data, _)| match data {

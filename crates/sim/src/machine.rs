@@ -11,8 +11,8 @@ use futures_util::FutureExt as _;
 use holdfast_agent::world::{AnswersSource, Publisher, channel};
 use holdfast_agent::{AgentConfig, AgentSeams, AuditStorage, RunningAgent};
 use holdfast_consensus::{Damage, Fatal, Group, Storage};
-use holdfast_core::view::Answers;
-use holdfast_core::{AgentId, GroupId};
+use holdfast_failover::answers::Answers;
+use holdfast_types::{AgentId, GroupId};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 

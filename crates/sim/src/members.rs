@@ -6,8 +6,9 @@
 use std::time::Duration;
 
 use holdfast_consensus::Member;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::{Actor, ActorKind, AgentId, Command, RequestId};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::{AgentId, RequestId};
 use tokio::time::Instant;
 
 use crate::machine::{api_of, name_of, peer_of};

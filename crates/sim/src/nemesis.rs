@@ -9,21 +9,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::AgentId;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::spec::{Address, AddressFamily};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_types::AgentId;
+use holdfast_types::spec::{Address, AddressFamily};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::catalogue;
 use crate::dice::Dice;
 use crate::machine::Machine;
-use crate::members;
 use crate::plan::{Round, SimFault, Whom};
 use crate::sabotage::Sabotage;
 use crate::stage::Stage;
 use crate::trace::note;
 use crate::world::Trouble;
+use crate::{catalogue, members};
 
 /// How often agents that ended are looked for.
 const TEND_EVERY: Duration = Duration::from_secs(1);

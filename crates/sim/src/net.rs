@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use holdfast_agent::world::{Message, PeerAddress, PeerHandler, Sender, Wire, WireError};
-use holdfast_core::{AgentId, GroupId};
+use holdfast_types::{AgentId, GroupId};
 use tokio::sync::watch;
 
 use crate::coverage::Coverage;

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::audit::{Hash, Record};
-use holdfast_core::event::Event;
-use holdfast_core::invariant::{Checker, Observed, Witness};
-use holdfast_core::{AgentId, View};
+use holdfast_state::View;
+use holdfast_state::analysis::invariant::{Checker, Observed, Witness};
+use holdfast_state::audit::chain::{Hash, Record};
+use holdfast_state::log::event::Event;
+use holdfast_types::AgentId;
 use tokio::sync::watch;
 
 use crate::currency::Currency;

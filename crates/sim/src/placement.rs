@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 
 /// One way to place a cluster. Agents that join later are each in a region of their own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

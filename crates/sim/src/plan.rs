@@ -6,9 +6,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use holdfast_core::AgentId;
-
-use holdfast_core::spec::AddressFamily;
+use holdfast_types::AgentId;
+use holdfast_types::spec::AddressFamily;
 
 use crate::dice::Dice;
 use crate::disk::DiskFailure;

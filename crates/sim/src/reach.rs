@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 use tokio::time::Instant;
 
 /// Whether the network lets an agent reach a quorum of the group.

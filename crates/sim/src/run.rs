@@ -13,24 +13,20 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::Command;
-use holdfast_core::audit::Hash;
 use holdfast_model::database::DatabaseCounts;
+use holdfast_state::Command;
+use holdfast_state::audit::chain::Hash;
 use tokio::runtime::{Builder, RngSeed};
 
-use crate::catalogue;
-use crate::clients;
 use crate::history::{Count, History};
-use crate::liveness;
 use crate::nemesis::Nemesis;
 use crate::oracle::Tally;
 use crate::placement::Placement;
 use crate::plan::{Plan, SimFault};
-use crate::regions;
 use crate::sabotage::Sabotage;
 use crate::stage::Stage;
 use crate::trace::{Trace, note};
-use crate::writers;
+use crate::{catalogue, clients, liveness, regions, writers};
 
 /// Beyond the faults, a run lasts at most so long; more means that something waits for ever.
 const LONGEST_CALM: Duration = Duration::from_secs(300);

@@ -1,7 +1,7 @@
 //! Defects put in on purpose. An oracle that has never been seen to fail proves nothing: each of these must end a
 //! run, and the tests of this crate see to it that it does.
 
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 
 /// A defect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use holdfast_agent::world::{AnswersSource, AuditLog};
 use holdfast_consensus::{Group, RaftRole};
-use holdfast_core::spec::Service;
-use holdfast_core::{AgentId, GroupId, View};
+use holdfast_state::View;
+use holdfast_types::spec::Service;
+use holdfast_types::{AgentId, GroupId};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 

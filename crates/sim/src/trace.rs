@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::Write as _;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::audit::Hash;
+use holdfast_state::audit::chain::Hash;
 use tokio::time::Instant;
 
 /// The trace of one run; clones write to the same.

@@ -7,13 +7,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::audit::Record;
-use holdfast_core::decision::{Cause, Selection};
-use holdfast_core::event::Event;
-use holdfast_core::observation::ObserverState;
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::spec::{Address, Endpoint, Service};
-use holdfast_core::{EndpointName, ServiceId};
+use holdfast_failover::decision::{Cause, Selection};
+use holdfast_failover::observation::ObserverState;
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
+use holdfast_types::spec::{Address, Endpoint, Service};
+use holdfast_types::{EndpointName, ServiceId};
 
 use crate::net::Net;
 use crate::world::World;
@@ -118,8 +118,8 @@ impl Truth {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::AgentId;
-    use holdfast_core::decision::Served;
+    use holdfast_failover::decision::Served;
+    use holdfast_types::AgentId;
 
     use super::*;
     use crate::catalogue;

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
-use holdfast_core::spec::Address;
-use holdfast_core::{AgentId, DnsName};
+use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_probe::{ProbeSpec, Prober};
+use holdfast_types::spec::Address;
+use holdfast_types::{AgentId, DnsName};
 use tokio::time::Instant;
 
 use crate::coverage::Coverage;

@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use holdfast_agent::world::AnswersSource;
-use holdfast_core::authorization::{Authorization, held_for, renew_every};
-use holdfast_core::overrides::Order;
-use holdfast_core::spec::{Address, RecordData, Service};
-use holdfast_core::{Actor, ActorKind, AgentId, Command};
+use holdfast_failover::overrides::Order;
+use holdfast_failover::writer_lease::{Authorization, held_for, renew_every};
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::AgentId;
+use holdfast_types::spec::{Address, RecordData, Service};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 

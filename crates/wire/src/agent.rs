@@ -3,9 +3,9 @@
 //! These are bulletins of observers, requests to confirm, heartbeats, notices of primaries, audit
 //! records and the status of replicas.
 
-use holdfast_core::audit::{Hash, Head};
-use holdfast_core::observation::{Report, Target};
-use holdfast_core::{AgentId, BootId, DnsName, Timestamp};
+use holdfast_failover::observation::{Report, Target};
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_types::{AgentId, BootId, DnsName, Timestamp};
 use prost::Message;
 
 use crate::codec::decode_versioned;

@@ -41,8 +41,9 @@ pub(crate) fn decode_versioned<M: Payload>(
 
 /// Log entries.
 pub mod entry {
+    use holdfast_state::Entry;
+
     use super::{Convert, DecodeError, ENTRY_FORMAT, Payload as _, decode_versioned};
-    use holdfast_core::Entry;
 
     /// The bytes of an entry.
     pub fn encode(entry: &Entry) -> Vec<u8> {
@@ -63,16 +64,18 @@ pub mod entry {
 
 /// Commands on their way to the leader.
 pub mod command {
+    use holdfast_state::{Actor, Command};
+    use holdfast_types::RequestId;
+
     use super::{Convert, DecodeError, PROPOSAL_FORMAT, Payload as _, decode_versioned, pb};
     use crate::convert::{from_request_id_bytes, request_id_bytes, required};
-    use holdfast_core::{Actor, Command, RequestId};
 
     /// A command on its way to the leader, which stamps its time.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct Proposal {
         /// The client's number for this request.
         pub request_id: Option<RequestId>,
-        /// Digest of the request; see [`Entry::digest`](holdfast_core::Entry::digest).
+        /// Digest of the request; see [`Entry::digest`](holdfast_state::Entry::digest).
         pub digest: Option<u64>,
         /// Who asked.
         pub actor: Actor,
@@ -106,8 +109,9 @@ pub mod command {
 
 /// Answers to entries.
 pub mod outcome {
+    use holdfast_state::Outcome;
+
     use super::{Convert, DecodeError, OUTCOME_FORMAT, Payload as _, decode_versioned};
-    use holdfast_core::Outcome;
 
     /// The bytes of an outcome.
     pub fn encode(outcome: &Outcome) -> Vec<u8> {
@@ -122,8 +126,9 @@ pub mod outcome {
 
 /// What observers send to the leader.
 pub mod report {
+    use holdfast_failover::observation::Report;
+
     use super::{Convert, DecodeError, Payload as _, REPORT_FORMAT, decode_versioned};
-    use holdfast_core::observation::Report;
 
     /// The bytes of a report.
     pub fn encode(report: &Report) -> Vec<u8> {
@@ -138,8 +143,9 @@ pub mod report {
 
 /// Everything that is replicated.
 pub mod snapshot {
+    use holdfast_state::Snapshot;
+
     use super::{Convert, DecodeError, Payload as _, SNAPSHOT_FORMAT, decode_versioned};
-    use holdfast_core::state::Snapshot;
 
     /// The bytes of a snapshot.
     pub fn encode(snapshot: &Snapshot) -> Vec<u8> {

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Hash;
-use holdfast_core::time::millis;
-use holdfast_core::{DnsName, GroupId, Timestamp};
+use holdfast_state::audit::chain::Hash;
+use holdfast_types::time::millis;
+use holdfast_types::{DnsName, GroupId, Timestamp};
 use prost::Message;
 
 use crate::agent::{AGENT_FORMAT, hash_of};

@@ -2,11 +2,11 @@
 //!
 //! Both have the same fields, and what is unknown is empty.
 
-use holdfast_core::AgentName;
-use holdfast_core::call::{Call, CallResult, CallSide, CallStatus};
-use holdfast_core::id::RegionName;
-use holdfast_core::resource::HookNumber;
-use holdfast_core::time::millis;
+use holdfast_ops::resource::HookNumber;
+use holdfast_state::recovery::hook_call::{Call, CallResult, CallSide, CallStatus};
+use holdfast_types::AgentName;
+use holdfast_types::id::RegionName;
+use holdfast_types::time::millis;
 use prost::Message as _;
 use serde_json::{Value, json};
 

@@ -16,11 +16,12 @@
 pub mod agent;
 pub mod ca;
 pub mod codec;
+mod compat;
 pub mod convert;
-pub mod door;
 pub mod error;
 pub mod feed;
 mod hook_request;
+pub mod listener;
 pub mod lookup;
 pub mod offline_key;
 pub mod peer;
@@ -29,6 +30,7 @@ pub mod tls;
 pub mod token;
 
 pub use codec::{command, entry, outcome, report, snapshot};
+pub use compat::*;
 pub use convert::Convert;
 pub use error::DecodeError;
 pub use holdfast_proto as pb;

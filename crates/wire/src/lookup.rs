@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::propagation::{ParentSighting, QueryType, Seen, Sighting, Target};
+use holdfast_failover::propagation::{ParentSighting, QueryType, Seen, Sighting, Target};
+use holdfast_types::DnsName;
 use prost::Message as _;
 
 use crate::agent::AGENT_FORMAT;

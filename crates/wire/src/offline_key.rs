@@ -7,8 +7,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use data_encoding::BASE64;
-use holdfast_core::offline::OfflineOrder;
-use holdfast_core::pem::why_no_key;
+use holdfast_state::failover::offline_override::OfflineOrder;
+use holdfast_types::pem::why_no_key;
 use prost::Message as _;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use rustls_pki_types::PrivateKeyDer;
@@ -127,8 +127,8 @@ pub fn order_from_text(text: &str) -> Result<pb::SignedOrder, &'static str> {
 mod tests {
     use std::time::Duration;
 
-    use holdfast_core::Timestamp;
-    use holdfast_core::overrides::Order;
+    use holdfast_failover::overrides::Order;
+    use holdfast_types::Timestamp;
 
     use super::*;
 

@@ -7,7 +7,7 @@
 //! ```
 
 use data_encoding::BASE64URL_NOPAD;
-use holdfast_core::hash::Hash;
+use holdfast_types::hash::Hash;
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 use ring::rand::{SecureRandom as _, SystemRandom};

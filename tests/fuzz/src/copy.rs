@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use holdfast_core::copied::{Copied, Fetched};
-use holdfast_core::spec::{Primaries, Record, RecordData, Soa, Zone};
-use holdfast_core::{Actor, Command, Entry, GroupId, State, Timestamp};
 use holdfast_dns::{Incoming, Received, TransferProgress, Wanted};
+use holdfast_state::{Actor, Command, Entry, State};
+use holdfast_types::spec::{Primaries, Record, RecordData, Soa, Zone};
+use holdfast_types::zone::copied::{Copied, Fetched};
+use holdfast_types::{GroupId, Timestamp};
 
 use crate::declared::name;
 

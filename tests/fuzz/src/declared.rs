@@ -5,22 +5,22 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::overrides::{Order, Scope};
-use holdfast_core::presentation::parse_zone_file;
-use holdfast_core::seam::Entropy;
-use holdfast_core::signing::{SigningChange, ZoneKey};
-use holdfast_core::spec::{
+use holdfast_failover::overrides::{Order, Scope};
+use holdfast_seal::SealingKeys;
+use holdfast_sign::{SigningKey, new_secret};
+use holdfast_state::{Actor, Command, Entry, State, View};
+use holdfast_types::seam::Entropy;
+use holdfast_types::spec::{
     Address, AllDown, Check, CheckKind, ClientRegion, Denial, Dnssec, Endpoint, FailoverRules,
     GeoRule, HeartbeatCheck, KeyAlgorithm, Policy, Pool, Quorum, Record, RecordData, Service,
     ServiceBinding, ServiceContext, ServiceDns, Spread, Steered, Transfer, UpdateRule, Zone,
 };
-use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
-use holdfast_core::{
-    Actor, CheckName, Command, DnsName, EndpointName, Entry, GroupId, PoolName, RegionName, Sealed,
-    ServiceId, State, Timestamp, View,
+use holdfast_types::zone::presentation::parse_zone_file;
+use holdfast_types::zone::signing::{SigningChange, ZoneKey};
+use holdfast_types::zone::tsig::{TsigAlgorithm, TsigKey};
+use holdfast_types::{
+    CheckName, DnsName, EndpointName, GroupId, PoolName, RegionName, Sealed, ServiceId, Timestamp,
 };
-use holdfast_seal::SealingKeys;
-use holdfast_sign::{SigningKey, new_secret};
 
 use crate::tsig;
 

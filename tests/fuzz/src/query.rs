@@ -3,8 +3,8 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use hickory_proto::op::{Message, MessageType};
-use holdfast_core::DnsName;
 use holdfast_dns::{Peer, Transport};
+use holdfast_types::DnsName;
 
 use crate::tsig;
 use crate::view::Pair;

@@ -9,14 +9,15 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _};
-use holdfast_core::spec::{
-    Kind, NameServer, Policy, Record, RecordData, Registers, Soa, UpdateRule, Zone,
-};
-use holdfast_core::update::ZoneUpdate;
-use holdfast_core::{Actor, Command, Entry, GroupId, RequestId, State, Timestamp};
 use holdfast_dns::{
     Agreement, Decided, Peer, Special, Streams as _, Transfers, Transport, UpdatePlace, read_update,
 };
+use holdfast_state::{Actor, Command, Entry, State};
+use holdfast_types::spec::{
+    Kind, NameServer, Policy, Record, RecordData, Registers, Soa, UpdateRule, Zone,
+};
+use holdfast_types::zone::update::ZoneUpdate;
+use holdfast_types::{GroupId, RequestId, Timestamp};
 
 use crate::declared::{self, name};
 use crate::tsig;

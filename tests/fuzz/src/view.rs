@@ -9,12 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
 use holdfast_dns::{
     AnswersSource, ChaosConfig, CookieSecret, Cookies, Peer, Publisher, ReplySettings, Responder,
     SigningContext, Streams as _, Transfers, Transport, signing_channel,
 };
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::{declared, geo, tsig};

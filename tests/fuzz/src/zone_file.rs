@@ -1,8 +1,8 @@
 //! Master files: what is read is a zone that is written and read again as the same zone.
 
-use holdfast_core::DnsName;
-use holdfast_core::presentation::{parse_zone_file, write_zone_file};
-use holdfast_core::spec::Zone;
+use holdfast_types::DnsName;
+use holdfast_types::spec::Zone;
+use holdfast_types::zone::presentation::{parse_zone_file, write_zone_file};
 
 fn read(text: &[u8], apex: &DnsName) -> Result<Zone, String> {
     let file = parse_zone_file(text, apex).map_err(|fault| fault.to_string())?;

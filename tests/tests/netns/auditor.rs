@@ -4,9 +4,9 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_audit::{record_from_json, record_to_json};
-use holdfast_core::State;
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::event::Event;
+use holdfast_state::State;
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::log::event::Event;
 use holdfast_tests::cluster::Cluster;
 use holdfast_tests::guide::{Guide, LIMIT, Reader};
 use holdfast_tests::lab::Lab;

@@ -104,7 +104,7 @@ fn prove(plan: Plan) -> Result<()> {
         Some(_) => plan.shrink(|shorter| Ok(run(shorter)?.map(|why| failure = why).is_some()))?,
     };
     bail!(
-        "{failure}\nTo repeat and shrink it: HOLDFAST_FAULTS={plan} HOLDFAST_SHRINK=1 tests/stories chaos::faults"
+        "{failure}\nTo repeat and shrink it: HOLDFAST_FAULTS={plan} HOLDFAST_SHRINK=1 tests/e2e chaos::faults"
     )
 }
 

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use holdfast_core::event::Event;
+use holdfast_state::log::event::Event;
 use holdfast_tests::cluster::{Cluster, LIMIT};
 use holdfast_tests::epilogue::records_of;
+use holdfast_tests::poll;
 use holdfast_tests::python::Python;
+use holdfast_tests::scenario;
 use holdfast_tests::scenario::{SHOP, bare_scenario};
-use holdfast_tests::{poll, scenario};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use rustix::process::Signal;

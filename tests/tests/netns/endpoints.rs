@@ -5,18 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use holdfast_core::decision::Cause;
-use holdfast_core::event::Event;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::sample::{FailureKind, Phase};
+use holdfast_failover::decision::Cause;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::sample::{FailureKind, Phase};
+use holdfast_state::log::event::Event;
 use holdfast_tests::cluster::{Cluster, LIMIT};
-use holdfast_tests::dns::Answer;
+use holdfast_tests::dns::{self, Answer};
 use holdfast_tests::epilogue::records_of;
 use holdfast_tests::lab::Host;
 use holdfast_tests::manifest::{BRISK, Service};
+use holdfast_tests::scenario;
 use holdfast_tests::scenario::{NAME, SHOP, bare_scenario, scenario_in};
 use holdfast_tests::site::{HTTPS, Manners, Site};
-use holdfast_tests::{Scene, dns, poll, scenario};
+use holdfast_tests::{Scene, poll};
 use holdfast_wire::pb::v1 as pb;
 
 /// Between two questions of a client that asks all the time.

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use holdfast_core::decision::Cause;
-use holdfast_core::event::Event;
+use holdfast_failover::decision::Cause;
+use holdfast_state::log::event::Event;
 use holdfast_tests::cluster::{Cluster, LIMIT, PEER};
 use holdfast_tests::epilogue::{records, records_of};
+use holdfast_tests::scenario;
 use holdfast_tests::scenario::{NAME, SHOP};
 use holdfast_tests::site::Manners;
-use holdfast_tests::{Scene, poll, scenario};
+use holdfast_tests::{Scene, poll};
 use holdfast_wire::pb::v1 as pb;
 
 /// The places of all agents but one.

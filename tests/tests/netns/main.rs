@@ -1,6 +1,6 @@
 //! Real processes in network namespaces, told as stories: each ends with the shared invariants (`epilogue`).
 //!
-//! Needs root and other servers, so it is behind the feature `netns`. `tests/stories` switches that on, and runs
+//! Needs root and other servers, so it is behind the feature `netns`. `tests/e2e` switches that on, and runs
 //! each story in its own process.
 
 #![cfg(feature = "netns")]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail, ensure};
-use holdfast_core::event::Event;
+use holdfast_state::log::event::Event;
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::dns::Answer;
 use holdfast_tests::epilogue::records_of;

@@ -7,14 +7,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use holdfast_core::propagation::bound_of;
+use holdfast_failover::propagation::bound_of;
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::lab::Lab;
 use holdfast_tests::manifest::{BRISK, Service, WEB, ZONE};
 use holdfast_tests::process::Process;
 use holdfast_tests::resolver::Resolver;
+use holdfast_tests::scenario;
 use holdfast_tests::scenario::{NAME, SHOP, Scene};
-use holdfast_tests::{dns, poll, scenario};
+use holdfast_tests::{dns, poll};
 use serde_json::Value;
 
 const RESOLVER: &str = "10.77.0.5";

@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use holdfast_core::audit::Record;
+use holdfast_state::audit::chain::Record;
 use holdfast_tests::cluster::{Cluster, LIMIT};
 use holdfast_tests::ear::{Answer, Ear};
 use holdfast_tests::guide::{Guide, Reader};

@@ -7,14 +7,15 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result, ensure};
-use holdfast_core::Timestamp;
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::ear::{Answer, Ear, Heard};
 use holdfast_tests::guide::{Guide, Reader};
 use holdfast_tests::manifest::{BRISK, Service, WEB, ZONE};
+use holdfast_tests::scenario;
 use holdfast_tests::scenario::bare_scenario;
 use holdfast_tests::site::{HTTP, Site};
-use holdfast_tests::{Scene, poll, scenario};
+use holdfast_tests::{Scene, poll};
+use holdfast_types::Timestamp;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -103,7 +103,7 @@ fn body(request: &[u8]) -> Option<&[u8]> {
 
 /// An alert as Prometheus reports it, with these labels.
 pub(crate) fn alert(labels: Value) -> Value {
-    let ends = Timestamp(holdfast_core::time::millis(wall::now() + LASTS));
+    let ends = Timestamp(holdfast_types::time::millis(wall::now() + LASTS));
     json!({ "labels": labels, "endsAt": ends.to_string() })
 }
 

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use holdfast_core::Timestamp;
-use holdfast_core::resource::ResourceKind::{
-    self, AlertRoute, Exclusion, Freeze, IncidentRule, Journey, Maintenance, Receiver, Silence,
-    Slo, StatusPage, Watchdog,
+use holdfast_ops::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind::{
+    AlertRoute, Exclusion, Freeze, IncidentRule, Journey, Maintenance, Receiver, Silence, Slo,
+    StatusPage, Watchdog,
 };
-use holdfast_core::time::millis;
+use holdfast_types::Timestamp;
+use holdfast_types::time::millis;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;

@@ -2,9 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::check_url;
-use holdfast_core::retention::Retention;
+use holdfast_ops::resource::check_url;
+use holdfast_state::audit::retention::Retention;
+use holdfast_types::ResourceName;
 use serde::Deserialize;
 
 use super::calls::file;

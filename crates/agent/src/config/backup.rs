@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use holdfast_backup::store::StoreConfig;
-use holdfast_backup::{KeepingRules, Locks, MOST_RECIPIENTS, Recipient, WriteError};
-use holdfast_core::backups::BackupLedger;
+use holdfast_backup::{EncryptionKeys, KeepingRules, MOST_RECIPIENTS, Recipient, WriteError};
+use holdfast_state::backup::ledger::BackupLedger;
 use serde::Deserialize;
 
 use super::duration::parse_duration;
@@ -87,7 +87,7 @@ impl RawBackup {
                 .map_err(|why| problem(&format!("backup.encrypt_to[{place}]"), why))
         };
         let recipients = self.encrypt_to.iter().enumerate().map(read).collect::<Result<_, _>>()?;
-        let locks = Locks { recipients, sealer: None };
+        let locks = EncryptionKeys { recipients, sealer: None };
         match locks.check() {
             Ok(()) | Err(WriteError::NoLock) => Ok(locks.recipients),
             Err(why) => Err(problem("backup.encrypt_to", why)),

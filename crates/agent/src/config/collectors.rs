@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use holdfast_core::resource::check_url;
+use holdfast_ops::resource::check_url;
 use serde::Deserialize;
 
 use super::calls::file;

@@ -18,7 +18,7 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Writes a duration in the largest unit that is exact.
 pub fn format_duration(duration: Duration) -> String {
-    let ms = holdfast_core::time::millis(duration);
+    let ms = holdfast_types::time::millis(duration);
     let exact = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1000)]
         .into_iter()
         .find(|(_, unit)| ms > 0 && ms.is_multiple_of(*unit));

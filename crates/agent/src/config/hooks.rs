@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::ResourceName;
+use holdfast_types::ResourceName;
 use serde::Deserialize;
 
 use super::validation::{Problem, problem};

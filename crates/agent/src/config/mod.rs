@@ -12,6 +12,7 @@ mod collectors;
 mod dns;
 mod duration;
 mod encrypted;
+pub(crate) mod fake_partition;
 mod filter;
 mod hooks;
 mod key_command;
@@ -30,12 +31,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_core::placement::Placed;
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::{AgentId, AgentName, GroupId, RegionName};
 use holdfast_dns::{GeoConfig, QueryLogConfig};
-
 use holdfast_probe::AddressPolicy;
+use holdfast_state::analysis::agent_placement::Placed;
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_types::{AgentId, AgentName, GroupId, RegionName};
 
 pub use audit::AuditConfig;
 pub use audit_streams::{AuditStreamConfig, StreamTarget};
@@ -344,7 +344,7 @@ impl AgentConfig {
 
     /// Checks a text that stands in `path`.
     pub fn parse(text: &str, path: &Path) -> Result<Self, ConfigError> {
-        let raw = toml::Deserializer::parse(text).and_then(holdfast_core::erased::deserialize);
+        let raw = toml::Deserializer::parse(text).and_then(holdfast_types::erased::deserialize);
         let raw: raw::Raw = raw.map_err(|error| ConfigError::Syntax {
             path: path.into(),
             message: mistakes::in_toml(text, &error),

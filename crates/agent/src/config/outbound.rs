@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::resource::check_header_names;
 use holdfast_notify::{Courier, HeaderSource, Origin, Outbound, OutboundServer, Proxies, Secret};
+use holdfast_ops::resource::check_header_names;
 use holdfast_probe::{AddressPolicy, Cidr};
 use serde::Deserialize;
 

@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_core::resource::check_url;
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::{AgentId, GroupId};
 use holdfast_dns::{GeoConfig, QueryLogConfig};
+use holdfast_ops::resource::check_url;
 use holdfast_probe::{AddressPolicy, Cidr, CidrError};
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_types::{AgentId, GroupId};
 use serde::Deserialize;
 
 use super::backup::RawBackup;
@@ -18,11 +18,10 @@ use super::dns::RawDnsGuard;
 use super::encrypted::RawDnsTls;
 use super::hooks::RawHooks;
 use super::propagation::RawPropagation;
-use super::sockets;
 use super::validation::{Problem, problem};
 use super::{
     AgentConfig, Cluster, Dns, InitialMember, Listen, Node, Probe, Raft, Secrets, SeriesLimits,
-    Telemetry, Tls, parse_duration,
+    Telemetry, Tls, parse_duration, sockets,
 };
 
 /// The most anchors.

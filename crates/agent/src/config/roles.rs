@@ -1,6 +1,6 @@
 //! Checks of the agent's roles and of the first members' votes, which span several sections of the file.
 
-use holdfast_core::placement::overweight;
+use holdfast_state::analysis::agent_placement::overweight;
 
 use super::validation::{Problem, problem};
 use super::{AgentConfig, Cluster};

@@ -1,6 +1,6 @@
 //! `[metrics]`: which series `/metrics` shows, and how many.
 
-use holdfast_core::ServiceId;
+use holdfast_types::ServiceId;
 use serde::Deserialize;
 
 use super::validation::{Problem, problem};

@@ -1,7 +1,7 @@
 //! Scheduled backups as series, which an agent computes from its own view for each scrape.
 
-use holdfast_core::Timestamp;
-use holdfast_core::backups::BackupLedger;
+use holdfast_state::backup::ledger::BackupLedger;
+use holdfast_types::Timestamp;
 
 use super::runs::{Gauge, Gauges, page_with};
 
@@ -43,7 +43,7 @@ pub(super) fn page_of(ledger: &BackupLedger) -> String {
 pub(super) mod tests {
     use std::time::Duration;
 
-    use holdfast_core::backups::{BackupFailure, BackupSchedule};
+    use holdfast_state::backup::ledger::{BackupFailure, BackupSchedule};
 
     use super::*;
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::drill::{DrillOutcome, DrillStage, Drills};
-use holdfast_core::{Timestamp, View};
+use holdfast_state::View;
+use holdfast_state::recovery::drill::{DrillOutcome, DrillStage, Drills};
+use holdfast_types::Timestamp;
 
 use super::runs::{Gauge, Gauges, page_with};
 
@@ -54,15 +55,16 @@ pub(super) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use holdfast_core::drill::DrillChange;
-    use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-    use holdfast_core::{Command, ResourceName, State};
+    use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+    use holdfast_state::recovery::drill::DrillChange;
+    use holdfast_state::{Command, State};
+    use holdfast_types::ResourceName;
     use serde_json::json;
 
     use super::*;
     use crate::testing::{pool, service, view_after, view_of};
 
-    fn shop() -> holdfast_core::spec::Service {
+    fn shop() -> holdfast_types::spec::Service {
         let pools = vec![pool("eu", 1, "e", "192.0.2.1"), pool("us", 2, "u", "192.0.2.2")];
         service(Duration::from_secs(5), pools)
     }

@@ -6,17 +6,18 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_core::seam::Clock;
-use holdfast_core::{Timestamp, View};
 use holdfast_dns::beside_other_tasks;
+use holdfast_state::View;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::sync::watch;
 
 use super::{drills, groups, objectives, readiness, runs, samples, services, writers};
 use crate::config::SeriesLimits;
-use crate::facts::AgentFacts;
-use crate::region::facts::RegionFacts;
-use crate::seams::KnownTime;
+use crate::context::clock::GroupClock;
+use crate::telemetry::node_status::AgentFacts;
+use crate::telemetry::region_status::RegionTierStatus;
 
 /// Series that a scrape lacked, by metric.
 pub(super) const SERIES_DROPPED: &str = "holdfast_series_dropped_total";
@@ -28,7 +29,7 @@ pub(crate) struct Exposition {
     /// `None` while the agent does not run.
     view: Option<watch::Receiver<Arc<View>>>,
     clock: Arc<dyn Clock>,
-    region: RegionFacts,
+    region: RegionTierStatus,
     /// One page is made at a time, however many clients ask.
     turn: Mutex<()>,
 }
@@ -45,14 +46,14 @@ impl Exposition {
             limits: limits.clone(),
             view,
             clock,
-            region: RegionFacts::default(),
+            region: RegionTierStatus::default(),
             turn: Mutex::new(()),
         })
     }
 
     /// The same for an agent that runs, with both its tiers.
     pub(crate) fn of_agent(facts: &AgentFacts) -> Option<Self> {
-        let (view, clock) = (facts.group().view(), Arc::new(KnownTime(facts.group().clone())));
+        let (view, clock) = (facts.group().view(), Arc::new(GroupClock(facts.group().clone())));
         let own = Self::of(&facts.config().metrics, Some(view), clock)?;
         Some(Self { region: facts.region().clone(), ..own })
     }
@@ -132,7 +133,7 @@ fn service_in(labels: &str) -> Option<&str> {
 mod tests {
     use std::time::Duration;
 
-    use holdfast_core::spec::{Pool, Service};
+    use holdfast_types::spec::{Pool, Service};
 
     use super::*;
     use crate::testing::{pool, service, view_of};
@@ -164,8 +165,8 @@ mod tests {
             handle: recorder.handle(),
             limits,
             view: Some(view),
-            clock: Arc::new(crate::seams::SystemClock),
-            region: RegionFacts::default(),
+            clock: Arc::new(crate::context::clock::SystemClock),
+            region: RegionTierStatus::default(),
             turn: Mutex::new(()),
         };
         let mut page = String::new();

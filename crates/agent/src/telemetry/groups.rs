@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 
 use super::samples::comment;
 

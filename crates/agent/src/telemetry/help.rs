@@ -3,8 +3,8 @@
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
 use super::exposition::SERIES_DROPPED;
-use crate::audit_bridge::UNSETTLED;
-use crate::convergence::CONVERGED;
+use crate::audit::writer::UNSETTLED;
+use crate::failover::convergence::CONVERGED;
 
 /// Describes metrics to the present recorder.
 pub(super) fn describe() {
@@ -13,7 +13,7 @@ pub(super) fn describe() {
     for (name, help) in [
         ("holdfast_build_info", "1, with the version of the agent"),
         ("holdfast_ready", "1 while a part of the agent is ready"),
-        (crate::region::facts::INFO, "1, with the region whose group has this number"),
+        (crate::telemetry::region_status::INFO, "1, with the region whose group has this number"),
         ("holdfast_quorum_margin", "Voters that the group can lose; -1 without a quorum"),
         ("holdfast_offline_orders", "Offline orders that this agent follows by itself"),
         ("holdfast_offline_events", "Audit events that wait on this agent for the group"),
@@ -34,11 +34,20 @@ pub(super) fn describe() {
         ("holdfast_data_disk_free_bytes", "Free space on the disk of the data directory"),
         ("holdfast_data_disk_size_bytes", "Size of the disk of the data directory"),
         ("holdfast_audit_divergent_peers", "Agents whose audit chain differs from this agent's"),
-        (crate::alterations::ALTERED, "1 for a day after the audit store was found altered"),
-        (crate::checkpoints::FAILING, "Stores that did not take the last checkpoint"),
-        (crate::checkpoints::LAST_WRITTEN, "Time of the last checkpoint that a store has taken"),
-        (crate::feed::LANE_INDEX, "Log index of a region group from which DNS answers"),
-        (crate::feed::LANE_AGE, "Time since DNS was known to have a region group's newest answers"),
+        (crate::audit::scrub::ALTERED, "1 for a day after the audit store was found altered"),
+        (crate::audit::checkpoints::FAILING, "Stores that did not take the last checkpoint"),
+        (
+            crate::audit::checkpoints::LAST_WRITTEN,
+            "Time of the last checkpoint that a store has taken",
+        ),
+        (
+            crate::regions::answer_feed::LANE_INDEX,
+            "Log index of a region group from which DNS answers",
+        ),
+        (
+            crate::regions::answer_feed::LANE_AGE,
+            "Time since DNS was known to have a region group's newest answers",
+        ),
         ("holdfast_state_divergent_peers", "Agents whose state differs from this agent's"),
         ("holdfast_audit_spool_batches", "Batches of audit records on their way to the store"),
         ("holdfast_audit_spool_bytes", "Bytes of audit records on their way to the store"),

@@ -6,9 +6,10 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use holdfast_calendar::span_of;
-use holdfast_core::objective::Objective;
-use holdfast_core::resource::Slo;
-use holdfast_core::{Timestamp, View};
+use holdfast_ops::resource::Slo;
+use holdfast_ops::slo::Objective;
+use holdfast_state::View;
+use holdfast_types::Timestamp;
 
 use super::services::head;
 
@@ -77,7 +78,7 @@ fn figures_of(
 pub(super) mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::objective::{EventCount, LedgerEntry, SliceCount};
+    use holdfast_ops::slo::{EventCount, LedgerEntry, SliceCount};
     use serde_json::json;
 
     use super::*;
@@ -88,7 +89,7 @@ pub(super) mod tests {
         let spec = json!({ "indicator": "events", "target": 50, "alerts": false });
         let (at, names) = (Timestamp(1_800_000_000_000), ["idle", "up"]);
         let mut view = view_of_objectives(at, names.map(|name| (name.to_owned(), spec.clone())));
-        let name: holdfast_core::ResourceName = "up".parse().expect("valid");
+        let name: holdfast_types::ResourceName = "up".parse().expect("valid");
         let count = Some(EventCount { bad: 1000, total: 4000 });
         let objective = Arc::make_mut(view.objectives.get_mut(&name).expect("declared"));
         objective.record(at, &LedgerEntry::Events(vec![SliceCount { at, count }]));

@@ -3,7 +3,7 @@
 //! Counters and histograms are cumulative since the start of the process. A figure without data has no
 //! point.
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::samples::{Sample, comment, unescaped};

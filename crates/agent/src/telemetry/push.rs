@@ -5,16 +5,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::seam::Clock;
 use holdfast_dns::beside_other_tasks;
 use holdfast_notify::{Delivery, OtlpBatch};
+use holdfast_types::seam::Clock;
 use metrics::{counter, describe_counter};
 use tokio::time::sleep;
 
 use super::{Exposition, otlp};
-use crate::collector::Collector;
-use crate::facts::AgentFacts;
-use crate::region::facts::measure_parts;
+use crate::context::otlp_collector::Collector;
+use crate::telemetry::node_status::AgentFacts;
+use crate::telemetry::region_status::measure_parts;
 
 const PUSHES: &str = "holdfast_metric_pushes_total";
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::View;
+use holdfast_state::View;
 
 use super::runs::{Gauge, Gauges, page_with};
 
@@ -36,10 +36,11 @@ pub(super) fn page_of(view: &View) -> String {
 pub(super) mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::call::{HookTest, PING};
-    use holdfast_core::readiness::PlanCheck;
-    use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-    use holdfast_core::{Command, ResourceName, State, Timestamp};
+    use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+    use holdfast_state::recovery::hook_call::{HookTest, PING};
+    use holdfast_state::recovery::readiness::PlanCheck;
+    use holdfast_state::{Command, State};
+    use holdfast_types::{ResourceName, Timestamp};
     use serde_json::json;
 
     use super::*;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::run::PlanRun;
-use holdfast_core::run_progress::{elapsed, objective};
-use holdfast_core::{ResourceName, Timestamp, View};
+use holdfast_state::View;
+use holdfast_state::analysis::run_progress::{elapsed, objective};
+use holdfast_state::recovery::run::PlanRun;
+use holdfast_types::{ResourceName, Timestamp};
 
 use super::services::head;
 
@@ -75,10 +76,10 @@ pub(super) fn page_with(values: Gauges) -> String {
 pub(super) mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::id::RunId;
-    use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-    use holdfast_core::run::{RunOf, RunRequest};
-    use holdfast_core::{Command, State};
+    use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+    use holdfast_state::recovery::run::{RunOf, RunRequest};
+    use holdfast_state::{Command, State};
+    use holdfast_types::id::RunId;
     use serde_json::json;
 
     use super::*;

@@ -4,11 +4,11 @@
 
 use std::fmt::{Arguments, Display, Write as _};
 
-use holdfast_core::View;
-use holdfast_core::decision::Basis;
-use holdfast_core::outages::Outage;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::view::ServiceStatus;
+use holdfast_failover::decision::Basis;
+use holdfast_failover::outages::Outage;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_state::View;
 use metrics_exporter_prometheus::formatting::sanitize_label_value;
 
 use super::exposition::count_dropped;
@@ -148,8 +148,8 @@ pub(super) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use holdfast_core::Timestamp;
-    use holdfast_core::outages::Outages;
+    use holdfast_failover::outages::Outages;
+    use holdfast_types::Timestamp;
 
     use super::*;
     use crate::testing::{pool, service, view_of};

@@ -1,6 +1,7 @@
 //! Authorizations of exclusive services as series, which an agent computes from its own view for each scrape.
 
-use holdfast_core::{Timestamp, View};
+use holdfast_state::View;
+use holdfast_types::Timestamp;
 
 use super::runs::{Gauge, Gauges, page_with};
 
@@ -31,8 +32,8 @@ pub(super) fn page_of(view: &View, now: Timestamp) -> String {
 pub(super) mod tests {
     use std::time::Duration;
 
-    use holdfast_core::spec::{Exclusive, Failback};
-    use holdfast_core::{Command, State};
+    use holdfast_state::{Command, State};
+    use holdfast_types::spec::{Exclusive, Failback};
 
     use super::*;
     use crate::testing::{pool, service, view_after};

@@ -16,14 +16,15 @@ use holdfast_agent::world::{
 };
 use holdfast_agent::{AgentConfig, AgentSeams, AuditStorage, RunningAgent, SystemEntropy};
 use holdfast_consensus::{Fatal, MemoryDisk, ProposeError, RaftRole, Storage, SyncPolicy};
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::sample::{
+use holdfast_failover::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Phase, Sample,
 };
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::Address;
-use holdfast_core::{Actor, ActorKind, AgentId, Command, Outcome, Timestamp};
 use holdfast_probe::{ProbeSpec, Prober};
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_state::{Actor, ActorKind, Command, Outcome};
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::Address;
+use holdfast_types::{AgentId, Timestamp};
 use holdfast_wire::agent::ReplicaStatus;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MessageKind;
@@ -314,7 +315,7 @@ impl Cluster {
 
 impl Member {
     /// The head of the chain, where it verifies from the first record to the replicated head.
-    fn whole_head(&self) -> Option<holdfast_core::audit::Head> {
+    fn whole_head(&self) -> Option<holdfast_state::audit::chain::Head> {
         let (_, head) = self.agent.group.audit_head();
         let verified = self.agent.audit.verify(1..=u64::MAX, Some(head)).expect("reads");
         let whole = verified.is_ok() && verified.first == 1 && verified.checked == head.length;

@@ -9,20 +9,17 @@ mod unheard;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+use cluster::{Cluster, Member};
 use holdfast_agent::world::Health;
 use holdfast_consensus::ProposeError;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::spec::{
+use holdfast_failover::quorum::Verdict;
+use holdfast_state::{Command, State};
+use holdfast_types::spec::{
     Address, Check, CheckKind, Endpoint, Failback, FailoverRules, NameServer, Policy, Pool, Quorum,
     Service, ServiceContext, ServiceDns, SettingsChange, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{
-    AgentId, CheckName, Command, DnsName, EndpointName, PoolName, ServiceId, State,
-};
-
+use holdfast_types::{AgentId, CheckName, DnsName, EndpointName, PoolName, ServiceId};
 use tokio::time::Instant;
-
-use cluster::{Cluster, Member};
 
 /// Entries between snapshots that a test does not reach.
 const NEVER: u64 = 100_000;

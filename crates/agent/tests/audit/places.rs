@@ -3,12 +3,13 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::event::Event;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::quorum::Verdict;
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::run::{RunOf, RunRequest};
-use holdfast_core::{AgentId, Command, RegionName, Rejection, Timestamp};
+use holdfast_failover::quorum::Verdict;
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::log::event::Event;
+use holdfast_state::recovery::run::{RunOf, RunRequest};
+use holdfast_state::{Command, Rejection};
+use holdfast_types::{AgentId, RegionName, Timestamp};
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, Member, Seat};

@@ -9,14 +9,14 @@
 //! A follower cannot forward a change in another agent's name, but a leader forwards nothing. And a region
 //! has another leader than the global group. So the API decides this, and not the way to the log.
 
-use holdfast_core::resource::Verb;
-use holdfast_core::spool::Deed;
-use holdfast_core::{Actor, ActorKind};
+use holdfast_ops::resource::Verb;
+use holdfast_state::audit::spool::Deed;
+use holdfast_state::{Actor, ActorKind};
 use tonic::Code;
 
 use super::inherited::needs_heritage;
 use super::{Access, Need, PACKAGE};
-use crate::refusal::Refusal;
+use crate::server::refusal::Refusal;
 
 /// Methods by which an agent becomes a member of the global group.
 const LETS_IN: [&str; 2] = ["ClusterService/AddMember", "ClusterService/PromoteMember"];

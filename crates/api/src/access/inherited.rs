@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::Verb;
+use holdfast_ops::resource::Verb;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::codegen::http::{Request, Response};
 
 use super::{Access, Checked, Need, PACKAGE};
-use crate::agreement::Consensus;
-use crate::caller::{Caller, patience_in};
-use crate::refusal::Refusal;
+use crate::consensus::Consensus;
+use crate::server::caller::{Caller, patience_in};
+use crate::server::refusal::Refusal;
 
 /// Methods that `apply` does not judge, and that have to work without a quorum.
 const WITHOUT_QUORUM: [&str; 2] = ["ClusterService/GetCluster", "OfflineService/DeliverOrder"];

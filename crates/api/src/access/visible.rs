@@ -4,17 +4,18 @@
 
 use std::sync::Arc;
 
-use holdfast_core::access::ReadScope;
-use holdfast_core::pauses::PausedPart;
-use holdfast_core::resource::{ResourceKey, ResourceKind};
-use holdfast_core::revision::{Declaration, DeclarationKey, Revision, Revisions};
-use holdfast_core::{ResourceName, ServiceId, SharedMap, View};
+use holdfast_failover::pauses::PausedPart;
+use holdfast_ops::resource::{ResourceKey, ResourceKind};
+use holdfast_state::View;
+use holdfast_state::access::rbac::ReadScope;
+use holdfast_state::resources::revision::{Declaration, DeclarationKey, Revision, Revisions};
+use holdfast_types::{ResourceName, ServiceId, SharedMap};
 use tokio::task::spawn_blocking;
 use tonic::Code;
 
-use super::covering::Team;
-use crate::caller::Caller;
-use crate::refusal::Refusal;
+use super::visible_windows::Team;
+use crate::server::caller::Caller;
+use crate::server::refusal::Refusal;
 
 impl Caller {
     /// Returns the state of the caller's services, with the rules of all teams that explain it.

@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::Role as Rights;
-use holdfast_core::{Actor, ActorKind, Command, State};
+use holdfast_ops::resource::Role as Rights;
+use holdfast_state::{Actor, ActorKind, Command, State};
 use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
-use holdfast_wire::pb;
-use holdfast_wire::pb::v1 as api;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::incident_service_client::IncidentServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::pb::v1::status_service_client::StatusServiceClient;
+use holdfast_wire::pb::{self, v1 as api};
 use prost::Message as _;
 use prost_types::FileDescriptorSet;
 use tokio_stream::StreamExt as _;

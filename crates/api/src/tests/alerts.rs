@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_core::alert::{
+use holdfast_ops::alert::{
     AgentCondition, AgentConditions, AgentTrouble, AttemptResult, Destination, OutboxChange,
     OutboxPlace, Severity,
 };
-use holdfast_core::{Actor, AgentId, BootId, Command};
+use holdfast_state::{Actor, Command};
+use holdfast_types::{AgentId, BootId};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
@@ -18,7 +19,7 @@ use tonic::transport::Channel;
 use super::access::begin;
 use super::fixture::{Node, id};
 use super::refusals::check;
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 
 /// Alert of an agent whose disk is nearly full.
 const DISK: &str = "DiskFull/eu-1";
@@ -208,7 +209,7 @@ async fn a_list_names_the_silences_of_an_alert() {
     for (name, matcher) in [("known", "alertname=DiskFull"), ("other", "service=shop")] {
         let until = (super::fixture::NOW + Duration::from_secs(3600)).to_string();
         let spec = serde_json::json!({ "matchers": [matcher], "comment": "c", "until": until });
-        super::calls::declare(&node, holdfast_core::resource::ResourceKind::Silence, name, spec);
+        super::calls::declare(&node, holdfast_ops::resource::ResourceKind::Silence, name, spec);
     }
     let answer = client.list_alerts(pb::ListAlertsRequest::default()).await.expect("it is served");
     assert_eq!(answer.into_inner().alerts[0].silences, ["known"]);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use holdfast_core::event::Event;
+use holdfast_state::log::event::Event;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Head;
+use holdfast_state::audit::chain::Head;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;

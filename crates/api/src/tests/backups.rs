@@ -1,7 +1,7 @@
 //! Backups over the API, from a node that sends the order back as its backup.
 
 use futures_util::StreamExt as _;
-use holdfast_core::audit::{Hash, Head};
+use holdfast_state::audit::chain::{Hash, Head};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::backup_service_client::BackupServiceClient;

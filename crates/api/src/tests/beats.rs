@@ -9,7 +9,7 @@ use tonic::{Code, Status};
 
 use super::fixture::{Node, apply, registry, service};
 use super::refusals::check;
-use crate::agreement::{AgreementError, AgreementErrorKind};
+use crate::consensus::{AgreementError, AgreementErrorKind};
 use crate::node::Undelivered;
 
 /// The answer to the first beat of a stream; errors are those of the stream too.

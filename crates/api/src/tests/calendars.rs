@@ -1,6 +1,6 @@
 //! Calendar programs that subscribe to the maintenance windows over a real socket.
 
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 use serde_json::json;
 
 use super::calls::{Called, TOKEN, declare};

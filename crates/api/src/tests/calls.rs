@@ -4,11 +4,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use data_encoding::HEXLOWER;
-use holdfast_core::alert::Span;
-use holdfast_core::plan::Plan;
-use holdfast_core::regions::RegionChange;
-use holdfast_core::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec};
-use holdfast_core::{Actor, Command, ResourceName};
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{Resource, ResourceKey, ResourceKind, ResourceSpec};
+use holdfast_state::regions::registry::RegionChange;
+use holdfast_state::resources::window_schedule::Plan;
+use holdfast_state::{Actor, Command};
+use holdfast_types::ResourceName;
 use holdfast_wire::command::Proposal;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -20,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::access::begin;
 use super::fixture::{NOW, Node, deps};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 use crate::{CallerToken, CallsConfig, CallsDeps, serve_calls};
 
 pub(super) const TOKEN: &str = "Authorization: Bearer secret";
@@ -73,7 +74,7 @@ impl Called {
             agreement: all.agreement,
             facts: all.facts,
             clock: all.clock,
-            guests: crate::Guests::default(),
+            guests: crate::RegionRouter::default(),
         };
         let digest = HEXLOWER.encode(digest(&SHA256, b"secret").as_ref());
         let config = CallsConfig {

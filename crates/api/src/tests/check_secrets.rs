@@ -1,13 +1,13 @@
 //! Secrets of checks: sealed where they are stored, shown so, and taken again.
 
-use holdfast_core::spec::{CheckKind, Service};
-use holdfast_core::{Actor, Command, State};
+use holdfast_state::{Actor, Command, State};
+use holdfast_types::spec::{CheckKind, Service};
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 
 use super::fixture::{Node, apply, registry, service};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 
 /// The service with a check that sends these headers.
 pub(super) fn asking(name: &str, headers: &[(&str, &str)]) -> pb::Service {

@@ -12,24 +12,25 @@ use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_audit::{AuditLog, Config, MemoryStore};
 use holdfast_consensus::{LogEnd, RecoverError, RecoveryOrder};
-use holdfast_core::audit::{Hash, Head, Record};
-use holdfast_core::membership::{self as joining, MembershipChange};
-use holdfast_core::observation::Target;
-use holdfast_core::overrides::Order;
-use holdfast_core::propagation::{Delegation, ParentSighting, Seen, Sighting, Unasked};
-use holdfast_core::recovery::GroupTimes;
-use holdfast_core::resource::Resource;
-use holdfast_core::run::{DryRun, RunRequest};
-use holdfast_core::seam::Clock;
-use holdfast_core::signing::Ds;
-use holdfast_core::spec::{Service, SpecError, Zone};
-use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, OpinionLog};
-use holdfast_core::time::millis;
-use holdfast_core::view::Answers;
-use holdfast_core::{
-    Actor, AgentId, Command, Entry, GroupId, Outcome, Rejection, ServiceId, State, Timestamp, View,
-};
+use holdfast_failover::answers::Answers;
+use holdfast_failover::observation::Target;
+use holdfast_failover::overrides::Order;
+use holdfast_failover::propagation::{Delegation, ParentSighting, Seen, Sighting, Unasked};
+use holdfast_failover::recovery_time::GroupTimes;
+use holdfast_ops::resource::Resource;
 use holdfast_seal::{Sealer, SealingKeys};
+use holdfast_state::audit::chain::{Hash, Head, Record};
+use holdfast_state::cluster::membership::{self as joining, MembershipChange};
+use holdfast_state::recovery::run::{DryRun, RunRequest};
+use holdfast_state::{
+    Actor, AnswerChange, Command, Declared, Entry, OpinionHistory, OpinionLog, Outcome, Rejection,
+    State, View,
+};
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Service, SpecError, Zone};
+use holdfast_types::time::millis;
+use holdfast_types::zone::signing::Ds;
+use holdfast_types::{AgentId, GroupId, ServiceId, Timestamp};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::entry;
 use holdfast_wire::lookup::Lookup;
@@ -40,11 +41,11 @@ use tokio_stream::wrappers::WatchStream;
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 
 pub(super) use self::declarations::{apply, apply_zone, service, zone};
-use crate::agreement::{
+use crate::consensus::{
     AgreementError, Consensus, GroupMember, GroupOverview, MemberRole, NewMember,
 };
 use crate::node::{
-    Addresses, HeartbeatSink, HoldsBack, Looked, NodeFacts, NodeIdentity, Propagation,
+    Addresses, HeartbeatSink, HoldsBack, NodeFacts, NodeIdentity, Propagation, PropagationResults,
     ReadinessPart, Task, Undelivered, Upgrade, VersionGate,
 };
 use crate::{ApiConfig, ApiServerError, Deps, serve};
@@ -288,7 +289,7 @@ impl Consensus for Replica {
         self.state.lock().expect("not poisoned").check_resource(resource, if_revision)
     }
 
-    fn check_release(&self, apex: &holdfast_core::DnsName, to: GroupId) -> Result<u64, Rejection> {
+    fn check_release(&self, apex: &holdfast_types::DnsName, to: GroupId) -> Result<u64, Rejection> {
         self.state.lock().expect("not poisoned").check_release(apex, to)
     }
 
@@ -348,7 +349,7 @@ impl HeartbeatSink for Replica {
 /// Every target tells what a resolver would that still has 192.0.2.9 for a minute.
 #[async_trait]
 impl Propagation for Replica {
-    async fn look(&self, lookup: Lookup, zone: &Zone) -> Looked {
+    async fn look(&self, lookup: Lookup, zone: &Zone) -> PropagationResults {
         let seen = || Seen { data: vec!["192.0.2.9".to_owned()], ttl: Some(60), ..Seen::default() };
         let sighting = |target| Sighting {
             asker: "eu-1".to_owned(),
@@ -364,7 +365,7 @@ impl Propagation for Replica {
             ds: Ds::from_data(&[0, 7, 13, 2, 1]).map(|ds| vec![ds]),
         };
         let told = |asker: &str, told| ParentSighting { asker: asker.to_owned(), told };
-        Looked {
+        PropagationResults {
             sightings: lookup.targets.into_iter().map(sighting).collect(),
             silent: vec!["eu-2".to_owned()],
             parent: vec![
@@ -377,7 +378,7 @@ impl Propagation for Replica {
 }
 
 impl NodeFacts for Replica {
-    fn indicator_problem(&self, slo: &holdfast_core::ResourceName) -> Option<String> {
+    fn indicator_problem(&self, slo: &holdfast_types::ResourceName) -> Option<String> {
         (slo.as_str() == "unanswered").then(|| "it answered 503".to_owned())
     }
 
@@ -569,7 +570,7 @@ pub(super) fn deps(replica: &Arc<Replica>) -> Deps {
 /// Randomness of the operating system.
 struct Dice;
 
-impl holdfast_core::seam::Entropy for Dice {
+impl holdfast_types::seam::Entropy for Dice {
     fn next_u64(&self) -> u64 {
         uuid::Uuid::new_v4().as_u64_pair().1
     }

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use holdfast_calendar::{Planning, planning};
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::{Actor, Command};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::{Actor, Command};
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;

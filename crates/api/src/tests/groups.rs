@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::alert::Severity;
-use holdfast_core::courier::errands;
-use holdfast_core::elevation::AccessChange;
-use holdfast_core::heritage::Heritage;
-use holdfast_core::id::IncidentId;
-use holdfast_core::incident::{IncidentChange, NewIncident};
-use holdfast_core::regions::{RegionChange, ZoneMove};
-use holdfast_core::{Actor, ActorKind, AgentId, Command, GroupId, State, View};
+use holdfast_ops::alert::Severity;
+use holdfast_ops::incident::{IncidentChange, NewIncident};
+use holdfast_state::access::elevation::AccessChange;
+use holdfast_state::regions::inherited_config::InheritedConfig;
+use holdfast_state::regions::registry::{RegionChange, ZoneMove};
+use holdfast_state::regions::zone_migration::errands;
+use holdfast_state::{Actor, ActorKind, Command, State, View};
+use holdfast_types::id::IncidentId;
+use holdfast_types::{AgentId, GroupId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
@@ -31,8 +32,8 @@ use super::access::{binding, person};
 use super::fixture::{Node, Replica, apply, apply_zone, deps, id, service};
 use super::refusals::check;
 use super::trust::{authority, material};
-use crate::agreement::{AgreementError, AgreementErrorKind, Consensus as _, GroupMember};
-use crate::{ABOUT_METADATA, ApiConfig, GROUP_METADATA, GROUPS_METADATA, Guests};
+use crate::consensus::{AgreementError, AgreementErrorKind, Consensus as _, GroupMember};
+use crate::{ABOUT_METADATA, ApiConfig, GROUP_METADATA, GROUPS_METADATA, RegionRouter};
 
 const EU: GroupId = GroupId(2);
 
@@ -103,7 +104,7 @@ fn no_quorum() -> AgreementError {
 impl Pair {
     /// The region group has inherited nothing yet, so its own bindings let everybody do everything.
     async fn start() -> Self {
-        let (authority, guests) = (authority("demo"), Guests::default());
+        let (authority, guests) = (authority("demo"), RegionRouter::default());
         let (global, region) = (Arc::new(Replica::of(GroupId::GLOBAL)), Arc::new(Replica::of(EU)));
         for replica in [&global, &region] {
             let version = State::LOGIC_VERSION;
@@ -111,7 +112,7 @@ impl Pair {
         }
         let live = ["eu-1", "us-1"]
             .map(|name| LiveTls::new(material(&authority, CertificateRole::Agent, name)));
-        let config = |live: &LiveTls, guests: Guests| ApiConfig {
+        let config = |live: &LiveTls, guests: RegionRouter| ApiConfig {
             tls: Some(live.server()),
             guests,
             ..ApiConfig::default()
@@ -121,7 +122,8 @@ impl Pair {
         *facts.agent.lock().expect("not poisoned") = (AgentId(2), "us-1");
         let far_deps = crate::Deps { facts, ..deps(&global) };
         let far =
-            Node::with(Arc::clone(&global), config(&live[1], Guests::default()), far_deps).await;
+            Node::with(Arc::clone(&global), config(&live[1], RegionRouter::default()), far_deps)
+                .await;
         *global.listed.lock().expect("not poisoned") =
             Some(vec![member(1, "eu-1", &near), member(2, "us-1", &far)]);
         let leave = CancellationToken::new();
@@ -235,7 +237,8 @@ async fn a_region_group_that_has_inherited_nothing_is_not_open() {
 #[tokio::test]
 async fn a_withdrawn_right_stays_gone_and_a_region_has_no_bindings_of_its_own() {
     let pair = Pair::start().await;
-    let older = Heritage::due(&view(&pair.global), &view(&pair.region)).expect("it has none");
+    let older =
+        InheritedConfig::due(&view(&pair.global), &view(&pair.region)).expect("it has none");
     pair.unbind("olga");
     let mut root = ResourceServiceClient::new(pair.person(&pair.far, "root").await);
     let own = root.apply_resource(in_eu(binding("olga", "operator", "user:olga"))).await;
@@ -250,7 +253,7 @@ async fn a_withdrawn_right_stays_gone_and_a_region_has_no_bindings_of_its_own() 
     let command = Command::Pause { reason: "racks".to_owned(), lasting: Duration::from_secs(60) };
     assert!(pair.region.may(&Actor::new(ActorKind::Person, "olga"), &command).is_err());
     assert_eq!(view(&pair.region).rights, view(&pair.global).rights);
-    assert_eq!(Heritage::due(&view(&pair.global), &view(&pair.region)), None);
+    assert_eq!(InheritedConfig::due(&view(&pair.global), &view(&pair.region)), None);
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ async fn what_needs_a_quorum_serves_while_there_is_one() {
     let mut client = HealthClient::new(node.channel().await);
     for quorum in [true, false, true] {
         node.replica.quorum.send_replace(quorum);
-        for service in [""].into_iter().chain(crate::services::NAMES) {
+        for service in [""].into_iter().chain(crate::server::services::NAMES) {
             let from_memory = ["Status", "Explain", "Offline", "Audit", "Dns"];
             let always = from_memory.iter().any(|name| service.contains(name));
             let expected =

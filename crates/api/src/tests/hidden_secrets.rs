@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use holdfast_core::revision::Declaration;
-use holdfast_core::seam::Entropy;
-use holdfast_core::spec::Service;
-use holdfast_core::stored::hash;
-use holdfast_core::{Actor, Command, State};
 use holdfast_seal::{Sealer, SealingKeys, secrets_of};
+use holdfast_state::resources::revision::Declaration;
+use holdfast_state::{Actor, Command, State};
+use holdfast_types::seam::Entropy;
+use holdfast_types::spec::Service;
+use holdfast_types::stored::hash;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
@@ -17,7 +17,7 @@ use tokio::net::TcpListener;
 use tonic::transport::{Channel, Endpoint};
 
 use super::fixture::{Node, apply, deps, registry, service};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 use crate::{ApiConfig, Deps, serve};
 
 type Client = RegistryServiceClient<Channel>;

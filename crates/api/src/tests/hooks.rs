@@ -1,15 +1,15 @@
 //! Tests of hooks over the API.
 
-use holdfast_core::AgentId;
-use holdfast_core::call::CallResult;
-use holdfast_core::resource::HookNumber;
+use holdfast_ops::resource::HookNumber;
+use holdfast_state::recovery::hook_call::CallResult;
+use holdfast_types::AgentId;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::hook_service_client::HookServiceClient;
 use tonic::Code;
 
 use super::alerts::{apply, declare, started};
 use super::fixture::id;
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 
 #[tokio::test]
 async fn whoever_tests_a_hook_gets_its_result_and_a_repetition_calls_nobody() {

@@ -1,15 +1,14 @@
 //! The endpoint of an exclusive service: only a quorum gives it a lease, and it hears of a withdrawal at once.
 
-use holdfast_wire::pb::v1 as pb;
-use holdfast_wire::pb::v1::GrantState;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
+use holdfast_wire::pb::v1::{self as pb, GrantState};
 use tonic::Code;
 
 use super::access::begin;
 use super::fixture::{Node, apply, id, registry, service};
 use super::refusals::check;
-use crate::agreement::{AgreementError, AgreementErrorKind};
+use crate::consensus::{AgreementError, AgreementErrorKind};
 
 fn db(lease_ms: u64) -> pb::Service {
     let mut db = service("db");

@@ -1,8 +1,9 @@
 use std::collections::HashMap;
 
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::observation::{Extent, Report};
-use holdfast_core::{Actor, AgentId, BootId, Command};
+use holdfast_failover::observation::{Extent, Report};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Actor, Command};
+use holdfast_types::{AgentId, BootId};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use pb::cluster_service_client::ClusterServiceClient;

@@ -3,10 +3,12 @@
 use std::sync::Mutex;
 
 use futures_util::future::BoxFuture;
-use holdfast_core::Actor;
-use holdfast_core::spool::Deed;
+use holdfast_state::Actor;
+use holdfast_state::audit::spool::Deed;
 
-use crate::offline::{OfflineDesk, OfflineHoldings, OfflineRefusal, OrderDelivery, OrderReceipt};
+use crate::failover::offline_backend::{
+    OfflineDesk, OfflineHoldings, OfflineRefusal, OrderDelivery, OrderReceipt,
+};
 
 /// The events that were spooled.
 #[derive(Debug, Default)]

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use holdfast_core::audit::Head;
-use holdfast_core::{Actor, Command, State};
+use holdfast_state::audit::chain::Head;
+use holdfast_state::{Actor, Command, State};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 

@@ -1,6 +1,6 @@
 //! Quotas over the API: refusals, usage and the rate of changes.
 
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use serde_json::json;

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use holdfast_core::spec::Service;
-use holdfast_core::{Actor, Command};
+use holdfast_state::{Actor, Command};
+use holdfast_types::spec::Service;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 
 use super::fixture::{Node, apply, registry, service};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 
 /// A service that wants to recover within a minute.
 fn hasty(tier: u32, ttl_seconds: u64) -> pb::Service {

@@ -1,6 +1,6 @@
 //! What is wrong is said: one row per kind of bad input, with its code, its stable reason, and what to do.
 
-use holdfast_core::overrides::LONGEST_REASON;
+use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use tonic::transport::Channel;
@@ -8,7 +8,7 @@ use tonic::{Code, Request, Status};
 use tonic_types::StatusExt as _;
 
 use super::fixture::{Node, apply, apply_zone, id, registry, service};
-use crate::agreement::{AgreementError, AgreementErrorKind};
+use crate::consensus::{AgreementError, AgreementErrorKind};
 use crate::{DOMAIN, MAX_REQUEST_BYTES};
 
 /// Asserts a status's code, reason, and a part of its message; every one has a domain and a next step.

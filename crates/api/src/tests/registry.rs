@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::spec::Service;
-use holdfast_core::{Actor, Command};
+use holdfast_state::{Actor, Command};
+use holdfast_types::spec::Service;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 
 use super::calls::declare;
 use super::fixture::{Node, UNASKABLE, apply, apply_zone, id, registry, service};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 use crate::{INDEX_METADATA, MAX_REQUEST_BYTES};
 
 #[tokio::test]
@@ -287,7 +287,7 @@ async fn an_order_is_previewed_and_a_service_paused_by_itself() {
 
 #[tokio::test]
 async fn a_safety_rule_refuses_an_order_and_its_preview_until_it_is_named() {
-    use holdfast_core::resource::ResourceKind;
+    use holdfast_ops::resource::ResourceKind;
     let node = Node::start().await;
     registry(&node).await.apply_service(apply(service("shop"))).await.expect("it is possible");
     declare(&node, ResourceKind::Switch, "master", serde_json::json!({ "enabled": false }));

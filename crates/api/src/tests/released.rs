@@ -5,15 +5,15 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_audit::{Contiguity, verify_export};
-use holdfast_core::Rejection;
-use holdfast_core::spec::SpecError;
-use holdfast_core::update::{UpdateCode, UpdateRefusal};
+use holdfast_state::Rejection;
+use holdfast_types::spec::SpecError;
+use holdfast_types::zone::update::{UpdateCode, UpdateRefusal};
 use tonic::Status;
 
 #[path = "../../../../tests/released/list.rs"]
 mod list;
 
-use crate::refusal::Refusal;
+use crate::server::refusal::Refusal;
 
 /// The sources of this crate below a folder, without tests, each on one line.
 fn sources(folder: &Path) -> Vec<String> {

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::calls::{Called, TOKEN};
 use super::fixture::{apply, registry, service};
-use crate::agreement::Consensus as _;
+use crate::consensus::Consensus as _;
 
 const PATH: &str = "/changes";
 

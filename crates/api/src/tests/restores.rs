@@ -1,13 +1,12 @@
 //! Restores over the API, on a node that finds its cluster full.
 
 use holdfast_consensus::RestoreError;
-use holdfast_core::State;
-use holdfast_core::state::Snapshot;
+use holdfast_state::{Snapshot, State};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::restore_service_client::RestoreServiceClient;
 
 use super::alerts::started;
-use crate::restore::{BackupRecords, NoRestore, OfferedBackup, Restorer, Staged};
+use crate::backup::restore_backend::{BackupRecords, NoRestore, OfferedBackup, Restorer, Staged};
 
 pub(super) struct Full;
 
@@ -27,7 +26,7 @@ async fn a_foreign_cut_or_newer_backup_is_refused_with_its_reason() {
     let (node, _) = started().await;
     let mut client = RestoreServiceClient::new(node.channel().await);
     let encoded = |group, logic_version| {
-        let state = Snapshot { logic_version, ..Snapshot::empty(holdfast_core::GroupId(group)) };
+        let state = Snapshot { logic_version, ..Snapshot::empty(holdfast_types::GroupId(group)) };
         holdfast_wire::snapshot::encode(&state)
     };
     let version = State::LOGIC_VERSION;

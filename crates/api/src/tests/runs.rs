@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::{Actor, Command};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::{Actor, Command};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;

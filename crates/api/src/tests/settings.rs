@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::spec::FLOOR;
-use holdfast_core::time::millis;
+use holdfast_types::spec::FLOOR;
+use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use pb::cluster_service_client::ClusterServiceClient;
 use pb::event::Event;

@@ -4,7 +4,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use holdfast_core::{Actor, Command, RequestId};
+use holdfast_state::{Actor, Command};
+use holdfast_types::RequestId;
 use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
@@ -20,9 +21,9 @@ use tonic::{Code, Status};
 use super::fixture::{Node, apply, apply_zone, service};
 use super::refusals::check;
 use super::trust::{authority, material};
-use crate::arrival::{ARRIVAL, REQUEST_BYTES};
-use crate::places::STREAMS;
-use crate::readers::READERS;
+use crate::audit::reader_pool::READERS;
+use crate::server::concurrency_limit::STREAMS;
+use crate::server::request_body::{ARRIVAL, REQUEST_BYTES};
 use crate::{ApiConfig, MAX_REQUEST_BYTES};
 
 /// No wait of these tests is longer on a busy machine.

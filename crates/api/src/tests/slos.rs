@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_core::quorum::Verdict;
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::view::ServiceStatus;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -16,8 +16,8 @@ use tonic::transport::Channel;
 use super::calls::{Called, TOKEN, declare};
 use super::fixture::{NOW, apply, id, registry, service};
 use super::refusals::check;
-use crate::agreement::{AgreementError, AgreementErrorKind, Consensus as _};
-use crate::gate::unhealthy;
+use crate::consensus::{AgreementError, AgreementErrorKind, Consensus as _};
+use crate::monitoring::deploy_gate::unhealthy;
 
 type Slos = SloServiceClient<Channel>;
 

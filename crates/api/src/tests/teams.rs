@@ -1,6 +1,6 @@
 //! A team whose reads are limited to its namespace.
 
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;

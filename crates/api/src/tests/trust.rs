@@ -222,7 +222,7 @@ async fn reflection_answers() {
     let answers = reflection.server_reflection_info(tokio_stream::iter([question])).await;
     let answer = answers.expect("it is served").into_inner().message().await.expect("an answer");
     let listed = format!("{answer:?}");
-    for service in crate::services::NAMES {
+    for service in crate::server::services::NAMES {
         assert!(listed.contains(service), "{service} is not in {listed}");
     }
 }

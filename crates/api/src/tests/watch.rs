@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
-use holdfast_core::{Actor, Command, GroupId, RequestId, State};
+use holdfast_state::{Actor, Command, State};
+use holdfast_types::{GroupId, RequestId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
-use holdfast_wire::pb::v1 as pb;
-use holdfast_wire::pb::v1::WatchKind;
+use holdfast_wire::pb::v1::{self as pb, WatchKind};
 use tonic::{Code, Streaming};
 
 use super::fixture::{Node, apply, id, registry, service, zone};
-use crate::feed::{Feed, MAX_CHANGES, MAX_ENDPOINTS, Since};
+use crate::failover::watch_history::{Feed, MAX_CHANGES, MAX_ENDPOINTS, Since};
 
 /// What is told until the next BOOKMARK, and where that is.
 async fn batch(
@@ -113,7 +113,7 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
     let mut state = State::new(GroupId(1));
     let propose = |state: &mut State, command| {
         let index = state.index() + 1;
-        let entry = holdfast_core::Entry {
+        let entry = holdfast_state::Entry {
             at: super::fixture::NOW,
             request_id: Some(RequestId(u128::from(index))),
             actor: Actor::system(),
@@ -122,7 +122,7 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
         };
         state.apply(index, &entry).outcome.result.expect("it is possible");
     };
-    let zone = holdfast_core::spec::Zone::from_proto(zone()).expect("it is possible");
+    let zone = holdfast_types::spec::Zone::from_proto(zone()).expect("it is possible");
     propose(&mut state, Command::ApplyZone { zone, if_revision: None });
     let feed = Feed::new(state.view());
     let start = state.index();
@@ -130,7 +130,7 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
         let mut spec = service("shop");
         spec.dns.as_mut().expect("it has one").ttl_ms =
             1000 + u64::try_from(i % 1000).expect("small");
-        let service = holdfast_core::spec::Service::from_proto(spec).expect("it is possible");
+        let service = holdfast_types::spec::Service::from_proto(spec).expect("it is possible");
         propose(&mut state, Command::ApplyService { service, if_revision: None });
         feed.record(state.view());
     }
@@ -151,8 +151,8 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
 #[test]
 fn fewer_changes_of_large_services_are_remembered() {
     let mut state = State::new(GroupId(1));
-    let zone = holdfast_core::spec::Zone::from_proto(zone()).expect("valid");
-    let service = holdfast_core::spec::Service::from_proto(service("shop")).expect("valid");
+    let zone = holdfast_types::spec::Zone::from_proto(zone()).expect("valid");
+    let service = holdfast_types::spec::Service::from_proto(service("shop")).expect("valid");
     let id = service.id.clone();
     let commands = [
         Command::ApplyZone { zone, if_revision: None },
@@ -160,7 +160,7 @@ fn fewer_changes_of_large_services_are_remembered() {
     ];
     for (index, command) in (1..).zip(commands) {
         let (at, actor) = (super::fixture::NOW, Actor::system());
-        let entry = holdfast_core::Entry { at, request_id: None, actor, command, digest: None };
+        let entry = holdfast_state::Entry { at, request_id: None, actor, command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
     let (feed, mut view) = (Feed::new(state.view()), (*state.view()).clone());
@@ -229,7 +229,7 @@ async fn what_is_proposed_below_is_heard_above() {
     let request = pb::WatchServicesRequest::default();
     let mut stream = client.watch_services(request).await.expect("there is room").into_inner();
     batch(&mut stream).await;
-    let service = holdfast_core::spec::Service::from_proto(service("shop")).expect("possible");
+    let service = holdfast_types::spec::Service::from_proto(service("shop")).expect("possible");
     let command = Command::ApplyService { service, if_revision: None };
     node.replica.apply(Proposal {
         request_id: None,

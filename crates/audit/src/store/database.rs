@@ -28,7 +28,7 @@ use std::time::Duration;
 use rustix::fs::fstatvfs;
 use rustix::io::{Errno, fcntl_dupfd_cloexec};
 
-use super::caught::{Guarded, caught};
+use super::catch_panic::{Guarded, caught};
 use super::{ScanOrder, StoreOpenError, Visit};
 use crate::StoreError;
 use crate::error::original;

@@ -3,7 +3,7 @@
 //! A store knows only bytes, and nothing about the chain. Agents use [`SledStore`]. Simulations use
 //! [`MemoryStore`], which can crash and fail on demand.
 
-mod caught;
+mod catch_panic;
 mod compaction;
 mod database;
 mod memory;

@@ -1,7 +1,7 @@
 //! Chains against checkpoints: a cut end, a rewrite, and the fork of a restore.
 
-use holdfast_core::audit::Hash;
-use holdfast_core::restoration::RestoredBackup;
+use holdfast_state::audit::chain::Hash;
+use holdfast_state::backup::restoration::RestoredBackup;
 
 use super::*;
 use crate::merkle::{leaf, root};
@@ -29,7 +29,7 @@ fn compared(records: &[Record], checkpoints: &[(TreeHead, Timestamp)]) -> Anchor
 
 /// Continues a chain with this content.
 fn push(records: &mut Vec<Record>, content: Content) {
-    records.push(Record::after(&head_of(records), content, holdfast_core::State::LOGIC_VERSION));
+    records.push(Record::after(&head_of(records), content, holdfast_state::State::LOGIC_VERSION));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Filling a hole from a peer: after a snapshot, from nothing, against a peer that is wrong, across crashes.
 
 use super::*;
-use crate::writer::{Work, Writer};
+use crate::writer::{Writer, WriterJob};
 use crate::{AppendError, BackfillError, Filled, Health};
 
 const TO: u64 = 30;
@@ -124,12 +124,12 @@ async fn a_hole_that_is_told_and_filled_in_one_write_keeps_what_filled_it() {
     let (store, log) = filled(10).await;
     let position = log.position();
     drop(log);
-    let shared = Arc::new(crate::shared::Shared::new(&position, holdfast_core::GroupId(0)));
+    let shared = Arc::new(crate::shared::Shared::new(&position, holdfast_types::GroupId(0)));
     let (reply, answer) = tokio::sync::oneshot::channel();
     let group = vec![
-        Work::Reach { head: head_of(&chain(TO)), through: Some(60) },
-        Work::Append { records: part(31, 32), through: 64 },
-        Work::Backfill { records: part(11, 25), reply },
+        WriterJob::Reach { head: head_of(&chain(TO)), through: Some(60) },
+        WriterJob::Append { records: part(31, 32), through: 64 },
+        WriterJob::Backfill { records: part(11, 25), reply },
     ];
     Writer::new(Arc::new(store.clone()), shared, position, 1024).process(group);
     assert_eq!(answer.await.expect("answers"), Ok(Filled { taken: 15, missing: Some(26..=TO) }));

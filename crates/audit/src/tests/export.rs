@@ -3,13 +3,13 @@
 use std::io::Cursor;
 use std::net::IpAddr;
 
-use holdfast_core::decision::{Basis, BlockReason, Cause, Selection, Served};
-use holdfast_core::observation::ObserverState;
-use holdfast_core::overrides::{Order as Ordered, Override, Pause, Scope};
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::sample::{Failure, FailureKind, Phase};
-use holdfast_core::spec::{Address, AllDown, Settings};
-use holdfast_core::{
+use holdfast_failover::decision::{Basis, BlockReason, Cause, Selection, Served};
+use holdfast_failover::observation::ObserverState;
+use holdfast_failover::overrides::{Order as Ordered, Override, Pause, Scope};
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_failover::sample::{Failure, FailureKind, Phase};
+use holdfast_types::spec::{Address, AllDown, Settings};
+use holdfast_types::{
     BootId, CheckName, DnsName, EndpointName, Epoch, OverrideId, PoolName, RegionName,
 };
 use proptest::prelude::*;

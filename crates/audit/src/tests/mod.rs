@@ -17,10 +17,11 @@ mod votes;
 
 use std::sync::Arc;
 
-use holdfast_core::audit::{Content, Head, Record};
-use holdfast_core::command::ActorKind;
-use holdfast_core::event::Event;
-use holdfast_core::{Actor, AgentId, RequestId, ServiceId, Timestamp};
+use holdfast_state::Actor;
+use holdfast_state::audit::chain::{Content, Head, Record};
+use holdfast_state::log::command::ActorKind;
+use holdfast_state::log::event::Event;
+use holdfast_types::{AgentId, RequestId, ServiceId, Timestamp};
 
 use crate::{AuditLog, Config, MemoryStore};
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::retention::{
+use holdfast_state::audit::retention::{
     HoldScope, KeepRule, LegalHold, Pruning, Retention, RetentionClass, StreamCursor,
 };
-use holdfast_core::stored::LOGIC_VERSION;
+use holdfast_types::stored::LOGIC_VERSION;
 
 use super::*;
 use crate::{AuditStore as _, Contiguity, DueCount, DueSearch, Filter, Query, verify_export};

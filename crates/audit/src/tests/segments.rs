@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::ops::{ControlFlow, RangeInclusive};
 use std::path::Path;
 
-use holdfast_core::retention::{Pruning, RetentionClass};
-use holdfast_core::stored::LOGIC_VERSION;
+use holdfast_state::audit::retention::{Pruning, RetentionClass};
+use holdfast_types::stored::LOGIC_VERSION;
 
 use super::*;
 use crate::{AuditStore, OpenError, ScanOrder, Scrubbed, SledStore};

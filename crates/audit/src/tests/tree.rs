@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use holdfast_core::audit::Hash;
+use holdfast_state::audit::chain::Hash;
 
 use super::*;
 use crate::merkle::{

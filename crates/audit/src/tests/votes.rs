@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Hash;
-use holdfast_core::ballot::{Ballot, SignedVote, SignedVotes, chain_mark};
-use holdfast_core::observation::{ObserverState, Target};
-use holdfast_core::octets::Octets;
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::{BootId, GroupId, State, merkle};
+use holdfast_failover::observation::{ObserverState, Target};
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_failover::vote_signature::{SignedVote, SignedVotes, VoteSignature, chain_mark};
+use holdfast_state::State;
+use holdfast_state::audit::chain::Hash;
+use holdfast_types::octets::Octets;
+use holdfast_types::{BootId, GroupId, merkle};
 
 use super::*;
 use crate::VoteStanding::{Forged, NoVotes, Signed, TooFew};
@@ -44,8 +45,8 @@ fn down(agent: u64, sequence: u64) -> Evidence {
 }
 
 /// Signs an opinion on `e1`, after a change of its ballot.
-fn vote_with(one: &Evidence, change: impl FnOnce(&mut Ballot)) -> Arc<SignedVote> {
-    let mut ballot = Ballot {
+fn vote_with(one: &Evidence, change: impl FnOnce(&mut VoteSignature)) -> Arc<SignedVote> {
+    let mut ballot = VoteSignature {
         cluster: "c".into(),
         group: GroupId(1),
         agent: one.agent,
@@ -87,8 +88,10 @@ fn standings(verdicts: Vec<Event>) -> Vec<VoteStanding> {
         certificates: certificates(name),
     });
     let mut voucher =
-        |statement: &[u8], ballot: &Ballot, chain: &[Octets]| match str::from_utf8(&chain[0].0)
-            .expect("a name")
+        |statement: &[u8], ballot: &VoteSignature, chain: &[Octets]| match str::from_utf8(
+            &chain[0].0,
+        )
+        .expect("a name")
         {
             "stranger" => Vouching::Untrusted("of another authority".into()),
             _ if ballot.signature.0 != Hash::of(statement).0 => Vouching::Unfitting,
@@ -121,9 +124,9 @@ fn a_verdict_is_signed_if_valid_votes_alone_carry_enough_regions() {
 #[test]
 fn a_vote_that_is_old_or_foreign_does_not_count() {
     let both = [down(1, 5), down(2, 5)];
-    let changes: [fn(&mut Ballot); 6] = [
-        |ballot| ballot.signed_at = NOON.before(Ballot::LASTS + Duration::from_secs(1)),
-        |ballot| ballot.signed_at = NOON + 2 * Ballot::LASTS,
+    let changes: [fn(&mut VoteSignature); 6] = [
+        |ballot| ballot.signed_at = NOON.before(VoteSignature::LASTS + Duration::from_secs(1)),
+        |ballot| ballot.signed_at = NOON + 2 * VoteSignature::LASTS,
         |ballot| ballot.group = GroupId(2),
         |ballot| ballot.cluster = "other".into(),
         |ballot| ballot.signer = chain_mark(&certificates("stranger")),

@@ -347,7 +347,7 @@ async fn a_read_waits_once_for_a_silent_member() {
     let connection = Connection { members, security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), LEAST_ATTEMPT).expect("usable");
     let calls = Cell::new(0);
-    let read = crate::reading::read(&client, "show the status", false, async |channel, _| {
+    let read = crate::stale_reads::read(&client, "show the status", false, async |channel, _| {
         calls.set(calls.get() + 1);
         status(channel).get_status(client.request(pb::GetStatusRequest::default())).await
     });

@@ -3,8 +3,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::membership::STILL_CATCHING_UP;
-use holdfast_core::time::millis;
+use holdfast_state::cluster::membership::STILL_CATCHING_UP;
+use holdfast_types::time::millis;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -12,9 +12,9 @@ use tonic::{Response, Status};
 use super::{Answer, Client};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::note;
 use crate::polling::Polling;
-use crate::words;
 
 /// The pause before all members are asked again.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
@@ -26,12 +26,12 @@ const CATCHING_UP: Duration = Duration::from_secs(30);
 const NOTE_EVERY: Duration = Duration::from_secs(30);
 
 /// The notes of this process about slow changes.
-static SLOW_CHANGES: Sparing = Sparing(Mutex::new(None));
+static SLOW_CHANGES: NoteThrottle = NoteThrottle(Mutex::new(None));
 
 /// Lets one of many like notes through.
-struct Sparing(Mutex<Option<Instant>>);
+struct NoteThrottle(Mutex<Option<Instant>>);
 
-impl Sparing {
+impl NoteThrottle {
     /// Returns `true` at most once in [`NOTE_EVERY`].
     fn is_due(&self, now: Instant) -> bool {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +57,7 @@ impl Client {
             return settled;
         }
         if SLOW_CHANGES.is_due(Instant::now()) {
-            let (what, left) = (what.as_ref(), words::duration(millis(self.remaining())));
+            let (what, left) = (what.as_ref(), humanize::duration(millis(self.remaining())));
             note(&format!("no member could {what} yet; trying on for {left}"));
         }
         settling.await
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn thousands_of_slow_changes_give_one_note_in_half_a_minute() {
-        let (notes, begun) = (Sparing(Mutex::new(None)), Instant::now());
+        let (notes, begun) = (NoteThrottle(Mutex::new(None)), Instant::now());
         let moments = (0..2000).map(|number| begun + Duration::from_millis(50) * number);
         assert_eq!(moments.filter(|now| notes.is_due(*now)).count(), 4, "in 100 s");
     }

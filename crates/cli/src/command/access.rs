@@ -1,24 +1,26 @@
 //! `holdfast access …`: who may do what, and which rights nobody uses.
 
+pub mod ca;
 pub(crate) mod elevation;
+pub(crate) mod quotas;
+pub mod secret;
 
 use std::time::Duration;
 
-use holdfast_core::ServiceId;
-use holdfast_core::resource::{ResourceKind, ResourceSpec, Verb};
-use holdfast_core::time::millis;
+use holdfast_ops::resource::{ResourceKind, ResourceSpec, Verb};
+use holdfast_types::ServiceId;
+use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
 use crate::client::{Client, rpc};
-use crate::clock;
 use crate::command::resources as declared;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::{clock, humanize};
 
 /// Milliseconds of a day.
 const A_DAY: u64 = 86_400_000;
@@ -83,7 +85,7 @@ impl CanIArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct UnusedArgs {
     /// Time for which nobody used the binding.
-    #[arg(long, value_parser = words::parse_duration, default_value = "90d", value_name = "DURATION")]
+    #[arg(long, value_parser = humanize::parse_duration, default_value = "90d", value_name = "DURATION")]
     since: Duration,
 }
 

@@ -3,10 +3,13 @@
 mod anchored;
 mod archived;
 mod checkpoint;
+pub(crate) mod events;
 mod feed;
 mod hold;
 mod proof;
 pub(crate) mod recent;
+pub(crate) mod records;
+pub(crate) mod report;
 pub(crate) mod retention;
 mod votes;
 
@@ -16,14 +19,14 @@ use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
 use crate::client::{Client, rpc};
-use crate::command::events::{self, FilterArgs};
+use crate::command::audit::events::FilterArgs;
 use crate::durable::{self, Draft};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::{Format, Page, json, note};
-use crate::reading::{report_age, report_audit_problem, seek_quorum};
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::stale_reads::{report_age, report_audit_problem, seek_quorum};
 
 /// The most records that one question asks for.
 const PAGE_SIZE: u32 = 500;
@@ -254,7 +257,7 @@ async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
 fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
     let head = answer.head.clone().unwrap_or_default();
     let range = format!("{}..{}", answer.first_sequence, head.length);
-    let checked = words::count(usize::try_from(answer.checked).unwrap_or(usize::MAX), "record");
+    let checked = humanize::count(usize::try_from(answer.checked).unwrap_or(usize::MAX), "record");
     let mut text = if answer.intact {
         let against = match &answer.replicated_head {
             Some(replicated) if *replicated == head => {
@@ -279,7 +282,7 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
     let finding = answer.finding.as_ref().map(|finding| {
         format!(
             "{} at record {}: {}",
-            words::tampering(finding.kind),
+            humanize::tampering(finding.kind),
             finding.sequence,
             finding.detail
         )
@@ -307,7 +310,7 @@ async fn export(args: ExportArgs, session: &Session) -> Outcome {
     if let (Some(file), Some(path)) = (file, &args.out) {
         file.finish().map_err(|error| unwritable(path, &error))?;
         let file = path.display().to_string();
-        note(&format!("{} written to {file}", words::count(lines, "record")));
+        note(&format!("{} written to {file}", humanize::count(lines, "record")));
         if session.out.format == Format::Json {
             session.out.json(&serde_json::json!({ "records": lines, "file": file }))?;
         }

@@ -1,15 +1,19 @@
 //! `holdfast cluster …`: the members, how each sees itself, and changes among them.
 
 mod change;
+pub(crate) mod doctor;
+mod finalize_upgrade;
 mod members;
+pub(crate) mod recover;
 mod region_groups;
+pub(crate) mod settings;
 mod status;
 pub mod token;
+pub(crate) mod upgrade;
 
 use futures_util::FutureExt as _;
 
-use crate::command::cluster_recover;
-use crate::command::cluster_upgrade::finalize;
+use crate::command::cluster::finalize_upgrade::finalize;
 use crate::session::{Outcome, Session};
 
 pub(crate) use status::unfinished;
@@ -34,9 +38,9 @@ pub(crate) enum Args {
     /// Hand leadership to another voter.
     TransferLeader(change::TransferArgs),
     /// Compare the survivors of a lost majority, and let one continue as the whole cluster.
-    Recover(cluster_recover::Args),
+    Recover(recover::Args),
     /// Continue a lost cluster from its backup, on agents with empty data directories.
-    Restore(crate::command::restore::Args),
+    Restore(crate::command::backup::restore::Args),
     /// Bring the newest rules that all agents know into force at once.
     FinalizeUpgrade,
 }
@@ -52,8 +56,10 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Promote(args) => change::promote(&args, session).boxed_local().await,
         Args::Remove(args) => change::remove(&args, session).boxed_local().await,
         Args::Update(args) => change::update(&args, session).boxed_local().await,
-        Args::Recover(args) => cluster_recover::run(&args, session).boxed_local().await,
-        Args::Restore(args) => crate::command::restore::run(&args, session).boxed_local().await,
+        Args::Recover(args) => recover::run(&args, session).boxed_local().await,
+        Args::Restore(args) => {
+            crate::command::backup::restore::run(&args, session).boxed_local().await
+        }
         Args::TransferLeader(args) => change::transfer(&args, session).boxed_local().await,
         Args::FinalizeUpgrade => finalize(session).boxed_local().await,
     }

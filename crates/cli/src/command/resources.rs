@@ -2,25 +2,37 @@
 //!
 //! Services and zones have more to show, so these lead to `holdfast service` and `holdfast zone`.
 
+pub(crate) mod apply;
+pub(crate) mod diff;
+pub(crate) mod export;
+pub(crate) mod freeze;
+pub(crate) mod history;
+pub(crate) mod maintenance;
+mod schema;
+pub(crate) mod time_windows;
+
 use std::str::FromStr;
 
-use holdfast_core::resource::{Resource, ResourceKey, ResourceKind};
-use holdfast_core::{DnsName, ResourceName, ServiceId};
+use holdfast_ops::resource::{Resource, ResourceKey, ResourceKind};
+use holdfast_types::{DnsName, ResourceName, ServiceId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::spec_to_json;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
 use crate::client::{Client, resources, rpc};
-use crate::command::export::{self, Language};
-use crate::command::history::trial::Trial;
-use crate::command::{access, alert, diff, history, schema, service, zone};
+use crate::command::access;
+use crate::command::failover::service;
+use crate::command::monitoring::alert;
+use crate::command::resources::export::Language;
+use crate::command::resources::history::unconfirmed::Trial;
+use crate::command::zones::zone;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table, note as say};
-use crate::reading::read;
 use crate::session::{Outcome, Session};
+use crate::stale_reads::read;
 
 /// How many are asked for at once.
 const PAGE_SIZE: u32 = 200;
@@ -266,7 +278,7 @@ fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failu
         table.row([name].into_iter().chain(cells).map(Cell::new));
     }
     if kind == ResourceKind::Quota {
-        table = super::quotas::table(&data);
+        table = access::quotas::table(&data);
     }
     let page = Page::new(json!({ "kind": kind.label(), "entries": data }));
     Ok(match table.is_empty() {
@@ -336,7 +348,7 @@ async fn delete_confirmed(args: DeleteArgs, session: &Session) -> Outcome {
     let text = format!("{} {} deleted (index {index})", kind.noun(), key.name);
     let data = json!({ "kind": kind.label(), "name": key.name.as_str(), "index": index });
     let trial = Trial::of(&client, &note).await;
-    session.finish(&history::trial::line(data, text, trial.as_ref()))
+    session.finish(&history::unconfirmed::line(data, text, trial.as_ref()))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use holdfast_wire::pb::v1 as pb;
 use pb::backup_news::News;
 
-use crate::words;
+use crate::humanize;
 
 pub(super) fn told(event: &pb::BackupNews) -> String {
     match &event.news {
@@ -11,7 +11,7 @@ pub(super) fn told(event: &pb::BackupNews) -> String {
             format!("{} in {} by {}, {} bytes", entry.name, entry.store, entry.agent, entry.bytes)
         }
         Some(News::Failed(failure)) => format!("on {}: {}", failure.agent, failure.why),
-        Some(News::Deleted(deleted)) => words::first(&deleted.names, 3),
+        Some(News::Deleted(deleted)) => humanize::first(&deleted.names, 3),
         Some(News::Rehearsed(rehearsal)) => rehearsed(rehearsal),
         None => String::new(),
     }
@@ -20,12 +20,13 @@ pub(super) fn told(event: &pb::BackupNews) -> String {
 /// What came of a rehearsal: `a2 restored FILE in 12ms, with 40 audit records and 1 secret`.
 pub(crate) fn rehearsed(rehearsal: &pb::BackupRehearsal) -> String {
     let pb::BackupRehearsal { agent, name, .. } = rehearsal;
-    let count = |number: u64, what| words::count(usize::try_from(number).unwrap_or_default(), what);
+    let count =
+        |number: u64, what| humanize::count(usize::try_from(number).unwrap_or_default(), what);
     match &rehearsal.failure {
         Some(why) => format!("{agent} could not restore {name}: {why}"),
         None => format!(
             "{agent} restored {name} in {}, with {} and {}",
-            words::duration(rehearsal.took_ms),
+            humanize::duration(rehearsal.took_ms),
             count(rehearsal.records, "audit record"),
             count(rehearsal.secrets, "secret")
         ),

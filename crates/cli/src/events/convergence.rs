@@ -3,21 +3,22 @@
 
 use holdfast_wire::pb::v1 as pb;
 
-use crate::words;
+use crate::humanize;
 
 /// The line's end.
 pub(super) fn summary(e: &pb::FailoverConverged) -> String {
     let mut text = format!(
         "epoch {} {}: {}",
         e.epoch,
-        words::convergence_ending(e.ending).replace('_', " "),
+        humanize::convergence_ending(e.ending).replace('_', " "),
         figures("name servers", e.servers.as_ref())
     );
     if e.resolvers.as_ref().is_some_and(|resolvers| resolvers.asked > 0) {
         text = format!("{text}; {}", figures("resolvers", e.resolvers.as_ref()));
     }
     let faults = e.faults.iter().map(|one| format!("{} {}", one.subject, one.fault));
-    let skew = e.serial_skew_ms.map(|at| format!("serials differed until {}", words::duration(at)));
+    let skew =
+        e.serial_skew_ms.map(|at| format!("serials differed until {}", humanize::duration(at)));
     let unfollowed = (e.unfollowed > 0).then(|| format!("{} before it not followed", e.unfollowed));
     let late = e.stragglers.iter().map(|who| format!("late {who}"));
     for part in late.chain(faults).chain(skew).chain(unfollowed) {
@@ -33,7 +34,7 @@ fn figures(whose: &str, figures: Option<&pb::ConvergenceFigures>) -> String {
     let times = [("t50", figures.t50_ms), ("t95", figures.t95_ms), ("t100", figures.t100_ms)];
     for (name, at) in times {
         if let Some(at) = at {
-            text = format!("{text} {name} {}", words::duration(at));
+            text = format!("{text} {name} {}", humanize::duration(at));
         }
     }
     text

@@ -1,6 +1,6 @@
 //! Events about single regions: what they reach, and what their clients get.
 
-use holdfast_core::decision::BlockReason;
+use holdfast_failover::decision::BlockReason;
 use holdfast_wire::convert::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 

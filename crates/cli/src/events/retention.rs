@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::resource::Period;
-use holdfast_core::retention::{Pruning, RetentionClass};
+use holdfast_ops::resource::Period;
+use holdfast_state::audit::retention::{Pruning, RetentionClass};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use pb::retention_changed::News;
 
-use crate::words;
+use crate::humanize;
 
 /// Returns the name of a class.
 pub(crate) fn class(number: i32) -> &'static str {
@@ -27,8 +27,8 @@ pub(crate) fn held(scope: Option<&pb::HoldScope>) -> String {
     let scope = scope.cloned().unwrap_or_default();
     let parts = [
         scope.service.map(|service| format!("of {service}")),
-        scope.from_ms.map(|from| format!("from {}", words::moment(from))),
-        scope.until_ms.map(|until| format!("before {}", words::moment(until))),
+        scope.from_ms.map(|from| format!("from {}", humanize::moment(from))),
+        scope.until_ms.map(|until| format!("before {}", humanize::moment(until))),
     ];
     let parts: Vec<String> = parts.into_iter().flatten().collect();
     if parts.is_empty() { "all records".into() } else { format!("records {}", parts.join(" ")) }
@@ -36,7 +36,7 @@ pub(crate) fn held(scope: Option<&pb::HoldScope>) -> String {
 
 /// Says that pruned records are missing from a history; `None` if none is.
 pub(crate) fn left_out(pruned: &[pb::PrunedClass]) -> Option<String> {
-    let through = words::moment(pruned.iter().map(|one| one.through_ms).max()?);
+    let through = humanize::moment(pruned.iter().map(|one| one.through_ms).max()?);
     let classes: BTreeSet<&str> = pruned.iter().map(|one| class(one.class)).collect();
     let classes = Vec::from_iter(classes).join(", ");
     Some(format!("records up to {through} were pruned, and are missing here (classes: {classes})"))
@@ -65,7 +65,8 @@ pub(super) fn changed(event: &pb::RetentionChanged) -> String {
 
 pub(super) fn pruned(event: &pb::Pruning) -> String {
     let Ok(pruning) = Pruning::from_proto(event.clone()) else { return String::new() };
-    let records = words::count(usize::try_from(pruning.records()).unwrap_or(usize::MAX), "record");
+    let records =
+        humanize::count(usize::try_from(pruning.records()).unwrap_or(usize::MAX), "record");
     let ((first, last), Pruning { number, class, archive, .. }) = (pruning.span(), &pruning);
     let archived = if archive.is_empty() { String::new() } else { format!(", in {archive}") };
     format!("pruning {number}: {records} of class {class} within {first}..{last}{archived}")

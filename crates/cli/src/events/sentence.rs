@@ -1,20 +1,20 @@
 //! Facts in sentences, for reports whose readers do not know the kinds of the audit log:
 //! `shop moved from eu (e1) to us (e2), because what it answered with is down`.
 
-use holdfast_core::Timestamp;
-use holdfast_core::overrides::with_ticket;
+use holdfast_failover::overrides::with_ticket;
+use holdfast_types::Timestamp;
 use holdfast_wire::pb::v1 as pb;
 use pb::event::Event;
 
 use super::{all_down, by, failure, line, with_link, with_reason};
+use crate::humanize;
 use crate::output::shown;
-use crate::words;
 
 /// The time of a record, and what happened. A rare kind has its line of the audit log.
 pub(crate) fn sentence(record: &pb::AuditRecord, now: Timestamp) -> String {
     let event = record.event.as_ref().and_then(|event| event.event.as_ref());
     match event.and_then(|event| told(record, event)) {
-        Some(text) => shown(&format!("{} {text}", words::near(record.at_ms, now))).into_owned(),
+        Some(text) => shown(&format!("{} {text}", humanize::near(record.at_ms, now))).into_owned(),
         None => line(record, false, now),
     }
 }
@@ -36,35 +36,35 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
             let down = e.evidence.iter().find_map(|one| one.failure.as_ref());
             let down = down.filter(|_| e.after() == pb::Verdict::Down);
             let why = down.map_or(String::new(), |why| format!(" ({})", failure(why)));
-            let verdict = words::verdict(e.after);
+            let verdict = humanize::verdict(e.after);
             format!("endpoint {} of {service} is {verdict} by check {}{why}", e.endpoint, e.check)
         }
         Event::OverrideSet(order) => {
             let (what, until) =
-                (words::order(order.order.as_ref()), words::moment(order.expires_at_ms));
+                (humanize::order(order.order.as_ref()), humanize::moment(order.expires_at_ms));
             let text = format!("{} ordered {what} for {service} until {until}", order.actor);
             with_reason(text, &with_ticket(&order.reason, &order.ticket))
         }
         Event::OverrideEnded(e) => {
             let order = e.r#override.as_ref().and_then(|order| order.order.as_ref());
-            let what = words::order(order);
+            let what = humanize::order(order);
             with_reason(format!("{} ended the order {what} for {service}", e.by), &e.reason)
         }
         Event::Guided(change) => format!("{service}: {}", super::guided(change)?),
         Event::AutomationPaused(pause) => paused("automatic moves", pause),
         Event::PartPaused(e) => {
             let pause = e.pause.as_ref()?;
-            paused(&format!("automatic moves of {}", words::paused_part(e.part.as_ref())), pause)
+            paused(&format!("automatic moves of {}", humanize::paused_part(e.part.as_ref())), pause)
         }
         Event::AutomationResumed(e) => {
             with_reason(format!("{} resumed automatic moves", e.by), &e.reason)
         }
         Event::PartResumed(e) => {
-            let part = words::paused_part(e.part.as_ref());
+            let part = humanize::paused_part(e.part.as_ref());
             with_reason(format!("{} resumed automatic moves of {part}", e.by), &e.reason)
         }
         Event::BreakglassUsed(e) => format!("{who} used the role breakglass: {}", e.command),
-        Event::LockdownBegan(e) => format!("{who} locked down: {}", super::custody::lockdown(e)),
+        Event::LockdownBegan(e) => format!("{who} locked down: {}", super::access::lockdown(e)),
         Event::LockdownEnded(e) => with_reason(format!("{who} ended the lockdown"), &e.reason),
         Event::AlertBegan(e) => format!("alert {} began ({})", e.key, e.severity),
         Event::AlertEnded(e) => format!("alert {} ended", e.key),
@@ -93,7 +93,7 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
 }
 
 fn paused(what: &str, pause: &pb::Pause) -> String {
-    let until = words::moment(pause.expires_at_ms);
+    let until = humanize::moment(pause.expires_at_ms);
     let text = format!("{} paused {what} until {until}", pause.actor);
     with_reason(text, &with_ticket(&pause.reason, &pause.ticket))
 }
@@ -121,7 +121,7 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
     match (&selection.active, names.is_empty()) {
         (Some(pool), true) => Some(pool.clone()),
         (Some(pool), false) => {
-            let family = selection.family.as_ref().and_then(words::family_pool);
+            let family = selection.family.as_ref().and_then(humanize::family_pool);
             let family = family.map(|text| format!("; {text}")).unwrap_or_default();
             Some(format!("{pool} ({}{family})", names.join(", ")))
         }
@@ -131,7 +131,7 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
 }
 
 fn answer(selection: Option<&pb::Selection>) -> String {
-    place(selection).unwrap_or_else(|| words::selection(selection))
+    place(selection).unwrap_or_else(|| humanize::selection(selection))
 }
 
 /// Why something holds a move back.

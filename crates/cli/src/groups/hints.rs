@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 
 use super::scope::Scope;
 use crate::exit::Exit;
@@ -16,7 +16,7 @@ const OF_THE_PAST: [&str; 3] = ["diff", "history", "rollback"];
 
 /// What the answers to one command have said of the groups.
 #[derive(Debug, Default)]
-pub(crate) struct Told {
+pub(crate) struct GroupHints {
     /// The region group that answered.
     pub group: OnceLock<String>,
     /// The region groups, if there are any and the command named no group.
@@ -27,7 +27,7 @@ pub(crate) struct Told {
     pub owes_warning: AtomicBool,
 }
 
-impl Told {
+impl GroupHints {
     /// The region groups that nobody has asked, as a list.
     fn unasked(&self) -> Option<String> {
         self.others.get().filter(|_| self.group.get().is_none()).map(|all| all.join(", "))
@@ -96,9 +96,9 @@ mod tests {
     use super::*;
     use crate::cli::Cli;
 
-    fn told(group: Option<&str>) -> Told {
+    fn told(group: Option<&str>) -> GroupHints {
         let group = group.map_or_else(OnceLock::new, |name| OnceLock::from(name.to_owned()));
-        Told {
+        GroupHints {
             group,
             several: OnceLock::from(()),
             owes_warning: AtomicBool::new(true),
@@ -123,7 +123,7 @@ mod tests {
         assert!(global.left_out().is_some_and(|text| text.contains("(eu, us)")));
         assert_eq!(global.left_out(), None, "it warns once");
         assert_eq!(told(Some("eu")).left_out(), None);
-        assert_eq!(Told::default().left_out(), None);
+        assert_eq!(GroupHints::default().left_out(), None);
     }
 
     #[test]
@@ -137,7 +137,7 @@ mod tests {
             );
             assert_eq!(told(Some("us")).aim(&aimed), aimed);
         }
-        assert_eq!(Told::default().aim(advice), advice);
+        assert_eq!(GroupHints::default().aim(advice), advice);
     }
 
     #[test]
@@ -150,8 +150,9 @@ mod tests {
 
     #[test]
     fn a_report_whose_group_is_down_points_to_the_others() {
-        let advice = |told: Told| told.advise("report", Failure::new(Exit::Unavailable, "down"));
+        let advice =
+            |told: GroupHints| told.advise("report", Failure::new(Exit::Unavailable, "down"));
         assert!(advice(told(None)).next_step().is_some_and(|next| next.contains("--in global")));
-        assert_eq!(advice(Told::default()).next_step(), None, "there is no other group");
+        assert_eq!(advice(GroupHints::default()).next_step(), None, "there is no other group");
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgMatches, Args as _};
-use holdfast_core::hash::Hash;
+use holdfast_types::hash::Hash;
 
 use super::reach::{is_of, leaf};
 use crate::options::Options;

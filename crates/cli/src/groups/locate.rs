@@ -6,9 +6,9 @@
 use std::fmt;
 
 use futures_util::future::join_all;
-use holdfast_core::alert::AlertKey;
-use holdfast_core::regions::GLOBAL_NAME;
-use holdfast_core::resource::ResourceKey;
+use holdfast_ops::alert::AlertKey;
+use holdfast_ops::resource::ResourceKey;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::timeout;

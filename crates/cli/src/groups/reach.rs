@@ -3,10 +3,10 @@
 //! The command's [`Scope`] decides. An argument of the type of a service or a DNS name names an owner.
 
 use clap::ArgMatches;
-use holdfast_core::alert::AlertKey;
-use holdfast_core::heritage::Descent;
-use holdfast_core::resource::{ResourceKey, ResourceKind};
-use holdfast_core::{DnsName, ResourceName, ServiceId};
+use holdfast_ops::alert::AlertKey;
+use holdfast_ops::resource::{ResourceKey, ResourceKind};
+use holdfast_state::regions::inherited_config::Descent;
+use holdfast_types::{DnsName, ResourceName, ServiceId};
 
 use super::locate::BareId;
 use super::scope::{IdKind, Scope};

@@ -2,7 +2,7 @@
 //!
 //! A test fails for a command that is missing here.
 
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
 
 /// The groups that a command uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 //!
 //! The core reads bindings from exports of the audit log too, where a binding without an end has an empty `until`.
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::RoleBinding;
-use holdfast_core::time::Moment;
+use holdfast_ops::resource::RoleBinding;
+use holdfast_types::ResourceName;
+use holdfast_types::time::Moment;
 use serde::Deserialize;
 
 use super::guards;

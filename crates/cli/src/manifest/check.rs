@@ -6,11 +6,11 @@
 use std::path::Path;
 use std::time::Duration;
 
-use holdfast_core::spec::{
+use holdfast_types::spec::{
     BodyExpectation, Check, CheckKind, DatabaseCheck, DatabaseEngine, DnsCheck, GrpcCheck,
     HeartbeatCheck, HttpCheck, HttpVersion, SpecError, TcpCheck, TlsCheck, TlsOptions,
 };
-use holdfast_core::{CheckName, DnsName, erased};
+use holdfast_types::{CheckName, DnsName, erased};
 use serde::{Deserialize, Serialize};
 
 use self::tls::TlsForm;

@@ -1,7 +1,7 @@
 //! `owner` and `depends_on` of a service.
 
-use holdfast_core::ServiceId;
-use holdfast_core::spec::{Dependency, ServiceContext, ServiceOwner};
+use holdfast_types::ServiceId;
+use holdfast_types::spec::{Dependency, ServiceContext, ServiceOwner};
 use serde::{Deserialize, Serialize};
 
 /// `owner`: the people who keep the service running.

@@ -1,6 +1,6 @@
 //! `dnssec` of a zone's manifest, and the way there and back.
 
-use holdfast_core::spec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
+use holdfast_types::spec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
 use serde::{Deserialize, Serialize};
 
 use super::duration::Span;

@@ -3,14 +3,14 @@
 
 use serde::de::IgnoredAny;
 
-use super::{KEYS, from_yaml, wrong};
+use super::{KEYS, from_yaml, parse_errors};
 
 /// Where in a text: line and column, from 1.
 type Position = (u64, u64);
 
 /// The line whose indentation explains an error, `message` in the parser's words, and what is wrong with it.
 pub(super) fn misplaced(text: &str, message: &str) -> Option<(Position, String)> {
-    if wrong::has_odd_line(text) {
+    if parse_errors::has_odd_line(text) {
         return None;
     }
     match from_yaml::<IgnoredAny>(text) {

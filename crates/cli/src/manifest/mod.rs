@@ -18,8 +18,8 @@ mod guards;
 mod indent;
 mod kinds;
 mod names;
-mod other;
-mod places;
+mod non_manifests;
+mod parse_errors;
 mod plain;
 mod policy;
 mod primaries;
@@ -33,8 +33,8 @@ mod slos;
 mod text;
 mod transfer;
 mod updates;
+mod valid_keys;
 mod variables;
-mod wrong;
 mod zone;
 
 use std::borrow::Cow;
@@ -42,11 +42,11 @@ use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::erased::{self, Erased, ErasedError, Substitution};
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::{Service, SpecError, Zone};
-use holdfast_core::{DnsName, ResourceName, ServiceId};
 use holdfast_host::mistakes;
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_types::erased::{self, Erased, ErasedError, Substitution};
+use holdfast_types::spec::{Service, SpecError, Zone};
+use holdfast_types::{DnsName, ResourceName, ServiceId};
 use holdfast_wire::convert::spec_to_json;
 use serde::de::{self, DeserializeOwned, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize, Serializer};
@@ -56,12 +56,12 @@ use thiserror::Error;
 
 pub(crate) use self::check::idle_keys;
 pub(crate) use self::guards::with_empty_keys;
-pub(crate) use self::other::{is_empty, is_foreign, manifest_command};
+pub(crate) use self::non_manifests::{is_empty, is_foreign, manifest_command};
 use self::plain::PlainReader;
 use self::service::ServiceForm;
 pub(crate) use self::variables::{keys_in, with_variables};
 use self::zone::{PlainRecords, ZoneForm};
-use crate::{output, saved};
+use crate::{output, text_input};
 
 /// The only version there is.
 const API_VERSION: &str = "holdfast/v1";
@@ -148,7 +148,7 @@ impl ManifestError {
         let step = match self {
             Self::In { error, .. } => return error.next_step(),
             Self::Printed { command } => return format!("print the manifest instead: {command}"),
-            // `saved::read` gives this kind to a file whose text is wrong.
+            // `text_input::read` gives this kind to a file whose text is wrong.
             Self::Read { source, .. } if source.kind() != ErrorKind::Other => "check the path",
             Self::UnknownFormat { path } if is_zone_file(path) => {
                 return format!(
@@ -207,7 +207,7 @@ pub(crate) fn read(path: &Path) -> Result<Vec<Manifest>, ManifestError> {
         Some(_) => language(path)
             .ok_or_else(|| ManifestError::UnknownFormat { path: path.to_path_buf() })?,
     };
-    let text = saved::read(path)
+    let text = text_input::read(path)
         .map_err(|source| ManifestError::Read { path: path.to_path_buf(), source })?;
     let base = path.parent().unwrap_or(Path::new(""));
     parse(&text, format, base)
@@ -228,7 +228,7 @@ fn manifests_in(text: &str, format: Format, base: &Path) -> Result<Vec<Manifest>
     if text.len() > MAX_BYTES {
         return Err(ManifestError::TooLarge { bytes: text.len() });
     }
-    if let Some((place, value)) = saved::in_typographic_quotes(text, b'#') {
+    if let Some((place, value)) = text_input::in_typographic_quotes(text, b'#') {
         let place = TextPosition(Some(place));
         let message = format!("{value} is in typographic quotes; type straight ones");
         return Err(ManifestError::Shape { place, message });
@@ -274,7 +274,7 @@ pub(crate) fn export(manifests: &[Manifest], format: Format) -> Result<String, M
 fn to_yaml(document: &Document) -> Result<String, ManifestError> {
     let written = serde_saphyr::to_string(document).and_then(|text| {
         // A value in typographic quotes alone would be taken for a slip.
-        match saved::in_typographic_quotes(&text, b'#') {
+        match text_input::in_typographic_quotes(&text, b'#') {
             None => Ok(text),
             Some(_) => {
                 let quoting = serde_saphyr::ser_options! { quote_all: true };
@@ -283,7 +283,7 @@ fn to_yaml(document: &Document) -> Result<String, ManifestError> {
         }
     });
     let text = written.map_err(|error| ManifestError::Export(error.to_string()))?;
-    if !text.contains(holdfast_core::signs::changes_direction) {
+    if !text.contains(holdfast_types::control_chars::changes_direction) {
         return Ok(text);
     }
     // JSON is YAML, and writes out what turns the writing direction.
@@ -404,24 +404,24 @@ fn read_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
         if variables::is_unfilled(&message) {
             return ManifestError::Shape { place: TextPosition(place), message };
         }
-        if let Some(message) = wrong::beyond_limit(&message) {
+        if let Some(message) = parse_errors::beyond_limit(&message) {
             return ManifestError::Shape { place: TextPosition(place), message };
         }
         let is_json = text.trim_start().starts_with(['{', '[']);
         let text = match is_json {
-            true => Cow::Owned(wrong::without_tabs(text)),
+            true => Cow::Owned(parse_errors::without_tabs(text)),
             false => Cow::Borrowed(text),
         };
         let refusal = |changed: &str| yaml_documents(changed).err().map(|(_, words)| words);
         let (place, message) =
             if !is_json && let Some((place, message)) = indent::misplaced(&text, &message) {
                 (Some(place), message)
-            } else if !wrong::has_odd_line(&text)
-                && let Some(keys) = places::keys(&text, place, &message, ':', refusal)
+            } else if !parse_errors::has_odd_line(&text)
+                && let Some(keys) = valid_keys::keys(&text, place, &message, ':', refusal)
             {
-                (place, wrong::needs_keys(&keys))
+                (place, parse_errors::needs_keys(&keys))
             } else {
-                (place, wrong::in_words(message, &text, place))
+                (place, parse_errors::in_words(message, &text, place))
             };
         ManifestError::Shape { place: TextPosition(place), message }
     })
@@ -433,10 +433,14 @@ fn toml_error(text: &str, error: &toml::de::Error) -> ManifestError {
         let error = toml_document(changed).err()?;
         Some(error.message().to_owned())
     };
-    let message = match places::keys(text, place, error.message(), '=', refusal) {
+    let message = match valid_keys::keys(text, place, error.message(), '=', refusal) {
         _ if variables::is_unfilled(error.message()) => error.message().to_owned(),
-        Some(keys) => wrong::needs_keys(&keys),
-        None => wrong::in_words(error.message().to_owned(), &wrong::without_tabs(text), place),
+        Some(keys) => parse_errors::needs_keys(&keys),
+        None => parse_errors::in_words(
+            error.message().to_owned(),
+            &parse_errors::without_tabs(text),
+            place,
+        ),
     };
     ManifestError::Shape { place: TextPosition(place), message }
 }
@@ -491,7 +495,7 @@ impl<'de> Deserialize<'de> for Kind {
         Self::all().find(|kind| kind.label() == text).ok_or_else(|| {
             let known = Self::all().map(|kind| format!("`{}`", kind.label()));
             let known = known.collect::<Vec<_>>().join(", ");
-            let place = wrong::place_of(&text).map(|place| format!("; {place}"));
+            let place = parse_errors::place_of(&text).map(|place| format!("; {place}"));
             let place = place.unwrap_or_default();
             de::Error::custom(format!("unknown variant `{text}`, expected one of {known}{place}"))
         })
@@ -609,8 +613,11 @@ fn refuse<'de, A: MapAccess<'de>>(map: &mut A, message: String) -> A::Error {
 impl Document {
     fn into_manifests(self, number: usize, base: &Path) -> Result<Vec<Manifest>, ManifestError> {
         let what = format!("{} {}", self.kind.label(), self.metadata.name);
-        let impossible =
-            |error| ManifestError::Impossible { number, what, error: wrong::explained(error) };
+        let impossible = |error| ManifestError::Impossible {
+            number,
+            what,
+            error: parse_errors::explained(error),
+        };
         let manifest = match self.spec {
             Form::Service(form) => {
                 let all = self.metadata.service_id().and_then(|id| form.into_manifests(id, base));
@@ -623,7 +630,7 @@ impl Document {
                 let resource = Resource { name, spec: form.0 };
                 match resource.validate() {
                     Ok(()) => Ok(Manifest::Resource(resource)),
-                    Err(error) => Err(wrong::counted(error, &resource.spec)),
+                    Err(error) => Err(parse_errors::counted(error, &resource.spec)),
                 }
             }),
         };

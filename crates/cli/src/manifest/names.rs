@@ -8,8 +8,8 @@
 //! | `www.shop.test`, with labels that the apex has | as it stands | as it stands |
 //! | `s1._domainkey` | below the apex | as it stands: manifests name other zones so |
 
-use holdfast_core::DnsName;
-use holdfast_core::presentation::parse_name;
+use holdfast_types::DnsName;
+use holdfast_types::zone::presentation::parse_name;
 
 /// The owner of a record. Errors: it is no name, or one of another zone.
 pub(super) fn owner(text: &str, apex: &DnsName) -> Result<DnsName, String> {

@@ -1,6 +1,6 @@
 //! `spec` of a plain kind. Bindings and quotas are read more strictly than the core reads them.
 
-use holdfast_core::resource::{Quota, ResourceKind, ResourceSpec};
+use holdfast_ops::resource::{Quota, ResourceKind, ResourceSpec};
 use serde::{Deserialize, Deserializer, de};
 
 use super::binding::BindingForm;

@@ -11,10 +11,10 @@
 
 use std::fmt;
 
-use holdfast_core::spec::{
+use holdfast_types::spec::{
     ClientRegion, Code, GeoRule, Match, Policy, Prefix, SpecError, Spread, Steered,
 };
-use holdfast_core::{PoolName, RegionName};
+use holdfast_types::{PoolName, RegionName};
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use serde::{Deserialize, Serialize};
 

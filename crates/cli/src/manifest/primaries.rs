@@ -1,7 +1,7 @@
 //! `primaries` of a zone's manifest: the servers that it is copied from, and the way there and back.
 
-use holdfast_core::DnsName;
-use holdfast_core::spec::Primaries;
+use holdfast_types::DnsName;
+use holdfast_types::spec::Primaries;
 use serde::{Deserialize, Serialize};
 
 use super::guards;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::EndpointName;
-use holdfast_core::spec::{RecoveryObjectives, Redundancy, RedundancyPolicy};
+use holdfast_types::EndpointName;
+use holdfast_types::spec::{RecoveryObjectives, Redundancy, RedundancyPolicy};
 use serde::{Deserialize, Serialize};
 
 use super::duration::Span;

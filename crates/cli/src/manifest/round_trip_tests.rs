@@ -8,8 +8,8 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use holdfast_core::resource::{Resource, ResourceSpec, Role, RoleBinding, Verb};
-use holdfast_core::spec::{
+use holdfast_ops::resource::{Resource, ResourceSpec, Role, RoleBinding, Verb};
+use holdfast_types::spec::{
     Address, AllDown, BodyExpectation, Check, CheckKind, ClientRegion, Denial, DnsCheck, Dnssec,
     Endpoint, Failback, FailoverRules, GeoRule, GrpcCheck, HeartbeatCheck, HttpCheck, HttpVersion,
     KeyAlgorithm, Kind, Match, Mode, NameServer, NotifyTarget, Policy, Pool, Prefix,
@@ -17,8 +17,8 @@ use holdfast_core::spec::{
     ServiceContext, ServiceDns, Soa, Spread, StatusRange, Steered, TcpCheck, Tier, TlsCheck,
     TlsOptions, Transfer, UpdateRule, Zone,
 };
-use holdfast_core::time::Moment;
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_types::time::Moment;
+use holdfast_types::{DnsName, Timestamp};
 use proptest::collection::vec;
 use proptest::option::of;
 use proptest::prelude::*;

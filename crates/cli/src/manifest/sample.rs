@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::Service;
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_types::spec::Service;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 

@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use holdfast_core::spec::{
+use holdfast_types::spec::{
     AllDown, Endpoint, Exclusive, Failback, FailoverRules, Mode, Pool, ProbeAddress, Quorum,
     RegionRule, Reroute, Service, ServiceBinding, ServiceContext, ServiceDns, SpecError,
     SwitchoverRules, Tier, default_ttl,
 };
-use holdfast_core::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
+use holdfast_types::{DnsName, EndpointName, PoolName, RegionName, ResourceName, ServiceId};
 use serde::{Deserialize, Serialize};
 
 use super::Manifest;

@@ -2,9 +2,9 @@
 //!
 //! The cluster knows only these documents. So `export` prints them, and not the short form.
 
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::SpecError;
-use holdfast_core::{ResourceName, ServiceId};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_types::spec::SpecError;
+use holdfast_types::{ResourceName, ServiceId};
 use serde_json::{Map, Value};
 
 use super::Manifest;

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_core::spec::{
+use holdfast_types::spec::{
     Address, AllDown, BodyExpectation, CheckKind, Failback, HttpVersion, Kind, Mode, Policy,
-    RecordData, RegionRule, StatusRange,
+    RecordData, RegionRule, StatusRange, Tier,
 };
 
 use super::*;
-use holdfast_core::spec::Tier;
 
 mod as_saved;
 mod defaults;

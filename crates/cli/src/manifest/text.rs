@@ -5,8 +5,8 @@
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
-use holdfast_core::DnsName;
-use holdfast_core::spec::{Address, StatusRange};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Address, StatusRange};
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 

@@ -2,8 +2,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use holdfast_core::DnsName;
-use holdfast_core::spec::{NotifyTarget, Prefix, Transfer};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{NotifyTarget, Prefix, Transfer};
 use serde::{Deserialize, Serialize};
 
 use super::guards;
@@ -22,7 +22,7 @@ struct PrefixForm(Prefix);
 impl TryFrom<String> for PrefixForm {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
-        text.parse().map(Self).map_err(|e: holdfast_core::spec::PrefixError| e.to_string())
+        text.parse().map(Self).map_err(|e: holdfast_types::spec::PrefixError| e.to_string())
     }
 }
 impl From<PrefixForm> for String {

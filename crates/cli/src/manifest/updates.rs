@@ -1,8 +1,7 @@
 //! `updates` of a zone's manifest, and the way there and back. `@` is the apex; `*.` and a name is everything below it.
 
-use holdfast_core::DnsName;
-use holdfast_core::PoolName;
-use holdfast_core::spec::{Kind, Registers, SpecError, UpdateRule};
+use holdfast_types::spec::{Kind, Registers, SpecError, UpdateRule};
+use holdfast_types::{DnsName, PoolName};
 use serde::{Deserialize, Serialize};
 
 use super::guards;

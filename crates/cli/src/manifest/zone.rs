@@ -8,9 +8,9 @@ mod plain;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::presentation::{escaped, parse_data, parse_data_with, unescaped};
-use holdfast_core::spec::{Kind, NameServer, Record, RecordData, Soa, SpecError, Zone};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Kind, NameServer, Record, RecordData, Soa, SpecError, Zone};
+use holdfast_types::zone::presentation::{escaped, parse_data, parse_data_with, unescaped};
 use serde::{Deserialize, Serialize};
 
 use super::dnssec::DnssecForm;

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use holdfast_console::{Printed, PrintedBlock};
 
-use super::shown::shown_lines;
+use super::sanitize::shown_lines;
 use super::{Block, Page};
 
 tokio::task_local! {

@@ -5,12 +5,12 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 use serde_json::{Map, Value};
 
 use super::{AsOf, Block, Output, Page, Table, is_captured};
 use crate::failure::Failure;
-use crate::groups::Told;
+use crate::groups::GroupHints;
 
 /// Pages that wait until it is known whether other groups add to them.
 pub(super) type Held = Arc<Mutex<Vec<Page>>>;
@@ -70,7 +70,7 @@ impl Output {
 
 impl Page {
     /// The same page, whose advice reaches the group that answered.
-    pub(super) fn aimed(&self, told: &Told) -> Self {
+    pub(super) fn aimed(&self, told: &GroupHints) -> Self {
         let mut page = self.clone();
         for block in &mut page.blocks {
             if let Block::Text(text) | Block::Warning(text) = block {
@@ -114,7 +114,7 @@ impl Page {
     }
 }
 
-fn aim_steps(data: &mut Value, told: &Told) {
+fn aim_steps(data: &mut Value, told: &GroupHints) {
     if let Some(Value::String(text)) = data.get_mut("next_step") {
         *text = told.aim(text);
     }

@@ -6,25 +6,25 @@
 mod capture;
 mod joined;
 pub(crate) mod json;
-mod shown;
+pub(crate) mod sanitize;
 mod table;
-mod tree;
+pub(crate) mod tree;
 
 use std::io::{self, IsTerminal as _, Write as _};
 use std::sync::{Arc, OnceLock};
 
-use holdfast_core::signs::changes_direction;
+use holdfast_types::control_chars::changes_direction;
 use serde_json::Value;
 
 pub(crate) use capture::{captured, is_captured};
 pub(crate) use joined::GroupPart;
-pub(crate) use shown::{SECRET, fact, shown};
+pub(crate) use sanitize::{SECRET, fact, shown};
 pub(crate) use table::{Cell, Table, Tone};
 pub(crate) use tree::tree;
 
-use self::shown::shown_lines;
+use self::sanitize::shown_lines;
 use crate::failure::Failure;
-use crate::groups::Told;
+use crate::groups::GroupHints;
 
 /// The form of the output.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -208,7 +208,7 @@ pub struct Output {
     /// Told with the data.
     pub as_of: AsOf,
     /// What the answers have said of the groups.
-    pub(crate) told: Arc<Told>,
+    pub(crate) told: Arc<GroupHints>,
     /// Whether the agent chooses the group, so that programs must be told whose log an index is of.
     pub names_group: bool,
     /// Whether commands in its pages get the `--in` that they need.

@@ -4,16 +4,16 @@
 //! fields of a known format are skipped, so that a newer agent can add to a message without cutting off an older one.
 //! Never serde, never openraft's own layout: those change between its versions.
 
+pub(crate) mod checksum;
 pub(crate) mod record;
 pub(crate) mod rpc;
-mod seal;
 
 #[cfg(test)]
 mod tests;
 
+pub(crate) use checksum::{SUM_BYTES, restores, seal, sum, unseal};
 pub(crate) use record::{decode_entry, decode_log_id, decode_meta, decode_vote};
 pub(crate) use record::{encode_entry, encode_log_id, encode_meta, encode_vote};
-pub(crate) use seal::{SUM_BYTES, restores, seal, sum, unseal};
 
 /// The newest layout of stored records that this version reads and the one that it writes.
 pub(crate) const FORMAT: u32 = 1;

@@ -5,7 +5,8 @@
 //! what members [promised](crate::promises), so that one with an older copy of its directory is recognised as well.
 
 use bytes::Bytes;
-use holdfast_core::{AgentId, BootId, State, Timestamp};
+use holdfast_state::State;
+use holdfast_types::{AgentId, BootId, Timestamp};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest,
     VoteRequest, VoteResponse,

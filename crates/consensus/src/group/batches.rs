@@ -52,7 +52,7 @@ struct Waiting {
 }
 
 /// The right to have a batch under way. Its end begins the next batch, also if the caller gives up.
-struct Turn(Batches);
+struct BatchPermit(Batches);
 
 impl Batches {
     /// The longest change that shares a batch, in bytes.
@@ -67,7 +67,7 @@ impl Batches {
         if let Some(answer) = self.wait(&change) {
             return answer.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)));
         }
-        let _turn = Turn(self.clone());
+        let _turn = BatchPermit(self.clone());
         self.0.raft.client_write(change).await.map(|written| written.data)
     }
 
@@ -88,7 +88,7 @@ impl Batches {
     }
 }
 
-impl Turn {
+impl BatchPermit {
     /// Writes a batch, and passes the answers on. Callers that gave up are left out.
     async fn write(self, batch: Vec<Waiting>) {
         let wanted = batch.into_iter().filter(|one| !one.answer.is_closed());
@@ -114,7 +114,7 @@ impl Turn {
     }
 }
 
-impl Drop for Turn {
+impl Drop for BatchPermit {
     fn drop(&mut self) {
         let waiting = {
             let mut queue = self.0.lock();

@@ -19,8 +19,8 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::time::SLEW;
+use holdfast_types::Timestamp;
+use holdfast_types::time::SLEW;
 use tokio::time::Instant;
 
 use crate::clocks::Clocks;
@@ -139,11 +139,12 @@ fn apart(wall: Duration, group_time: Duration) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use holdfast_core::time::for_certain;
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use holdfast_core::seam::Clock;
+    use holdfast_types::seam::Clock;
+    use holdfast_types::time::for_certain;
+
+    use super::*;
 
     struct Wall(AtomicU64);
     impl Clock for Wall {

@@ -18,8 +18,8 @@
 //! run before it can be added. One that moves is asked likewise at its new address ([`moved`]), and one that is to vote or
 //! to lead, how far it is ([`ready`]).
 
-mod moved;
-mod ready;
+mod address_check;
+mod lag_check;
 #[cfg(test)]
 mod tests;
 
@@ -27,8 +27,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::membership::{Member as Joining, MembershipChange, shared_address};
-use holdfast_core::{AgentId, Command, Outcome};
+use holdfast_state::cluster::membership::{Member as Joining, MembershipChange, shared_address};
+use holdfast_state::{Command, Outcome};
+use holdfast_types::AgentId;
 use holdfast_wire::command::Proposal;
 use openraft::ChangeMembers;
 use openraft::async_runtime::WatchReceiver as _;

@@ -8,31 +8,31 @@
 //! [`Group::read_index`] waits until it is recent enough for a linearizable read. No type of
 //! openraft is visible outside.
 
+mod adaptive_timers;
 mod batches;
 mod clock;
-mod follow;
-mod former;
+mod generation_change;
+mod log_repair;
 mod membership;
-mod mend;
+mod metadata_writer;
 mod monitoring_stop;
-mod notes;
-mod pace;
-mod present;
+mod peer_addresses;
 mod propose;
 mod recover;
 mod relay;
+mod relay_snapshot;
+mod removed_members;
 mod restore;
 mod roles;
+mod rollback_detection;
 mod route;
-mod sender;
+mod sender_check;
 mod serve;
 mod start;
 mod status;
 mod steady;
 mod stop;
 mod ticker;
-mod vouch;
-mod whereabouts;
 
 #[cfg(test)]
 mod tests;
@@ -42,16 +42,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use holdfast_core::audit::{Hash, Head};
-use holdfast_core::overrides::Order;
-use holdfast_core::resource::Resource;
-use holdfast_core::run::{DryRun, RunRequest};
-use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, Snapshot};
-use holdfast_core::{
-    Actor, AgentId, BootId, Command, DnsName, GroupId, Outcome, Rejection, RequestId, ServiceId,
-    State, Timestamp, View,
+use holdfast_failover::overrides::Order;
+use holdfast_ops::resource::Resource;
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_state::recovery::run::{DryRun, RunRequest};
+use holdfast_state::{
+    Actor, AnswerChange, Command, Declared, OpinionHistory, Outcome, Rejection, Snapshot, State,
+    View,
 };
+use holdfast_types::spec::{Service, Zone};
+use holdfast_types::{AgentId, BootId, DnsName, GroupId, RequestId, ServiceId, Timestamp};
 use holdfast_wire::command::Proposal;
 use openraft::EntryPayload;
 use tokio::sync::watch;
@@ -66,9 +66,9 @@ use crate::log_store::LogStore;
 use crate::network::Link;
 use crate::state_machine::StateMachine;
 use crate::types::Types;
+pub use adaptive_timers::GroupPace;
 pub(crate) use clock::Stamper;
-pub(crate) use mend::perform;
-pub use pace::GroupPace;
+pub(crate) use log_repair::perform;
 use propose::Proposer;
 pub use recover::{LogEnd, RecoveryOrder};
 pub use restore::RestorePlace;
@@ -98,13 +98,13 @@ struct Inner {
     heard: Arc<Heard>,
     denials: Denials,
     /// The latest round trips to the other members.
-    samples: pace::Samples,
+    samples: adaptive_timers::Samples,
     /// The views that other members gave while this member did not hear the leader.
     relayed: watch::Sender<Arc<View>>,
     /// The state behind these views.
     copied: relay::CopiedState,
     /// The own state, while other members fetch it for their copies.
-    offer: present::Offer,
+    offer: relay_snapshot::Offer,
     /// The views for tasks that follow the state beside requests.
     steady: watch::Receiver<Arc<View>>,
     /// The time until which this member does not take part in Raft.

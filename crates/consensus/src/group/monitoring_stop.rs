@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 use holdfast_wire::peer::PeerAddress;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;

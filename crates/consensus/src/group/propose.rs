@@ -6,7 +6,8 @@
 
 use std::sync::Arc;
 
-use holdfast_core::{ActorKind, Command, Entry, Outcome, Timestamp};
+use holdfast_state::{ActorKind, Command, Entry, Outcome};
+use holdfast_types::Timestamp;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MAX_MESSAGE_BYTES;
 use metrics::Histogram;

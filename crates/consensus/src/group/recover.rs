@@ -7,16 +7,17 @@
 //!
 //! | another member | is |
 //! |---|---|
-//! | answers with its data directory | kept as a learner, and [follows](super::follow) |
+//! | answers with its data directory | kept as a learner, and [follows](super::generation_change) |
 //! | is silent, does not vote, and its region has a group | kept too: that group may be well, and only cut off |
-//! | any other, such as a silent voter | left out: it is [told so](super::former), and stops for good |
+//! | any other, such as a silent voter | left out: it is [told so](super::removed_members), and stops for good |
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::logic_version::RECOVERY_KEEPS_MEMBERS;
-use holdfast_core::{Actor, AgentId, Command, Entry, Generation, RequestId};
+use holdfast_state::{Actor, Command, Entry};
+use holdfast_types::logic_version::RECOVERY_KEEPS_MEMBERS;
+use holdfast_types::{AgentId, Generation, RequestId};
 use holdfast_wire::peer::{Message, PeerRefusal, RefusalReason, WireError};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio_util::sync::CancellationToken;

@@ -9,7 +9,7 @@
 //! Otherwise such a member would answer dead addresses. A member that only the leader cannot reach
 //! causes no election, and a damaged disk waits for people.
 //!
-//! A copy that is far behind takes the [present state](super::present) of one member. So an agent
+//! A copy that is far behind takes the [present state](super::relay_snapshot) of one member. So an agent
 //! that replays a long log at its start does not replay it twice.
 //!
 //! A copy that panics is discarded. The entry is not tried again: only the state of a member that
@@ -22,13 +22,13 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use holdfast_core::{State, View};
+use holdfast_state::{State, View};
 use holdfast_wire::peer::{MessageKind, PeerAddress};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::mend::ask_in_parts;
-use super::present::Demand;
+use super::log_repair::ask_in_parts;
+use super::relay_snapshot::Demand;
 use super::{GroupStatus, RaftRole};
 use crate::codec::rpc::{EntriesCall, EntriesReply};
 use crate::codec::{decode, decode_entry, encode};

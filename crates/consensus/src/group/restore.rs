@@ -12,10 +12,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::membership::Membership as Members;
-use holdfast_core::restoration::index_after;
-use holdfast_core::state::Snapshot;
-use holdfast_core::{Generation, Timestamp};
+use holdfast_state::Snapshot;
+use holdfast_state::backup::restoration::index_after;
+use holdfast_state::cluster::membership::Membership as Members;
+use holdfast_types::{Generation, Timestamp};
 use openraft::vote::RaftLeaderId as _;
 use tokio_util::sync::CancellationToken;
 

@@ -9,7 +9,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::{ActorKind, AgentId, Command, Outcome};
+use holdfast_state::{ActorKind, Command, Outcome};
+use holdfast_types::AgentId;
 use holdfast_wire::command::{self, Proposal};
 use holdfast_wire::outcome;
 use holdfast_wire::peer::{MessageKind, PeerAddress, RefusalReason, WireError};
@@ -19,7 +20,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::Instant;
 
 use super::propose::{Proposer, forwarded, is_mutation};
-use super::sender::is_leaders_own;
+use super::sender_check::is_leaders_own;
 use super::stop::STOPPING;
 use super::{Group, Raft};
 use crate::codec::rpc::{
@@ -49,7 +50,7 @@ pub(crate) enum LeaderReply {
 
 /// The reason why a request was given up, with its attempts.
 #[derive(Debug)]
-pub(crate) struct GivenUp {
+pub(crate) struct AbandonedRequest {
     pub(crate) kind: FailureKind,
     pub(crate) message: String,
     pub(crate) attempts: Attempts,
@@ -66,7 +67,7 @@ impl Request {
     }
 
     fn message(&self, patience: Duration) -> (MessageKind, Bytes) {
-        let patience_ms = holdfast_core::time::millis(patience);
+        let patience_ms = holdfast_types::time::millis(patience);
         match self {
             Self::Propose(proposal) => {
                 let proposal = command::encode(proposal).into();
@@ -109,7 +110,7 @@ impl Group {
         &self,
         request: Request,
         patience: Duration,
-    ) -> Result<LeaderReply, GivenUp> {
+    ) -> Result<LeaderReply, AbandonedRequest> {
         let begun = Instant::now();
         let until = begun + patience;
         let mut attempts = Attempts::default();
@@ -154,7 +155,7 @@ impl Group {
         let kind = if ambiguous { FailureKind::Unknown } else { last };
         let said = attempts.tried.last().map(|(_, message)| message.clone());
         let message = stopped.or(said).unwrap_or_default();
-        Err(GivenUp { kind, message, attempts })
+        Err(AbandonedRequest { kind, message, attempts })
     }
 
     /// Tells whether the leader was heard recently. A request to a silent leader would probably

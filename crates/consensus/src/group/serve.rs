@@ -19,17 +19,16 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use holdfast_core::AgentId;
-use holdfast_core::audit::Hash;
-use holdfast_wire::command;
-use holdfast_wire::outcome;
+use holdfast_state::audit::chain::Hash;
+use holdfast_types::AgentId;
 use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason, Sender, WireError};
+use holdfast_wire::{command, outcome};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::vote::RaftLeaderId as _;
 use tokio::time::Instant;
 
 use super::route::{LeaderReply, Request};
-use super::sender::check_vote;
+use super::sender_check::check_vote;
 use super::{Group, Raft};
 use crate::codec::rpc::{
     self, Answer, Call, Failure, FailureKind, IdentifyReply, IndexReply, PromiseRecord,

@@ -6,15 +6,15 @@
 //! [look on](Group::look_on), so that its DNS goes on with what the others decide. Whoever does not take part writes nothing:
 //! its disk may be why.
 
-use std::fs;
-use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::{fs, io};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use holdfast_core::logic_version::LOG_JOURNAL;
-use holdfast_core::{BootId, State, View};
+use holdfast_state::{State, View};
+use holdfast_types::BootId;
+use holdfast_types::logic_version::LOG_JOURNAL;
 use openraft::vote::RaftLeaderId as _;
 use openraft_rt::AsyncRuntime as _;
 use tokio::sync::{Semaphore, watch};
@@ -23,30 +23,29 @@ use tokio_util::sync::CancellationToken;
 
 use super::batches::Batches;
 use super::clock::Stamper;
-use super::follow::Following;
-use super::former::{TOLD_FOR, Teller};
-use super::mend::{Mender, learn_term, perform};
+use super::generation_change::Following;
+use super::log_repair::{LogRepairer, learn_term, perform};
+use super::metadata_writer::Notes;
 use super::monitoring_stop::{self, MonitoringStop};
-use super::notes::Notes;
+use super::peer_addresses::AddressAnnouncer;
 use super::propose::{IN_FLIGHT_LIMIT, Proposer};
 use super::relay::{CopiedState, Relay};
+use super::removed_members::{RemovalNotifier, TOLD_FOR};
 use super::restore::Restoring;
+use super::rollback_detection::{RollbackDetector, outdated};
 use super::status::{GroupStatus, Reporter};
-use super::steady;
 use super::ticker::Ticker;
-use super::vouch::{Vouching, outdated};
-use super::whereabouts::Introducer;
-use super::{Denials, Group, Heard, Inner, Raft};
+use super::{Denials, Group, Heard, Inner, Raft, steady};
 use crate::clocks::Clocks;
 use crate::codec::decode;
 use crate::codec::rpc::IdentifyReply;
-use crate::config::{GroupConfig, Member, Seams, Storage, Timings};
+use crate::config::{GroupConfig, GroupDeps, Member, Storage, Timings};
 use crate::error::{IDENTITY, StartError};
-use crate::files::Keeper;
-use crate::generation::{self, Life};
+use crate::files::FileRestorer;
+use crate::generation::{self, CurrentGeneration};
 use crate::identity::{self, Identity, LOG, Rules, is_retired};
 use crate::log_store::{Fatal, LogIo, LogStore, MemoryDisk, RedbIo, Stored, Unreadable, Write};
-use crate::network::{Gate, IDENTIFY, Link, Network, Places, Tidings};
+use crate::network::{AddressBook, CheckQuorum, IDENTIFY, LastContacts, Link, Network};
 use crate::promises::{self, Promise, Promises};
 use crate::restoration;
 use crate::rt::Rt;
@@ -63,7 +62,7 @@ impl Group {
     #[inline(never)]
     pub fn start(
         config: GroupConfig,
-        seams: Seams,
+        seams: GroupDeps,
     ) -> BoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let config = config.with_contacts();
@@ -85,7 +84,7 @@ impl Group {
     /// Errors: the directory belongs to another agent.
     pub fn look_on(
         config: GroupConfig,
-        seams: &Seams,
+        seams: &GroupDeps,
         why: String,
         needs_people: bool,
     ) -> Result<Self, StartError> {
@@ -94,11 +93,11 @@ impl Group {
     }
 
     /// As [`Group::look_on`], until the agent runs. It logs no error, because the caller tells people `why`.
-    pub fn follow(config: GroupConfig, seams: &Seams, why: String) -> Result<Self, StartError> {
+    pub fn follow(config: GroupConfig, seams: &GroupDeps, why: String) -> Result<Self, StartError> {
         idle(config.with_contacts(), seams, false, |machine| machine.idle(why))
     }
 
-    async fn start_on_log(mut config: GroupConfig, seams: &Seams) -> Result<Self, StartError> {
+    async fn start_on_log(mut config: GroupConfig, seams: &GroupDeps) -> Result<Self, StartError> {
         // The log is there before the state machine that has to hear of its end.
         let machine = Arc::<OnceLock<StateMachine>>::default();
         let io = open_log(&config, &ending(&machine, &seams.fatal))?;
@@ -120,7 +119,7 @@ impl Group {
         io: Arc<dyn LogIo>,
         stored: Stored,
         config: GroupConfig,
-        seams: &Seams,
+        seams: &GroupDeps,
         slot: &OnceLock<StateMachine>,
     ) -> Result<Self, StartError> {
         let raft_config = config.raft().map_err(|error| StartError::Config(error.to_string()))?;
@@ -142,7 +141,7 @@ impl Group {
         } else {
             let (io, snapshots, peers) = (&*io, &snapshots, &config.peers);
             let storage = &config.storage;
-            let mended = Mender { link: &link, peers, io, snapshots, storage }.mend().await;
+            let mended = LogRepairer { link: &link, peers, io, snapshots, storage }.mend().await;
             let damaged = |error: io::Error| match Unreadable::is(&error) {
                 true => log_error(&config, error),
                 false => StartError::Damaged {
@@ -230,7 +229,7 @@ const BESIDE_THE_LOG: [&str; 5] =
 /// A group without a log, which `halt` gives its reason: it says so, takes part in nothing, and writes nothing.
 fn idle(
     mut config: GroupConfig,
-    seams: &Seams,
+    seams: &GroupDeps,
     unreadable: bool,
     halt: impl FnOnce(&StateMachine),
 ) -> Result<Group, StartError> {
@@ -257,11 +256,11 @@ fn idle(
 
 fn link(
     config: &GroupConfig,
-    seams: &Seams,
+    seams: &GroupDeps,
     identity: &Identity,
     promises: Promises,
 ) -> Result<Link, StartError> {
-    let generation = Life::load(&config.storage)
+    let generation = CurrentGeneration::load(&config.storage)
         .map_err(|error| storage_error(config, "the generation", error))?;
     let clocks = Arc::new(Clocks::new(seams.clock.clone()));
     Ok(Link {
@@ -274,9 +273,9 @@ fn link(
         patience: config.timings.election_max,
         leeway: config.timings.leeway(),
         wire: seams.wire.clone(),
-        gate: Gate::new(config.me.id.0, config.timings.election_max),
-        places: Places::default(),
-        tidings: Tidings::default(),
+        gate: CheckQuorum::new(config.me.id.0, config.timings.election_max),
+        places: AddressBook::default(),
+        tidings: LastContacts::default(),
         stamper: Arc::new(Stamper::new(clocks.clone())),
         clocks,
         promises,
@@ -287,7 +286,7 @@ fn link(
 /// Ties the generation to the log; a recovery that was ordered is in the log when it returns.
 async fn begin_generation(
     config: &GroupConfig,
-    generation: &Life,
+    generation: &CurrentGeneration,
     log: &LogStore,
 ) -> Result<(), StartError> {
     let failed = |error| storage_error(config, "the generation", error);
@@ -367,10 +366,10 @@ impl Parts {
             _status_sender: sender,
             heard,
             denials: Denials::default(),
-            samples: super::pace::Samples::default(),
+            samples: super::adaptive_timers::Samples::default(),
             relayed,
             copied,
-            offer: super::present::Offer::default(),
+            offer: super::relay_snapshot::Offer::default(),
             steady,
             hold_until,
             label,
@@ -455,7 +454,7 @@ fn permit_journal(
 fn begin_vouching(config: &GroupConfig, link: &Arc<Link>, machine: &StateMachine, raft: &Raft) {
     let (config, link) = (config.clone(), link.clone());
     let (machine, raft) = (machine.clone(), raft.clone());
-    drop(Rt::spawn(Vouching { config, link, machine, raft }.run()));
+    drop(Rt::spawn(RollbackDetector { config, link, machine, raft }.run()));
 }
 
 /// Begins what members owe each other beside Raft, also where Raft did not start: word of what was agreed on, of where they
@@ -470,7 +469,7 @@ fn begin_beside_raft(
 ) -> CopiedState {
     let copied = CopiedState::default();
     let peers = &config.peers;
-    let keeper = Keeper::new(&config.storage, &BESIDE_THE_LOG);
+    let keeper = FileRestorer::new(&config.storage, &BESIDE_THE_LOG);
     drop(Rt::spawn(keeper.run(stop.clone())));
     let relay = Relay {
         link: link.clone(),
@@ -482,7 +481,7 @@ fn begin_beside_raft(
         stop: stop.clone(),
     };
     drop(Rt::spawn(relay.run()));
-    let introducer = Introducer {
+    let introducer = AddressAnnouncer {
         link: link.clone(),
         peers: peers.iter().map(Member::peer).collect(),
         machine: machine.clone(),
@@ -490,7 +489,7 @@ fn begin_beside_raft(
         stop: stop.clone(),
     };
     drop(Rt::spawn(introducer.run()));
-    let teller = Teller {
+    let teller = RemovalNotifier {
         link: link.clone(),
         machine: machine.clone(),
         peers: peers.iter().map(Member::peer).collect(),
@@ -543,7 +542,7 @@ fn open_log(config: &GroupConfig, fatal: &Fatal) -> Result<Arc<dyn LogIo>, Start
 /// The identity of the storage, made when it is new, with a boot that has just begun, and the boot before.
 fn identify(
     config: &GroupConfig,
-    seams: &Seams,
+    seams: &GroupDeps,
     fresh: bool,
 ) -> Result<(Identity, BootId), StartError> {
     let failed = |error| storage_error(config, IDENTITY, error);

@@ -2,10 +2,11 @@
 //!
 //! The same task tells the transport's gate whether this agent leads, and stops Raft when the state machine halts.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::AgentId;
-use holdfast_core::membership::MembershipChange;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_types::AgentId;
 use holdfast_wire::peer::PeerAddress;
 use openraft::ServerState;
 use openraft::alias::WatchReceiverOf;
@@ -22,7 +23,6 @@ use crate::log_store::LogStore;
 use crate::network::Link;
 use crate::state_machine::StateMachine;
 use crate::types::Types;
-use std::sync::Arc;
 
 /// What this agent is in the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

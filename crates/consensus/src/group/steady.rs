@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::View;
+use holdfast_state::View;
 use openraft::AsyncRuntime as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

@@ -8,7 +8,7 @@
 //! people. A request that was under way may have reached the log, so its caller learns that the
 //! outcome is unknown. A later request is refused, and changes nothing.
 
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 use holdfast_wire::peer::{PeerRefusal, RefusalReason};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
@@ -120,7 +120,8 @@ mod tests {
     use std::time::Duration;
 
     use futures_util::future::join_all;
-    use holdfast_core::{Outcome, RequestId};
+    use holdfast_state::Outcome;
+    use holdfast_types::RequestId;
     use holdfast_wire::command::Proposal;
     use tracing::Level;
 

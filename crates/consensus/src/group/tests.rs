@@ -12,9 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::spec::{Record, RecordData, SettingsChange};
-use holdfast_core::{AgentId, Command, Entry, RequestId, Timestamp};
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Command, Entry};
+use holdfast_types::spec::{Record, RecordData, SettingsChange};
+use holdfast_types::{AgentId, RequestId, Timestamp};
 use holdfast_wire::peer::{Message, MessageKind, RefusalReason};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;

@@ -12,7 +12,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::{Actor, AgentId, Command};
+use holdfast_state::{Actor, Command};
+use holdfast_types::AgentId;
 use holdfast_wire::command::Proposal;
 use openraft::ServerState;
 use openraft::vote::RaftLeaderId as _;

@@ -1,4 +1,4 @@
-//! The file of a log: the engine's own, which takes [room that was kept back](crate::room) where the disk is full.
+//! The file of a log: the engine's own, which takes [room that was kept back](crate::disk_reserve) where the disk is full.
 
 use std::fs::OpenOptions;
 use std::io::Result;
@@ -9,7 +9,7 @@ use redb::backends::FileBackend;
 use redb::{BackendError, DatabaseError, StorageBackend};
 use rustix::fs::{Advice, fadvise};
 
-use crate::room;
+use crate::disk_reserve;
 
 /// The file of a log.
 #[derive(Debug)]
@@ -42,7 +42,7 @@ impl StorageBackend for LogFile {
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        room::with(&self.directory, 0, || self.file.set_len(len))
+        disk_reserve::with(&self.directory, 0, || self.file.set_len(len))
     }
 
     fn sync_data(&self) -> Result<()> {
@@ -50,7 +50,7 @@ impl StorageBackend for LogFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
-        room::with(&self.directory, data.len() as u64, || self.file.write(offset, data))
+        disk_reserve::with(&self.directory, data.len() as u64, || self.file.write(offset, data))
     }
 
     fn close(&self) -> Result<()> {

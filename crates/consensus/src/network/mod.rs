@@ -5,12 +5,12 @@
 //! Pre-vote is implemented, because openraft's default answers itself with a grant. Snapshots go through
 //! [`Wire::snapshot`], a channel of their own, in chunks. Nothing is retried here.
 
+mod address_book;
+mod append_timeout;
+mod check_quorum;
 mod commits;
-mod gate;
+mod last_contact;
 mod lost_probe;
-mod patience;
-mod places;
-mod tidings;
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{Either, select};
 use futures_util::{Stream, StreamExt as _, stream};
-use holdfast_core::audit::Hash;
-use holdfast_core::{AgentId, GroupId};
+use holdfast_state::audit::chain::Hash;
+use holdfast_types::{AgentId, GroupId};
 use holdfast_wire::peer::{
     MAX_CHUNK_BYTES, Message, MessageKind, PeerAddress, RefusalReason, Wire, WireError,
 };
@@ -38,16 +38,16 @@ use tokio::time::Instant;
 use crate::clocks::Clocks;
 use crate::codec::rpc::{self, Answer, Call, IdentifyCall, PromiseRecord};
 use crate::codec::{self, CodecError, encode};
-use crate::config::Listens;
-use crate::generation::Life;
+use crate::config::ListenAddresses;
+use crate::generation::CurrentGeneration;
 use crate::group::{Heard, Stamper};
 use crate::promises::{Promise, Promises};
 use crate::types::{LogId, NodeRecord, RaftSnapshot, Types, Vote};
+pub(crate) use address_book::AddressBook;
+use append_timeout::AppendTimeout;
+pub(crate) use check_quorum::CheckQuorum;
 use commits::SparingCommits;
-pub(crate) use gate::Gate;
-use patience::Patience;
-pub(crate) use places::Places;
-pub(crate) use tidings::Tidings;
+pub(crate) use last_contact::LastContacts;
 
 /// Asks a node for its data directory and what it knows of the sender.
 pub(crate) const IDENTIFY: MessageKind = MessageKind(32);
@@ -77,20 +77,20 @@ const INSTALL_PATIENCE: Duration = Duration::from_secs(1);
 /// This member's side of all conversations of one group.
 pub(crate) struct Link {
     pub(crate) cluster: String,
-    pub(crate) generation: Arc<Life>,
+    pub(crate) generation: Arc<CurrentGeneration>,
     pub(crate) group: GroupId,
     pub(crate) me: AgentId,
     pub(crate) directory: u128,
     /// Where this member listens, as far as it knows.
-    pub(crate) listens: Option<Listens>,
+    pub(crate) listens: Option<ListenAddresses>,
     /// How long a peer may take to make entries durable, at the most.
     pub(crate) patience: Duration,
     /// See [`Timings::leeway`](crate::Timings::leeway).
     pub(crate) leeway: Duration,
     pub(crate) wire: Arc<dyn Wire>,
-    pub(crate) gate: Gate,
-    pub(crate) places: Places,
-    pub(crate) tidings: Tidings,
+    pub(crate) gate: CheckQuorum,
+    pub(crate) places: AddressBook,
+    pub(crate) tidings: LastContacts,
     pub(crate) clocks: Arc<Clocks>,
     pub(crate) stamper: Arc<Stamper>,
     pub(crate) promises: Promises,
@@ -164,7 +164,7 @@ impl Link {
 
     /// The question who somebody is, which says where this member listens.
     pub(crate) fn introduction(&self) -> Bytes {
-        let Some(Listens { peer, api }) = self.listens.clone() else { return Bytes::new() };
+        let Some(ListenAddresses { peer, api }) = self.listens.clone() else { return Bytes::new() };
         let boot = self.promises.boot().0;
         encode(&IdentifyCall { peer_address: peer, api_address: api, boot }).into()
     }
@@ -199,7 +199,7 @@ impl RaftNetworkFactory<Types> for Network {
 
     async fn new_client(&mut self, target: u64, node: &NodeRecord) -> Peer {
         let address = PeerAddress { id: AgentId(target), address: node.address.clone() };
-        let appends = Patience::new(self.0.patience);
+        let appends = AppendTimeout::new(self.0.patience);
         let (link, directory) = (self.0.clone(), node.directory);
         Peer {
             link,
@@ -218,7 +218,7 @@ pub(crate) struct Peer {
     link: Arc<Link>,
     address: PeerAddress,
     directory: u128,
-    appends: Patience,
+    appends: AppendTimeout,
     /// True once it was given entries. Heartbeats have a `Peer` of their own.
     replicates: bool,
     /// The leader and the previous entry of the last append with entries, until the peer answers.

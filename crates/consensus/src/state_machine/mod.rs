@@ -29,11 +29,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
-use holdfast_core::audit::Record;
-use holdfast_core::family::CommandFamily;
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::state::{Deadline, OpinionChange, OpinionLog, Snapshot};
-use holdfast_core::{AgentId, Command, GroupId, State, Timestamp, View};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::log::family::CommandFamily;
+use holdfast_state::{Command, Deadline, OpinionChange, OpinionLog, Snapshot, State, View};
+use holdfast_types::{AgentId, GroupId, Timestamp};
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use tokio::sync::watch;

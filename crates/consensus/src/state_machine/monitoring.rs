@@ -12,8 +12,7 @@ use std::io::Result;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::state::{Applied, OpinionLog};
-use holdfast_core::{Entry, State, View};
+use holdfast_state::{Applied, Entry, OpinionLog, State, View};
 use tokio::sync::watch;
 
 use super::{Machine, Panic, Stage, StateMachine, contain};

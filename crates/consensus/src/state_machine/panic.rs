@@ -3,7 +3,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 
 /// The work in which a panic is caught.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

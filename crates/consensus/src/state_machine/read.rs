@@ -5,14 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::audit::{Hash, Head};
-use holdfast_core::membership::{Former, Member, MembershipChange};
-use holdfast_core::overrides::Order;
-use holdfast_core::resource::Resource;
-use holdfast_core::run::{DryRun, RunRequest};
-use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::{AnswerChange, Declared, OpinionHistory, OpinionLog, Snapshot};
-use holdfast_core::{Actor, AgentId, Command, Outcome, Rejection, RequestId, ServiceId, State};
+use holdfast_failover::overrides::Order;
+use holdfast_ops::resource::Resource;
+use holdfast_state::audit::chain::{Hash, Head};
+use holdfast_state::cluster::membership::{Former, Member, MembershipChange};
+use holdfast_state::recovery::run::{DryRun, RunRequest};
+use holdfast_state::{
+    Actor, AnswerChange, Command, Declared, OpinionHistory, OpinionLog, Outcome, Rejection,
+    Snapshot, State,
+};
+use holdfast_types::spec::{Service, Zone};
+use holdfast_types::{AgentId, RequestId, ServiceId};
 
 use super::{SnapshotIo, StateMachine};
 use crate::rt;
@@ -166,11 +169,6 @@ impl StateMachine {
 
     /// The answer that a replay of the request gets.
     pub(crate) fn answer_to(&self, request: RequestId) -> Option<Outcome> {
-        self.lock()
-            .state
-            .snapshot()
-            .replies
-            .get(&request)
-            .map(holdfast_core::state::StoredReply::outcome)
+        self.lock().state.snapshot().replies.get(&request).map(holdfast_state::StoredReply::outcome)
     }
 }

@@ -7,8 +7,7 @@
 
 use std::io::{Error, Result};
 
-use holdfast_core::state::OpinionLog;
-use holdfast_core::{Command, State};
+use holdfast_state::{Command, OpinionLog, State};
 use openraft::EntryPayload;
 
 use super::{Machine, Panic, Stage, StateMachine, contain, take_membership};

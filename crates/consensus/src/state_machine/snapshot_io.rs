@@ -13,7 +13,7 @@ use std::io::{self, Error, ErrorKind, Read as _, Seek as _, SeekFrom};
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use holdfast_core::audit::Hash;
+use holdfast_state::audit::chain::Hash;
 
 use crate::codec;
 use crate::config::Storage;

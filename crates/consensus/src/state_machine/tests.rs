@@ -1,13 +1,12 @@
 use std::io::{Read as _, Seek as _};
 
-use super::*;
-use crate::log_store::MemoryDisk;
-use crate::testing::Records;
-use holdfast_core::{RequestId, ServiceId};
+use holdfast_types::{RequestId, ServiceId};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 
-use crate::testing::{log_id, mutation, normal};
+use super::*;
+use crate::log_store::MemoryDisk;
+use crate::testing::{Records, log_id, mutation, normal};
 
 fn machine() -> (StateMachine, Arc<Records>, MemoryDisk) {
     let (records, disk) = (Arc::new(Records::default()), MemoryDisk::default());
@@ -178,7 +177,8 @@ async fn records_that_keep_coming_do_not_put_a_snapshot_off_for_ever() {
 
 #[test]
 fn what_may_change_everything_is_applied_beside_other_tasks() {
-    let note = holdfast_core::revision::Note { reason: "x".into(), ..Default::default() };
+    let note =
+        holdfast_state::resources::revision::Note { reason: "x".into(), ..Default::default() };
     let settle = Command::SettleChange { id: RequestId(1), keep: false };
     let pause = Command::Pause { reason: "x".into(), lasting: Duration::from_secs(60) };
     let id: ServiceId = "shop".parse().expect("an id");

@@ -1,6 +1,6 @@
 //! Alerts that fire and the silences that mute them, each with the buttons that a person on call needs.
 
-use holdfast_core::ServiceId;
+use holdfast_types::ServiceId;
 
 use super::{Visit, service_link, shortened};
 use crate::command::CommandLine;

@@ -15,8 +15,8 @@ mod teams;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use holdfast_core::regions::GLOBAL_NAME;
-use holdfast_core::time::spelled;
+use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_types::time::spelled;
 
 pub(crate) use self::runs::run_link;
 use crate::change;

@@ -1,6 +1,6 @@
 //! Objectives, the one with the least budget first, and each with its budget over time: raw beside adjusted.
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use serde_json::Value;
 
 use super::{Visit, service_link};

@@ -1,6 +1,6 @@
 //! Pages of what the cluster keeps: incidents with their timelines, the audit log with its proof, and its own members.
 
-use holdfast_core::regions::GLOBAL_NAME;
+use holdfast_state::regions::registry::GLOBAL_NAME;
 use serde_json::Value;
 
 use super::{Visit, service_link, shortened};
@@ -176,8 +176,8 @@ fn add_records(visit: &Visit<'_>, panel: &mut Panel, mut grid: Grid) {
     if grid.rows.len() == PAGE_ROWS {
         // Records of one moment may lie on both sides of the cut, so the next page begins with that moment again.
         let is_one_moment = grid.rows[0].get("AT") == oldest.get("AT");
-        let at = oldest.get("AT").parse::<holdfast_core::Timestamp>().ok();
-        let until = at.map(|at| holdfast_core::Timestamp(at.0 + u64::from(!is_one_moment)));
+        let at = oldest.get("AT").parse::<holdfast_types::Timestamp>().ok();
+        let until = at.map(|at| holdfast_types::Timestamp(at.0 + u64::from(!is_one_moment)));
         let older = until.map(|until| visit.query.with("audit", "until", &until.to_string()));
         panel.actions.extend(older.map(|href| Link::new("Older", href)));
         if is_one_moment {
@@ -203,7 +203,7 @@ pub(super) fn proof(visit: &Visit<'_>) -> Screen {
             Some(true) => ("intact".to_owned(), Shade::Good),
             _ => ("not intact".to_owned(), Shade::Bad),
         };
-        let at = holdfast_core::Timestamp(visit.pulse.now_ms).to_string();
+        let at = holdfast_types::Timestamp(visit.pulse.now_ms).to_string();
         let mut grid = Grid::new(&["CHAIN", "VERIFIED AT"]);
         grid.push([state, (at, Shade::Plain)]);
         panel.parts.push(Part::Table(grid));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::alert::{Comparison, Matcher};
+use holdfast_ops::alert::{Comparison, Matcher};
 
 use super::services::{self, Budgets};
 use super::{Visit, alerts, records, shortened, team_link};

@@ -5,7 +5,7 @@
 //! What it deliberately does not do: follow the pointers of compressed names; where a name is needed from there, hickory
 //! reads it.
 
-use crate::limits::MAX_NAME;
+use crate::base::limits::MAX_NAME;
 
 /// A place in a message.
 #[derive(Debug, Clone, Copy)]

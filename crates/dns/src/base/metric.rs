@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use hickory_proto::op::ResponseCode;
-use holdfast_core::DnsName;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
 use metrics::{Counter, counter, describe_counter, describe_gauge, describe_histogram};
 
-use crate::class::Class;
-use crate::peer::Transport;
+use crate::base::class::Class;
+use crate::base::peer::Transport;
 
 pub(crate) const QUERIES: &str = "holdfast_dns_queries_total";
 pub(crate) const QUERY_DURATION: &str = "holdfast_dns_query_duration_seconds";
@@ -202,8 +202,8 @@ impl QueryCounters {
 mod tests {
     use std::time::Duration;
 
-    use holdfast_core::spec::{Soa, Zone};
-    use holdfast_core::view::ZoneAnswers;
+    use holdfast_failover::answers::ZoneAnswers;
+    use holdfast_types::spec::{Soa, Zone};
 
     use super::*;
 

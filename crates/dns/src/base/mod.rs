@@ -1,10 +1,10 @@
 //! What everything stands on: bounds and parts of messages, who sends them, and what is counted.
 
-pub(crate) mod attempt;
-pub(crate) mod beside;
+pub(crate) mod blocking;
+pub(crate) mod catch_panic;
 pub(crate) mod class;
 pub(crate) mod cursor;
-pub(crate) mod keys;
+pub(crate) mod hash_keys;
 pub(crate) mod limits;
 pub(crate) mod metric;
 pub(crate) mod names;

@@ -2,8 +2,8 @@
 
 use std::ops::Bound;
 
-use holdfast_core::DnsName;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
 
 /// The labels of a name in wire form, each with the place at which it begins.
 pub(crate) fn labels(wire: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {

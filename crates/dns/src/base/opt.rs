@@ -8,8 +8,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use crate::limits::{MAX_UDP, MIN_UDP, OPT};
-use crate::peer::Transport;
+use crate::base::limits::{MAX_UDP, MIN_UDP, OPT};
+use crate::base::peer::Transport;
 
 /// Numbers of options (IANA, DNS EDNS0 Option Codes).
 pub(crate) mod number {

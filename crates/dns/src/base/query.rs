@@ -1,7 +1,7 @@
 //! A query of one question that was looked at: where its parts are, and what hickory is given of it.
 
-use crate::limits::{HEADER, OPT};
-use crate::opt::{Opt, Subnet};
+use crate::base::limits::{HEADER, OPT};
+use crate::base::opt::{Opt, Subnet};
 
 /// A well-formed query of one question.
 #[derive(Debug, PartialEq, Eq)]

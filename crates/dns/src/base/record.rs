@@ -8,13 +8,13 @@ use std::time::Duration;
 use hickory_proto::rr::rdata::{A, AAAA, CNAME, MX, NS, NULL, PTR, SOA, SRV, TXT};
 use hickory_proto::rr::{LowerName, Name, RData, Record, RecordType};
 use hickory_proto::serialize::binary::BinEncoder;
-use holdfast_core::DnsName;
-use holdfast_core::answer::{AnswerData, AnswerRecord};
-use holdfast_core::presentation::unescaped;
-use holdfast_core::spec::{Binding, RecordData};
+use holdfast_failover::answer::{AnswerData, AnswerRecord};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Binding, RecordData};
+use holdfast_types::zone::presentation::unescaped;
 
-use crate::limits::HEADER;
-use crate::names::labels;
+use crate::base::limits::HEADER;
+use crate::base::names::labels;
 
 /// The largest TTL (RFC 2181, 8), and the largest time that hickory's SOA holds.
 const MAX_SECONDS: u32 = i32::MAX as u32;

@@ -1,16 +1,16 @@
 //! Answers questions for the records that a zone's keys create: DNSKEY, CDS, CDNSKEY, NSEC3PARAM
 //! (RFC 4034, 7344, 5155).
 
-use holdfast_core::DnsName;
-use holdfast_core::signing::Ds;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
+use holdfast_types::zone::signing::Ds;
 
 use super::message::{push_fixed, push_owner};
 use super::name::core_name;
 use super::zone::{Signers, SigningStatus};
-use crate::limits::HEADER;
-use crate::query::Query;
-use crate::record::seconds;
+use crate::base::limits::HEADER;
+use crate::base::query::Query;
+use crate::base::record::seconds;
 
 const DNSKEY: u16 = 48;
 const NSEC3PARAM: u16 = 51;

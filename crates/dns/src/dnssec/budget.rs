@@ -12,7 +12,7 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 /// Signatures per second and thread, on average, and at once.
 const RATE: u64 = 1000;

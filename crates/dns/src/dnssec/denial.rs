@@ -1,13 +1,13 @@
 //! Proofs that something does not exist: which records, and what they say.
 
-use holdfast_core::DnsName;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
 
 use super::existence::{Existence, look, types_of};
 use super::name::{core_name, parent, upwards};
 use super::nsec3::{Chain, hash_of};
 use super::zone::ZoneSigner;
-use crate::limits::MAX_NAME;
+use crate::base::limits::MAX_NAME;
 
 pub(super) const NSEC: u16 = 47;
 pub(super) const NSEC3: u16 = 50;

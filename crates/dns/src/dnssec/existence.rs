@@ -1,15 +1,15 @@
-//! What exists at a name and above it, as proofs need it: the same rules as `holdfast_core::answer`'s.
+//! What exists at a name and above it, as proofs need it: the same rules as `holdfast_failover::answer`'s.
 
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::answer::exists_within;
-use holdfast_core::spec::Kind;
-use holdfast_core::view::{Answers, NameAnswers};
+use holdfast_failover::answer::exists_within;
+use holdfast_failover::answers::{Answers, NameAnswers};
+use holdfast_types::DnsName;
+use holdfast_types::spec::Kind;
 
 use super::denial::NSEC3;
 use super::name::core_name;
-use crate::names::is_status;
+use crate::base::names::is_status;
 
 /// Types that stand at the apex without being declared: NS, SOA, DNSKEY; CDS, CDNSKEY while a key is told to the parent.
 const APEX: [u16; 5] = [2, 6, 48, 59, 60];

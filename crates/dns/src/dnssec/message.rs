@@ -5,8 +5,8 @@
 use std::ops::Range;
 
 use super::canonical::lower_names;
-use crate::limits::HEADER;
-use crate::names::labels;
+use crate::base::limits::HEADER;
+use crate::base::names::labels;
 
 /// Sections that hold records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

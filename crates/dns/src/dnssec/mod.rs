@@ -16,31 +16,31 @@
 
 pub(crate) mod apex;
 mod budget;
+mod caching_signer;
 mod canonical;
-mod complete;
 mod denial;
 mod existence;
-mod maker;
 mod message;
 mod name;
 mod nsec3;
 mod presigned;
+mod response_signer;
 mod signatures;
 mod zone;
 
-pub(crate) use complete::{Completed, Completer, SigningRequest};
-pub(crate) use maker::Maker;
+pub(crate) use caching_signer::CachingSigner;
+pub(crate) use response_signer::{Completed, ResponseSigner, SigningRequest};
 pub(crate) use signatures::Signatures;
 pub(crate) use zone::{Signers, SigningStatus};
 pub use zone::{SigningContext, Unsignable, UnsignableReason};
 
-use crate::limits::HEADER;
-use crate::query::Query;
+use crate::base::limits::HEADER;
+use crate::base::query::Query;
 
 /// Tells whether a question is for the signatures of a name in a signed zone.
 pub(crate) fn is_signature_asked(signers: &Signers, wire: &[u8], query: &Query) -> bool {
     let kind = u16::from_be_bytes([wire[query.name_end], wire[query.name_end + 1]]);
-    kind == maker::RRSIG
+    kind == caching_signer::RRSIG
         && query.opt.is_some_and(|opt| opt.dnssec_ok)
         && signers.zone_of(&wire[HEADER..query.name_end].to_ascii_lowercase()).is_some()
 }

@@ -1,8 +1,8 @@
 //! Names in wire form and lower case, as signatures cover them (RFC 4034, 6.2).
 
-use holdfast_core::DnsName;
+use holdfast_types::DnsName;
 
-use crate::names::labels;
+use crate::base::names::labels;
 
 /// The labels that an RRSIG counts: not the root, not a wildcard's asterisk (RFC 4034, 3.1.3).
 pub(super) fn label_count(name: &[u8]) -> u8 {

@@ -5,12 +5,12 @@
 use std::ops::Bound;
 
 use data_encoding::BASE32_DNSSEC;
-use holdfast_core::view::Answers;
-use holdfast_core::{DnsName, SharedMap};
+use holdfast_failover::answers::Answers;
+use holdfast_types::{DnsName, SharedMap};
 use ring::digest;
 
 use super::existence::{exists, is_below_cut, is_cut};
-use crate::names::{STATUS, names_within};
+use crate::base::names::{STATUS, names_within};
 
 pub(super) type Hash = [u8; 20];
 

@@ -4,18 +4,18 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::seam::Clock;
-use holdfast_core::signing::ZoneKey;
-use holdfast_core::spec::{Denial, Dnssec};
-use holdfast_core::time::spelled;
-use holdfast_core::view::{Answers, ZoneAnswers};
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_failover::answers::{Answers, ZoneAnswers};
 use holdfast_seal::SealingKeys;
 use holdfast_sign::SigningKey;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Denial, Dnssec};
+use holdfast_types::time::spelled;
+use holdfast_types::zone::signing::ZoneKey;
+use holdfast_types::{DnsName, Timestamp};
 
 use super::name::{core_name, upwards};
 use super::nsec3::Chain;
-use crate::attempt::attempt;
+use crate::base::catch_panic::attempt;
 
 /// The sealing keys and the clock that signing needs besides a view.
 #[derive(Clone)]

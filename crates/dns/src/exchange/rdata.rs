@@ -3,8 +3,8 @@
 //! Invariant: data that are stored in wire format stand alone, so their names are never compressed
 //! (RFC 3597, 4).
 
-use holdfast_core::rdata::{Reader, Unread, record_data};
-use holdfast_core::spec::{Kind, RecordData};
+use holdfast_types::spec::{Kind, RecordData};
+use holdfast_types::zone::rdata::{Reader, Unread, record_data};
 
 /// Types that are stored in wire format, and whose names may arrive compressed.
 ///

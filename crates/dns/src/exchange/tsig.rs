@@ -17,7 +17,7 @@
 mod key;
 mod read;
 mod sign;
-mod verify;
+pub(crate) mod verify;
 
 #[cfg(test)]
 mod tests;

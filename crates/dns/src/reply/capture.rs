@@ -14,8 +14,8 @@ use hickory_proto::serialize::binary::BinEncoder;
 use hickory_server::server::{ResponseHandler, ResponseInfo};
 use hickory_server::zone_handler::MessageResponse;
 
-use crate::limits::{HEADER, MAX_NAME, TC};
-use crate::record::encoder_behind;
+use crate::base::limits::{HEADER, MAX_NAME, TC};
+use crate::base::record::encoder_behind;
 
 /// The `ResponseHandler` that keeps a reply's bytes. Its lock is never contended: a responder uses it alone.
 #[derive(Debug, Clone, Default)]

@@ -6,14 +6,14 @@
 
 use std::net::IpAddr;
 
-use holdfast_core::steer::Client;
+use holdfast_failover::steer::Client;
 
-use crate::geo::Geo;
-use crate::opt::Subnet;
+use crate::base::opt::Subnet;
+use crate::reply::geo::Geo;
 
 /// The origin of a query: its source address and its client-subnet option.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct QueryOrigin<'a> {
     pub(crate) source: IpAddr,
     pub(crate) subnet: Option<Subnet>,
     pub(crate) geo: &'a Geo,
@@ -28,7 +28,7 @@ pub(crate) struct Need {
     pub(crate) place: bool,
 }
 
-impl Asker<'_> {
+impl QueryOrigin<'_> {
     /// The client that the answer of this turn is chosen for.
     pub(crate) fn client(&self, turn: u32, need: Need) -> Client {
         let mut client = match self.subnet.filter(|_| need.subnet) {

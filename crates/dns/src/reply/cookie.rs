@@ -22,11 +22,11 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use holdfast_core::seam::Clock;
+use holdfast_types::seam::Clock;
 use siphasher::sip::SipHasher24;
 
-use crate::opt::{Cookie, ServerCookie};
-use crate::reply_opt::COOKIE;
+use crate::base::opt::{Cookie, ServerCookie};
+use crate::reply::reply_opt::COOKIE;
 
 /// The most secrets at a time.
 pub const MAX_SECRETS: usize = 4;

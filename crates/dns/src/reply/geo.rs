@@ -5,23 +5,21 @@
 //!
 //! What it deliberately does not decide: what follows from a place. Agents whose databases differ answer differently.
 
-use std::fmt;
-use std::fs;
-use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use std::{fmt, fs, io};
 
 use arc_swap::ArcSwap;
-use holdfast_core::spec::Code;
-use holdfast_core::steer::Place;
+use holdfast_failover::steer::Place;
+use holdfast_types::spec::Code;
 use maxminddb::{MaxMindDbError, Reader};
 use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use tokio_util::sync::CancellationToken;
 
-use crate::metric;
+use crate::base::metric;
 
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(5);

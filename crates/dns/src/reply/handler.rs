@@ -3,7 +3,7 @@
 //! A handler uses one snapshot for a whole batch of queries, so one answer cannot mix two views. It
 //! awaits nothing but the `ResponseHandler` it is given.
 //!
-//! `holdfast_core::answer` decides the answers. Only questions about this server are decided here:
+//! `holdfast_failover::answer` decides the answers. Only questions about this server are decided here:
 //! other classes, transfers and `_holdfast.<zone>`. Without any view the answer is SERVFAIL, so
 //! that the resolver asks another agent.
 //!
@@ -22,23 +22,23 @@ use hickory_proto::rr::rdata::TXT;
 use hickory_proto::rr::{DNSClass, Name, RData, Record, RecordType};
 use hickory_server::server::{Request, RequestHandler, ResponseHandler, ResponseInfo};
 use hickory_server::zone_handler::MessageResponseBuilder;
-use holdfast_core::DnsName;
-use holdfast_core::answer::{self, Answer, Code, Kind};
+use holdfast_failover::answer::{self, Answer, Code, Kind};
+use holdfast_types::DnsName;
 
-use crate::class::Class;
-use crate::client::{Asker, Need};
-use crate::cookie::Cookies;
-use crate::geo::Geo;
-use crate::limits::{HEADER, MAX_NAME, MAX_TCP};
-use crate::metric::{Counters, QueryCounters};
-use crate::names::is_status;
-use crate::opt::Subnet;
-use crate::peer::{Peer, Transport};
-use crate::publish::Published;
-use crate::question::question_end;
-use crate::record::{Records, core_name, room_of};
-use crate::reply_opt::{ExtendedError, Remarks};
-use crate::streams::{Messages, Streams};
+use crate::base::class::Class;
+use crate::base::limits::{HEADER, MAX_NAME, MAX_TCP};
+use crate::base::metric::{Counters, QueryCounters};
+use crate::base::names::is_status;
+use crate::base::opt::Subnet;
+use crate::base::peer::{Peer, Transport};
+use crate::base::record::{Records, core_name, room_of};
+use crate::reply::client::{Need, QueryOrigin};
+use crate::reply::cookie::Cookies;
+use crate::reply::geo::Geo;
+use crate::reply::question::question_end;
+use crate::reply::reply_opt::{ExtendedError, Remarks};
+use crate::reply::streams::{Messages, Streams};
+use crate::view::publish::Published;
 
 /// The answers in class CHAOS. A question without a configured answer gets REFUSED.
 #[derive(Debug, Clone, Default)]
@@ -93,12 +93,12 @@ pub struct Handler {
     context: Context,
     /// The facts about the last answer. Each responder has its own handler, so the lock is never
     /// contended.
-    aside: Mutex<Aside>,
+    aside: Mutex<AnswerMetadata>,
 }
 
 /// The facts about an answer that are not in its bytes.
 #[derive(Debug, Clone, Default)]
-struct Aside {
+struct AnswerMetadata {
     remarks: Remarks,
     answered: Option<Answered>,
     /// See [`Decision::lasting`].
@@ -164,7 +164,7 @@ impl Handler {
     /// Sets the context of the next query.
     pub(crate) fn prepare(&mut self, context: Context) {
         self.context = context;
-        *self.aside.get_mut().unwrap_or_else(PoisonError::into_inner) = Aside::default();
+        *self.aside.get_mut().unwrap_or_else(PoisonError::into_inner) = AnswerMetadata::default();
     }
 
     /// The facts about the last answer that its reply's OPT reports.
@@ -250,8 +250,8 @@ impl Handler {
     }
 
     /// The origin of a query from this address, with this client-subnet option.
-    pub(crate) fn asker(&self, source: IpAddr, subnet: Option<Subnet>) -> Asker<'_> {
-        Asker { source, subnet, geo: &self.settings.geo }
+    pub(crate) fn asker(&self, source: IpAddr, subnet: Option<Subnet>) -> QueryOrigin<'_> {
+        QueryOrigin { source, subnet, geo: &self.settings.geo }
     }
 
     fn decide(&self, request: &Request) -> Decision {
@@ -347,7 +347,7 @@ impl RequestHandler for Handler {
         let metadata = decision.metadata;
         let counted = (metadata.response_code, decision.class());
         let counters = Arc::clone(self.counters_of(decision.zone.as_ref()));
-        *self.aside.lock().unwrap_or_else(PoisonError::into_inner) = Aside {
+        *self.aside.lock().unwrap_or_else(PoisonError::into_inner) = AnswerMetadata {
             remarks: decision.remarks,
             answered: Some((counted, counters)),
             lasting: decision.lasting,

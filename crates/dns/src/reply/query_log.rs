@@ -10,7 +10,6 @@
 //!
 //! What it deliberately does not do: rotate, compress or delete files.
 
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Write as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -18,17 +17,17 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread;
+use std::{fmt, thread};
 
 use hickory_proto::op::{Message, ResponseCode};
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 use metrics::{Counter, counter};
 use rand::Rng as _;
 use serde::Serialize;
 
-use crate::metric;
-use crate::peer::Peer;
+use crate::base::metric;
+use crate::base::peer::Peer;
 
 /// The name of the thread that writes.
 pub(crate) const THREAD: &str = "dns-query-log";

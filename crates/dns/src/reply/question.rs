@@ -4,9 +4,9 @@
 
 use hickory_proto::op::ResponseCode;
 
-use crate::cursor::Cursor;
-use crate::limits::HEADER;
-use crate::opt::Opt;
+use crate::base::cursor::Cursor;
+use crate::base::limits::HEADER;
+use crate::base::opt::Opt;
 
 /// The DNS question of a message, with the header fields that its reply repeats.
 #[derive(Debug, Clone, PartialEq, Eq)]

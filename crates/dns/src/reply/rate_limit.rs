@@ -20,10 +20,10 @@ use std::hash::{BuildHasher as _, Hasher as _};
 use std::net::IpAddr;
 
 use foldhash::quality::SeedableRandomState;
-use holdfast_core::spec::Prefix;
+use holdfast_types::spec::Prefix;
 use tokio::time::Instant;
 
-use crate::keys;
+use crate::base::hash_keys;
 
 /// Sets of buckets for names: 512 KiB.
 const NAME_SETS: usize = 1 << 13;
@@ -63,7 +63,7 @@ impl Default for RateLimit {
 }
 
 /// What a reply is counted under, beside the client's prefix. Names stand for themselves by their hash in lower case
-/// ([`hash_of`](crate::table::hash_of)).
+/// ([`hash_of`](crate::view::table::hash_of)).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Subject {
     /// An answer, under its name.
@@ -192,7 +192,7 @@ impl Limiter {
         (name > 0).then(|| Self {
             names: Buckets::new(NAME_SETS, [share(name)]),
             prefixes: Buckets::new(PREFIX_SETS, [share(name * NAMES), share(SURPLUS)]),
-            keys: keys::random(),
+            keys: hash_keys::random(),
             exempt: config.exempt.clone(),
             made: Instant::now(),
             now: START,

@@ -14,8 +14,8 @@
 
 use hickory_proto::op::ResponseCode;
 
-use crate::limits::{MAX_UDP, OPT};
-use crate::opt::{Opt, number};
+use crate::base::limits::{MAX_UDP, OPT};
+use crate::base::opt::{Opt, number};
 
 /// Padded replies are a multiple of this many bytes long (RFC 8467, 4.1).
 const PADDING_BLOCK: usize = 468;

@@ -17,7 +17,7 @@
 //! Invariant: the future of a request awaits nothing, so it is complete at its first poll. A reply
 //! has QR=1, the id, and the question byte for byte as the client sent it.
 
-mod learn;
+mod cached;
 mod limit;
 mod sign;
 mod special;
@@ -34,26 +34,26 @@ use hickory_server::server::{Request, RequestHandler as _};
 use metrics::counter;
 use tokio::time::Instant;
 
-use crate::ahead;
-use crate::capture::Capture;
-use crate::class::Class;
-use crate::cookie::{CookieStatus, Judged};
-use crate::dnssec::Completer;
-use crate::handler::{Context, Handler, ReplySettings};
-use crate::limits::{HEADER, MAX_TCP, MAX_UDP, TC};
-use crate::memory::Memory;
-use crate::metric::{self, Counters};
-use crate::opt::Opt;
-use crate::peer::{Peer, Transport};
-use crate::plain::{self, AnswerLabels, Plain};
-use crate::publish::AnswersSource;
-use crate::query::Query;
-use crate::query_log::Sampler;
-use crate::rate_limit::{Limited, Limiter, RateLimit, Subject};
-use crate::reply_opt::{ExtendedError, Remarks, ReplyOpt};
-use crate::screen::{ErrorReply, Screened, screen};
-use crate::streams::Messages;
-use crate::tally::{Instead, Tally, Withheld};
+use crate::base::class::Class;
+use crate::base::limits::{HEADER, MAX_TCP, MAX_UDP, TC};
+use crate::base::metric::{self, Counters};
+use crate::base::opt::Opt;
+use crate::base::peer::{Peer, Transport};
+use crate::base::query::Query;
+use crate::dnssec::ResponseSigner;
+use crate::reply::answer_cache::AnswerCache;
+use crate::reply::capture::Capture;
+use crate::reply::cookie::{CookieStatus, Judged};
+use crate::reply::fast_path::{self, AnswerLabels, Plain};
+use crate::reply::handler::{Context, Handler, ReplySettings};
+use crate::reply::precheck::{ErrorReply, Screened, screen};
+use crate::reply::prefetch;
+use crate::reply::query_log::Sampler;
+use crate::reply::rate_limit::{Limited, Limiter, RateLimit, Subject};
+use crate::reply::reply_opt::{ExtendedError, Remarks, ReplyOpt};
+use crate::reply::streams::Messages;
+use crate::reply::tally::{RateLimitedReply, Tally, Withheld};
+use crate::view::publish::AnswersSource;
 
 /// The number of queries of which one is timed.
 const TIMED: u32 = 64;
@@ -69,8 +69,8 @@ pub struct Responder {
     compiled: bool,
     until_timed: u32,
     query_log: Option<Sampler>,
-    completer: Option<Completer>,
-    memory: Memory,
+    completer: Option<ResponseSigner>,
+    memory: AnswerCache,
     later: Option<Messages>,
 }
 
@@ -83,7 +83,7 @@ impl std::fmt::Debug for Responder {
 impl Responder {
     /// Makes a responder that answers from the views of `source`.
     pub fn new(source: AnswersSource, settings: Arc<ReplySettings>, turns: Arc<AtomicU32>) -> Self {
-        let completer = source.signing().map(|(_, memory)| Completer::new(Arc::clone(memory)));
+        let completer = source.signing().map(|(_, memory)| ResponseSigner::new(Arc::clone(memory)));
         Self {
             source,
             handler: Handler::new(None, settings, turns),
@@ -95,7 +95,7 @@ impl Responder {
             until_timed: 0,
             query_log: None,
             completer,
-            memory: Memory::default(),
+            memory: AnswerCache::default(),
             later: None,
         }
     }
@@ -131,7 +131,7 @@ impl Responder {
     /// Prefetches the memory that the answers to these messages need.
     pub fn look_ahead<'a>(&self, messages: impl Iterator<Item = (&'a [u8], SocketAddr)>) {
         if let Some(table) = self.handler.published().and_then(|published| published.table()) {
-            ahead::look_ahead(table, self.limiter.as_ref(), messages);
+            prefetch::look_ahead(table, self.limiter.as_ref(), messages);
         }
     }
 
@@ -141,7 +141,7 @@ impl Responder {
         self.handler.set_published(None);
     }
 
-    /// The reply that [`Streams`](crate::streams::Streams) makes to a message over a stream.
+    /// The reply that [`Streams`](crate::reply::streams::Streams) makes to a message over a stream.
     ///
     /// If that code panics, the connection ends.
     pub(crate) fn stream(&self, message: &[u8], peer: Peer) -> Option<Messages> {
@@ -257,7 +257,7 @@ impl Responder {
         out: &mut Vec<u8>,
     ) -> bool {
         if self.admit(peer, Subject::Failure) == Err(Limited::Dropped) {
-            self.withheld.count_limited(Instead::Nothing);
+            self.withheld.count_limited(RateLimitedReply::Nothing);
             return false;
         }
         self.handler.count((fault.code, Class::of_bare(fault.code)), peer.transport);
@@ -278,7 +278,7 @@ impl Responder {
         };
         let known = cookie.status == CookieStatus::Valid;
         if !known && self.admit(peer, Subject::Failure) == Err(Limited::Dropped) {
-            self.withheld.count_limited(Instead::Nothing);
+            self.withheld.count_limited(RateLimitedReply::Nothing);
             return false;
         }
         let invalid = cookie.status == CookieStatus::Invalid;
@@ -383,7 +383,7 @@ impl Responder {
         let holds = |lease| published.holds_at(asked.name(), lease);
         let asker = self.handler.asker(asked.peer.address.ip(), asked.context.subnet);
         let turn = || self.handler.next_turn();
-        plain::answer(
+        fast_path::answer(
             table,
             holds,
             asked.wire,

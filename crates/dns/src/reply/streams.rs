@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use futures_util::Stream;
 
-use crate::peer::Peer;
-use crate::publish::Published;
+use crate::base::peer::Peer;
+use crate::view::publish::Published;
 
 /// The messages of one reply, in order, each whole and at most 65,535 bytes. Ends after the last. An empty message ends
 /// the connection: what was begun cannot be completed.

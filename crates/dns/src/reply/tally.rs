@@ -10,12 +10,12 @@ use std::sync::OnceLock;
 
 use metrics::{Counter, counter};
 
-use crate::handler::Handler;
-use crate::metric;
-use crate::peer::Transport;
-use crate::plain::AnswerLabels;
-use crate::publish::Published;
-use crate::screen::Silence;
+use crate::base::metric;
+use crate::base::peer::Transport;
+use crate::reply::fast_path::AnswerLabels;
+use crate::reply::handler::Handler;
+use crate::reply::precheck::Silence;
+use crate::view::publish::Published;
 
 /// Cells of a tally: those of 32 zones never meet.
 const CELLS: usize = u128::BITS as usize;
@@ -83,13 +83,13 @@ impl Tally {
 
 /// The reply to a client that is over its rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Instead {
+pub(crate) enum RateLimitedReply {
     Nothing,
     Truncated,
     BadCookie,
 }
 
-impl Instead {
+impl RateLimitedReply {
     const ALL: [Self; 3] = [Self::Nothing, Self::Truncated, Self::BadCookie];
 
     fn name(self) -> &'static str {
@@ -105,7 +105,7 @@ impl Instead {
 #[derive(Debug, Default)]
 pub(crate) struct Withheld {
     silenced: [[OnceLock<Counter>; Transport::COUNT]; Silence::ALL.len()],
-    limited: [OnceLock<Counter>; Instead::ALL.len()],
+    limited: [OnceLock<Counter>; RateLimitedReply::ALL.len()],
 }
 
 impl Withheld {
@@ -115,7 +115,7 @@ impl Withheld {
         self.silenced[why as usize][transport as usize].get_or_init(make).increment(1);
     }
 
-    pub(crate) fn count_limited(&self, instead: Instead) {
+    pub(crate) fn count_limited(&self, instead: RateLimitedReply) {
         let make = || counter!(metric::RATE_LIMITED, "action" => instead.name());
         self.limited[instead as usize].get_or_init(make).increment(1);
     }

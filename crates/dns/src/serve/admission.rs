@@ -25,9 +25,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use metrics::{Gauge, counter, gauge};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::TcpConfig;
-use crate::metric;
-use crate::peer::Transport;
+use crate::base::metric;
+use crate::base::peer::Transport;
+use crate::serve::config::TcpConfig;
 
 /// The part of an address that one client or site has to itself: IPv4 /24, IPv6 /48.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

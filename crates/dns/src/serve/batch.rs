@@ -9,13 +9,12 @@
     reason = "rustix has no recvmmsg; a system call per datagram costs half of a query"
 )]
 
-use std::io;
 use std::mem::{self, MaybeUninit};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::os::fd::{AsRawFd as _, BorrowedFd};
-use std::ptr;
+use std::{io, ptr};
 
-use crate::limits::{BATCH, MAX_UDP_QUERY};
+use crate::base::limits::{BATCH, MAX_UDP_QUERY};
 
 /// The buffers are not a power of two apart, or all headers would compete for the same lines of the cache.
 const STRIDE: usize = MAX_UDP_QUERY + 64;

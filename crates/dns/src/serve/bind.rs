@@ -11,10 +11,10 @@ use std::net::{SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 
-use crate::config::DnsError;
-use crate::inherit::Inherited;
-use crate::peer::Transport;
-use crate::udp_socket;
+use crate::base::peer::Transport;
+use crate::serve::config::DnsError;
+use crate::serve::socket_handover::Inherited;
+use crate::serve::udp_socket;
 
 /// How many connections wait to be accepted.
 const BACKLOG: i32 = 1024;

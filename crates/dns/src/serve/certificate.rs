@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use holdfast_core::pem;
+use holdfast_types::pem;
 use metrics::counter;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
@@ -24,8 +24,8 @@ use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::DnsError;
-use crate::metric;
+use crate::base::metric;
+use crate::serve::config::DnsError;
 
 /// The bytes of both files.
 #[derive(Debug, Clone, PartialEq, Eq)]

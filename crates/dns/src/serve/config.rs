@@ -9,14 +9,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::cookie::{CookieSecret, MAX_SECRETS};
-use crate::geo::Geo;
-use crate::handler::ChaosConfig;
-use crate::limits::{MAX_UDP, MIN_UDP};
-use crate::lkg_writer::LastKnownGood;
-use crate::query_log::QueryLogConfig;
-use crate::rate_limit::{MAX_RATE, RateLimit};
-use crate::streams::Streams;
+use crate::base::limits::{MAX_UDP, MIN_UDP};
+use crate::reply::cookie::{CookieSecret, MAX_SECRETS};
+use crate::reply::geo::Geo;
+use crate::reply::handler::ChaosConfig;
+use crate::reply::query_log::QueryLogConfig;
+use crate::reply::rate_limit::{MAX_RATE, RateLimit};
+use crate::reply::streams::Streams;
+use crate::view::lkg_writer::LastKnownGood;
 
 /// The DNS server of an agent.
 #[derive(Debug, Clone, Default)]

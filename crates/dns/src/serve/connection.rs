@@ -2,7 +2,7 @@
 //!
 //! - Queries may be pipelined. They are answered in order, and one write carries all replies that
 //!   are ready.
-//! - Transfers and updates ([`Streams`](crate::streams::Streams)) take longer. The queries behind
+//! - Transfers and updates ([`Streams`](crate::reply::streams::Streams)) take longer. The queries behind
 //!   them are answered first (RFC 7766, 6.2.1.1).
 //! - The next message of a transfer is made when the peer has taken the one before.
 //! - While the peer does not take its replies, nothing more is read from it.
@@ -10,7 +10,7 @@
 //! - A half-closed connection is served to its end.
 //! - One timer serves all deadlines of a connection. It is moved when it fires and not at each
 //!   reply, which would cost as much as an answer.
-//! - A query does not pay for the timer, the permit and the stop: they are polled [`Seldom`].
+//! - A query does not pay for the timer, the permit and the stop: they are polled [`PollOnWake`].
 //!
 //! When the server stops, a connection is served until it has been silent for [`DRAIN_IDLE`], at
 //! most [`DRAIN_MAX`].
@@ -21,19 +21,19 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
-use futures_util::stream::{BoxStream, SelectAll};
-use futures_util::{StreamExt as _, poll, stream};
+use futures_util::stream::{self, BoxStream, SelectAll};
+use futures_util::{StreamExt as _, poll};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::ConnectionPermit;
-use crate::limits::MAX_TCP;
-use crate::peer::Peer;
-use crate::respond::Responder;
-use crate::seldom::{Seldom, ring};
-use crate::shared::SharedResponder;
-use crate::streams::Messages;
+use crate::base::limits::MAX_TCP;
+use crate::base::peer::Peer;
+use crate::reply::respond::Responder;
+use crate::reply::streams::Messages;
+use crate::serve::admission::ConnectionPermit;
+use crate::serve::poll_on_wake::{PollOnWake, ring};
+use crate::serve::shared::SharedResponder;
 
 /// The number of bytes that are read at a time.
 const READ: usize = 4096;
@@ -110,7 +110,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let write_timeout = self.place.config().write_timeout;
         let dismissed = pin!(leave.cancelled());
         tokio::select! {
-            () = Seldom::new(dismissed) => return Ok(()),
+            () = PollOnWake::new(dismissed) => return Ok(()),
             ended = self.converse(shutdown) => ended?,
         }
         timeout(write_timeout, self.stream.shutdown()).await?
@@ -119,7 +119,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn converse(&mut self, shutdown: &CancellationToken) -> io::Result<()> {
         let mut stop: Option<Instant> = None;
         let (stopping, alarm) = (pin!(shutdown.cancelled()), pin!(sleep_until(self.deadline)));
-        let (mut stopping, mut alarm) = (Seldom::new(stopping), Seldom::new(alarm));
+        let (mut stopping, mut alarm) = (PollOnWake::new(stopping), PollOnWake::new(alarm));
         let mut open = true;
         loop {
             let left = self.answer_waiting();

@@ -12,17 +12,17 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admission::Admission;
-use crate::bind::{bind_datagrams, bind_listener};
-use crate::certificate::Certificate;
-use crate::config::{DnsError, EncryptedConfig, TcpConfig};
-use crate::https;
-use crate::inherit::Inherited;
-use crate::parts::Parts;
-use crate::peer::Transport;
-use crate::quic::{self, QuicLoop};
-use crate::shared::SharedResponder;
-use crate::tcp::{Session, TcpLoop};
+use crate::base::peer::Transport;
+use crate::serve::admission::Admission;
+use crate::serve::bind::{bind_datagrams, bind_listener};
+use crate::serve::certificate::Certificate;
+use crate::serve::config::{DnsError, EncryptedConfig, TcpConfig};
+use crate::serve::https;
+use crate::serve::liveness::Parts;
+use crate::serve::quic::{self, QuicLoop};
+use crate::serve::shared::SharedResponder;
+use crate::serve::socket_handover::Inherited;
+use crate::serve::tcp::{Session, TcpLoop};
 
 /// The name of DNS over TLS in TLS.
 const DOT: &[u8] = b"dot";

@@ -27,7 +27,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::shared_connection::{SharedConnection, StreamReply};
+use crate::serve::shared_connection::{SharedConnection, StreamReply};
 
 /// The protocol's name in TLS.
 pub(crate) const ALPN: &[u8] = b"h2";

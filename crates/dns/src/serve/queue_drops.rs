@@ -16,8 +16,8 @@ use metrics::counter;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
-use crate::metric;
-use crate::peer::Transport;
+use crate::base::metric;
+use crate::base::peer::Transport;
 
 /// Where the kernel tells of all UDP sockets of our network namespace.
 const TABLES: [&str; 2] = ["/proc/net/udp", "/proc/net/udp6"];

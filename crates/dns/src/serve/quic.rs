@@ -27,15 +27,15 @@ use tokio::time::{sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admission::Admission;
-use crate::certificate::Certificate;
-use crate::config::TcpConfig;
-use crate::limits::{HEADER, MAX_TCP};
-use crate::metric;
-use crate::peer::Peer;
-use crate::seldom::{Seldom, ring};
-use crate::shared::SharedResponder;
-use crate::shared_connection::{SharedConnection, StreamReply};
+use crate::base::limits::{HEADER, MAX_TCP};
+use crate::base::metric;
+use crate::base::peer::Peer;
+use crate::serve::admission::Admission;
+use crate::serve::certificate::Certificate;
+use crate::serve::config::TcpConfig;
+use crate::serve::poll_on_wake::{PollOnWake, ring};
+use crate::serve::shared::SharedResponder;
+use crate::serve::shared_connection::{SharedConnection, StreamReply};
 
 /// The protocol's name in TLS.
 const ALPN: &[u8] = b"doq";
@@ -132,9 +132,9 @@ async fn converse(
     };
     let mut queries = JoinSet::new();
     let (dismissed, stopping) = (pin!(shared.leave().cancelled()), pin!(shutdown.cancelled()));
-    let (mut dismissed, mut stopping) = (Seldom::new(dismissed), Seldom::new(stopping));
+    let (mut dismissed, mut stopping) = (PollOnWake::new(dismissed), PollOnWake::new(stopping));
     let alarm = pin!(sleep_until(shared.deadline()));
-    let mut alarm = Seldom::new(alarm);
+    let mut alarm = PollOnWake::new(alarm);
     loop {
         let until = shared.deadline();
         tokio::select! {

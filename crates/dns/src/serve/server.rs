@@ -3,48 +3,47 @@
 //! The view on disk is served before the first socket is open, so that a restarted agent never answers with less than
 //! it knows. A damaged file is reported and left as it is, for people to look at; the next view replaces it.
 
-use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use futures_util::future::BoxFuture;
-use holdfast_core::seam::Clock;
+use holdfast_types::seam::Clock;
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admission::Admission;
-use crate::bind::{Bound, bind};
-use crate::config::{DnsConfig, DnsError};
-use crate::cookie::Cookies;
-use crate::encrypted::{Encrypted, Serving};
-use crate::geo::Geo;
-use crate::handler::ReplySettings;
-use crate::inherit::{Inherited, Kept};
-use crate::lane_files::LaneFiles;
-use crate::later::Later;
-use crate::lkg;
-use crate::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
-use crate::metric;
-use crate::parts::Parts;
-use crate::peer::Transport;
-use crate::precedence::Precedence;
-use crate::presign::Presigner;
-use crate::publish::AnswersSource;
-use crate::query_log::{self, Sampler};
-use crate::queue_drops::QueueDrops;
-use crate::respond::Responder;
-use crate::shared::SharedResponder;
-use crate::tcp::{Session, TcpLoop};
-use crate::udp::UdpLoop;
-use crate::udp_thread::{UdpThread, Wake};
-use crate::xdp::{Keeper, XdpShared, XdpStatus};
+use crate::base::metric;
+use crate::base::peer::Transport;
+use crate::reply::cookie::Cookies;
+use crate::reply::geo::Geo;
+use crate::reply::handler::ReplySettings;
+use crate::reply::query_log::{self, Sampler};
+use crate::reply::respond::Responder;
+use crate::serve::admission::Admission;
+use crate::serve::bind::{Bound, bind};
+use crate::serve::config::{DnsConfig, DnsError};
+use crate::serve::deferred_reply::Later;
+use crate::serve::encrypted::{Encrypted, Serving};
+use crate::serve::liveness::Parts;
+use crate::serve::queue_drops::QueueDrops;
+use crate::serve::shared::SharedResponder;
+use crate::serve::socket_handover::{Inherited, Kept};
+use crate::serve::tcp::{Session, TcpLoop};
+use crate::serve::thread_priority::Precedence;
+use crate::serve::udp::UdpLoop;
+use crate::serve::udp_thread::{UdpThread, Wake};
+use crate::serve::xdp::{InterfaceSupervisor, XdpShared, XdpStatus};
+use crate::view::lane_files::LaneFiles;
+use crate::view::lkg;
+use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
+use crate::view::presign::Presigner;
+use crate::view::publish::AnswersSource;
 
 /// How far apart the turns of two threads begin.
 const TURN_STRIDE: u32 = 0x9e37_79b9;
@@ -288,7 +287,7 @@ impl Start {
         self.tasks.spawn(shared.wake.clone().on(self.shutdown.clone()));
         let shared = Arc::new(shared);
         for interface in &self.config.xdp {
-            let Some(keeper) = Keeper::prepare(interface, &shared) else { continue };
+            let Some(keeper) = InterfaceSupervisor::prepare(interface, &shared) else { continue };
             let workers = self.config.threads.clamp(1, keeper.queues());
             let limit = &self.config.rate_limit;
             let responder = |number| self.unlimited(turns(number)).limited(limit, workers);

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::respond::Responder;
+use crate::reply::respond::Responder;
 
 /// A handle to a shared responder.
 #[derive(Debug, Clone)]

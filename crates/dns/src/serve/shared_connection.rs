@@ -9,11 +9,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::ConnectionPermit;
-use crate::config::TcpConfig;
-use crate::peer::Peer;
-use crate::shared::SharedResponder;
-use crate::streams::Messages;
+use crate::base::peer::Peer;
+use crate::reply::streams::Messages;
+use crate::serve::admission::ConnectionPermit;
+use crate::serve::config::TcpConfig;
+use crate::serve::shared::SharedResponder;
 
 /// The reply to the request of one HTTP/2 or QUIC stream.
 pub(crate) enum StreamReply {

@@ -25,13 +25,13 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::admission::{Admission, ConnectionPermit};
-use crate::connection::Connection;
-use crate::https;
-use crate::metric;
-use crate::peer::Peer;
-use crate::shared::SharedResponder;
-use crate::shared_connection::SharedConnection;
+use crate::base::metric;
+use crate::base::peer::Peer;
+use crate::serve::admission::{Admission, ConnectionPermit};
+use crate::serve::connection::Connection;
+use crate::serve::https;
+use crate::serve::shared::SharedResponder;
+use crate::serve::shared_connection::SharedConnection;
 
 /// The first pause after a failed accept; doubled with each more.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);

@@ -12,12 +12,12 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::later::Later;
-use crate::limits::{BATCH, MAX_UDP, MAX_UDP_QUERY};
-use crate::metric;
-use crate::peer::{Peer, Transport};
-use crate::respond::Responder;
-use crate::udp_thread::{DRAIN, outlive};
+use crate::base::limits::{BATCH, MAX_UDP, MAX_UDP_QUERY};
+use crate::base::metric;
+use crate::base::peer::{Peer, Transport};
+use crate::reply::respond::Responder;
+use crate::serve::deferred_reply::Later;
+use crate::serve::udp_thread::{DRAIN, outlive};
 
 /// The pause after an error of the socket itself, which would otherwise repeat without end.
 const ERROR_PAUSE: Duration = Duration::from_millis(10);

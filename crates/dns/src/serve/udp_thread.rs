@@ -24,13 +24,13 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::batch::Batch;
-use crate::later::Later;
-use crate::limits::{BATCH, MAX_UDP};
-use crate::metric;
-use crate::peer::{Peer, Transport};
-use crate::respond::Responder;
-use crate::streams::Messages;
+use crate::base::limits::{BATCH, MAX_UDP};
+use crate::base::metric;
+use crate::base::peer::{Peer, Transport};
+use crate::reply::respond::Responder;
+use crate::reply::streams::Messages;
+use crate::serve::batch::Batch;
+use crate::serve::deferred_reply::Later;
 
 /// How long a socket rests after its first error in a row; each further one doubles it.
 const SHORTEST_REST: Duration = Duration::from_millis(10);
@@ -91,13 +91,13 @@ impl Health {
 }
 
 /// What a thread works with, made anew after a panic.
-struct Work {
+struct WorkerState {
     batch: Batch,
     replies: Vec<(usize, Vec<u8>)>,
     spare: Vec<Vec<u8>>,
 }
 
-impl Work {
+impl WorkerState {
     fn new() -> Self {
         let reply = |_| Vec::with_capacity(usize::from(MAX_UDP));
         let replies = Vec::with_capacity(BATCH);
@@ -109,7 +109,7 @@ impl UdpThread {
     /// Answers until `shutdown`, and then what waits already.
     pub(crate) fn run(mut self) {
         let mut health = vec![Health::default(); self.sockets.len()];
-        let mut work = Work::new();
+        let mut work = WorkerState::new();
         while !self.shutdown.is_cancelled() {
             if !self.turn(&mut work, &mut health) {
                 self.wait(&health);
@@ -120,7 +120,7 @@ impl UdpThread {
     }
 
     /// Answers a batch of each socket; whether there was anything. A panic is counted, and costs its batch.
-    fn turn(&mut self, work: &mut Work, health: &mut [Health]) -> bool {
+    fn turn(&mut self, work: &mut WorkerState, health: &mut [Health]) -> bool {
         let Self { sockets, responder, later, .. } = self;
         outlive(|| {
             let mut busy = false;
@@ -132,7 +132,7 @@ impl UdpThread {
             busy
         })
         .unwrap_or_else(|| {
-            *work = Work::new();
+            *work = WorkerState::new();
             true
         })
     }
@@ -174,14 +174,14 @@ fn serve(
     socket: &UdpSocket,
     responder: &mut Responder,
     later: &Later,
-    work: &mut Work,
+    work: &mut WorkerState,
     health: &mut Health,
 ) -> bool {
     match work.batch.receive(socket.as_fd()) {
         Ok(count) => {
             *health = Health::default();
             answer(responder, work, count, |to, messages| later.send(socket, to, messages));
-            let Work { batch, replies, spare } = work;
+            let WorkerState { batch, replies, spare } = work;
             send(batch, socket, replies);
             spare.extend(replies.drain(..).map(|(_, reply)| reply));
             count > 0
@@ -208,7 +208,7 @@ fn transient(error: &io::Error) -> bool {
 /// for each, and those that take a while go to `later`.
 fn answer(
     responder: &mut Responder,
-    Work { batch, replies, spare }: &mut Work,
+    WorkerState { batch, replies, spare }: &mut WorkerState,
     count: usize,
     later: impl Fn(SocketAddr, Messages),
 ) {

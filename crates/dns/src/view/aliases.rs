@@ -5,9 +5,9 @@
 
 use std::ops::Bound;
 
-use holdfast_core::spec::RecordData;
-use holdfast_core::view::{Answers, NameAnswers};
-use holdfast_core::{DnsName, SharedMap};
+use holdfast_failover::answers::{Answers, NameAnswers};
+use holdfast_types::spec::RecordData;
+use holdfast_types::{DnsName, SharedMap};
 
 /// The names with an ALIAS, of all zones of a view.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 //! answer is the zone's SOA, made by the encoder that also answers without it; only its pointers depend on the question,
 //! and they are put right in each answer.
 //!
-//! What it deliberately does not decide: which records an answer holds (`holdfast_core::steer::choose`).
+//! What it deliberately does not decide: which records an answer holds (`holdfast_failover::steer::choose`).
 
 mod host;
 
@@ -13,18 +13,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hickory_proto::serialize::binary::BinEncodable as _;
-use holdfast_core::DnsName;
-use holdfast_core::answer::{self, AnswerData, AnswerRecord, Kind};
-use holdfast_core::spec::RecordData;
-use holdfast_core::steer::{self, Client};
-use holdfast_core::view::{Answers, NameAnswers, RecordSet, ZoneAnswers};
+use holdfast_failover::answer::{self, AnswerData, AnswerRecord, Kind};
+use holdfast_failover::answers::{Answers, NameAnswers, RecordSet, ZoneAnswers};
+use holdfast_failover::steer::{self, Client};
+use holdfast_types::DnsName;
+use holdfast_types::spec::RecordData;
 use smallvec::SmallVec;
 
 pub(crate) use self::host::Host;
-use crate::limits::HEADER;
-use crate::names::labels;
-use crate::record::{encoder_behind, seconds, uncompressed, wire_record};
-use crate::table::hash_of;
+use crate::base::limits::HEADER;
+use crate::base::names::labels;
+use crate::base::record::{encoder_behind, seconds, uncompressed, wire_record};
+use crate::view::table::hash_of;
 
 /// So many names at most are remembered by hickory's encoder as targets of pointers.
 const POINTER_TARGETS: usize = 64;

@@ -7,10 +7,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
 
-use crate::aliases::Aliases;
+use crate::view::aliases::Aliases;
 
 /// The most views of one zone.
 const MAX_OF_ZONE: usize = 64;

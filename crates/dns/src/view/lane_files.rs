@@ -7,14 +7,14 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use holdfast_core::GroupId;
+use holdfast_types::GroupId;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::lkg;
-use crate::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
-use crate::publish::AnswersSource;
+use crate::view::lkg;
+use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
+use crate::view::publish::AnswersSource;
 
 /// Stands between the name of the global lane's file and the id of a group.
 const INFIX: &str = ".group-";

@@ -11,10 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use holdfast_core::authorization::held_for;
-use holdfast_core::seam::Clock;
+use holdfast_failover::writer_lease::held_for;
+use holdfast_types::seam::Clock;
 
-use crate::publish::Position;
+use crate::view::publish::Position;
 
 /// The confirmed reads of this agent.
 #[derive(Default)]

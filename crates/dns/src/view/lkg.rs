@@ -19,9 +19,9 @@ use std::io::{self, Read, Seek as _, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::GroupId;
-use holdfast_core::stored::{self, Encoded};
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::GroupId;
+use holdfast_types::stored::{self, Encoded};
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use sha2::{Digest, Sha256};
 
@@ -300,8 +300,8 @@ fn decode(path: &Path, bytes: &[u8]) -> Result<(String, Answers), LkgError> {
 mod tests {
     use std::sync::Arc;
 
-    use holdfast_core::view::{NameAnswers, NameTerms};
-    use holdfast_core::{DnsName, Epoch};
+    use holdfast_failover::answers::{NameAnswers, NameTerms};
+    use holdfast_types::{DnsName, Epoch};
 
     use super::*;
 

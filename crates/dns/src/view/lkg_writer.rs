@@ -20,16 +20,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::GroupId;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::GroupId;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::beside::in_passing_thread;
-use crate::lkg::{self, LkgError};
-use crate::metric;
-use crate::publish::{AnswersSource, Position, Published};
+use crate::base::blocking::in_passing_thread;
+use crate::base::metric;
+use crate::view::lkg::{self, LkgError};
+use crate::view::publish::{AnswersSource, Position, Published};
 
 /// The pause after a write, as a multiple of its duration.
 const PAUSES: u32 = 4;
@@ -304,11 +304,11 @@ mod tests {
     use std::fs;
     use std::path::PathBuf;
 
-    use holdfast_core::view::{Answers, NameAnswers, NameTerms};
-    use holdfast_core::{DnsName, Epoch, GroupId};
+    use holdfast_failover::answers::{Answers, NameAnswers, NameTerms};
+    use holdfast_types::{DnsName, Epoch, GroupId};
 
     use super::*;
-    use crate::publish::{Publisher, channel};
+    use crate::view::publish::{Publisher, channel};
 
     const INTERVAL: Duration = Duration::from_secs(10);
     const CLUSTER: &str = "prod";

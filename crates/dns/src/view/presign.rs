@@ -2,7 +2,7 @@
 //! come to serve, so that a failover finds its signatures made.
 //!
 //! It asks as a client would, in the view and in views that may follow it, and completes the reply by the code that
-//! completes all of them ([`Completer`]): so what it makes is what will be looked for, to the byte. The replies go to
+//! completes all of them ([`ResponseSigner`]): so what it makes is what will be looked for, to the byte. The replies go to
 //! nobody.
 //!
 //! Invariant: no thread that answers waits for it or works for it. It runs on a thread of the lowest priority, looks
@@ -10,9 +10,9 @@
 //! slot begins. What it cannot know (names that do not exist, under compact denial; names that a wildcard stands in
 //! for; the serial of the next change) is signed when it is asked for, or right after the publication.
 
-mod agenda;
-mod asking;
-mod foresight;
+mod candidate_views;
+mod queries;
+mod queue;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,19 +20,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use holdfast_core::DnsName;
-use holdfast_core::answer::{Kind, zone_of};
-use holdfast_core::spec::RecordData;
-use holdfast_core::steer;
-use holdfast_core::view::{Answers, RecordSet, ZoneAnswers};
+use holdfast_failover::answer::{Kind, zone_of};
+use holdfast_failover::answers::{Answers, RecordSet, ZoneAnswers};
+use holdfast_failover::steer;
+use holdfast_types::DnsName;
+use holdfast_types::spec::RecordData;
 use tokio_util::sync::CancellationToken;
 
-use self::agenda::{Agenda, Job, Next};
-use self::asking::{Asking, NOBODYS, is_signed};
-use self::foresight::{chosen_from, negative_ttls, with_sets};
-use crate::dnssec::Completer;
-use crate::metric;
-use crate::publish::{AnswersSource, Published};
+use self::candidate_views::{chosen_from, negative_ttls, with_sets};
+use self::queries::{NOBODYS, PresignQueries, is_signed};
+use self::queue::{Job, Next, SigningQueue};
+use crate::base::metric;
+use crate::dnssec::ResponseSigner;
+use crate::view::publish::{AnswersSource, Published};
 
 /// Everything is gone through so often, so that what is needed in the next slot is made in time.
 const ROUND_EVERY: Duration = Duration::from_secs(900);
@@ -45,8 +45,8 @@ const MOST_ALIASES: usize = 1 << 16;
 #[derive(Debug)]
 pub struct Presigner {
     source: AnswersSource,
-    asking: Asking,
-    agenda: Agenda,
+    asking: PresignQueries,
+    agenda: SigningQueue,
     seen: Option<Arc<Published>>,
     /// The TTLs that negative answers of each signed zone may have.
     negative: BTreeMap<DnsName, Vec<Duration>>,
@@ -59,8 +59,9 @@ impl Presigner {
     /// One for a source whose views can be signed; `None` for one that has no keys.
     pub fn new(source: AnswersSource) -> Option<Self> {
         let (context, signatures) = source.signing()?;
-        let asking = Asking::new(Completer::ahead(Arc::clone(signatures)), context.clone());
-        let agenda = Agenda::default();
+        let asking =
+            PresignQueries::new(ResponseSigner::ahead(Arc::clone(signatures)), context.clone());
+        let agenda = SigningQueue::default();
         Some(Self {
             asking,
             agenda,

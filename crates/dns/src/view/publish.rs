@@ -18,9 +18,9 @@
 
 mod directory;
 mod joined;
-mod kept;
 mod lanes;
 mod large;
+mod persisted;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,25 +29,26 @@ use std::time::Duration;
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use futures_util::future::BoxFuture;
-use holdfast_core::seam::Clock;
-use holdfast_core::view::input::FailoverView;
-use holdfast_core::view::{Answers, NameAnswers, ServiceStatus};
-use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap};
+use holdfast_failover::answers::{Answers, NameAnswers};
+use holdfast_failover::input::FailoverView;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_types::seam::Clock;
+use holdfast_types::{DnsName, GroupId, ServiceId, SharedMap};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use self::joined::Joined;
 use self::lanes::Lanes;
-use crate::attempt::attempt;
-use crate::beside::beside_other_tasks;
+use crate::base::blocking::beside_other_tasks;
+use crate::base::catch_panic::attempt;
+use crate::base::metric::{self, Counters, QueryCounters};
 use crate::dnssec::{Signatures, Signers, SigningContext, Unsignable};
-use crate::freshness::Freshness;
-use crate::history::History;
-use crate::leases::Leases;
-use crate::metric::{self, Counters, QueryCounters};
-use crate::retired::{LOOK_EVERY, Retired};
-use crate::table::Table;
+use crate::view::freshness::Freshness;
+use crate::view::history::History;
+use crate::view::leases::Leases;
+use crate::view::retired::{LOOK_EVERY, Retired};
+use crate::view::table::Table;
 
 /// The position of a view in the group's history. Later ones compare greater.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -13,7 +13,7 @@
 //! no entry of another name. The hash key is random per process. Queries add nothing to the table.
 //! Only people who declare names could cause collisions, and they see neither the key nor a hash.
 //!
-//! Invariant: the table holds exactly the names that exist for `holdfast_core::answer` in the
+//! Invariant: the table holds exactly the names that exist for `holdfast_failover::answer` in the
 //! view's zones. Those are names with data, apexes, and all names above them.
 
 mod shard;
@@ -23,17 +23,17 @@ use std::hash::{BuildHasher as _, Hasher as _};
 use std::sync::{Arc, LazyLock};
 
 use foldhash::quality::SeedableRandomState;
-use holdfast_core::DnsName;
-use holdfast_core::answer::{self, Kind};
-use holdfast_core::view::{Answers, NameAnswers};
+use holdfast_failover::answer::{self, Kind};
+use holdfast_failover::answers::{Answers, NameAnswers};
+use holdfast_types::DnsName;
 
 pub(crate) use self::shard::Entry;
 use self::shard::Shard;
-use crate::beside::in_passing_thread;
-use crate::compiled::{Node, Zone};
-use crate::keys;
-use crate::limits::MAX_NAME;
-use crate::names::{labels, names_within};
+use crate::base::blocking::in_passing_thread;
+use crate::base::hash_keys;
+use crate::base::limits::MAX_NAME;
+use crate::base::names::{labels, names_within};
+use crate::view::compiled::{Node, Zone};
 
 /// The number of shards. Only changed shards are copied.
 const SHARDS: usize = 1024;
@@ -72,7 +72,7 @@ fn cuts(here: Option<&Arc<NameAnswers>>) -> [bool; 2] {
 
 /// Hashes a name in wire form and lower case.
 pub(crate) fn hash_of(name: &[u8]) -> u64 {
-    static KEYS: LazyLock<SeedableRandomState> = LazyLock::new(keys::random);
+    static KEYS: LazyLock<SeedableRandomState> = LazyLock::new(hash_keys::random);
     let mut hasher = KEYS.build_hasher();
     hasher.write(name);
     hasher.finish()

@@ -6,10 +6,9 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use hickory_proto::rr::RecordType;
-
-use holdfast_core::GroupId;
-use holdfast_core::spec::{Denial, KeyAlgorithm};
 use holdfast_dns::{Responder, channel};
+use holdfast_types::GroupId;
+use holdfast_types::spec::{Denial, KeyAlgorithm};
 
 use crate::fixture::{exchange, query, responder, udp};
 use crate::lanes::Of;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record, RecordType};
-use holdfast_core::DnsName;
-use holdfast_core::presentation::parse_data;
-use holdfast_core::spec::{Kind, NameServer, RecordData};
-use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
 use holdfast_dns::{Peer, Responder};
+use holdfast_failover::answers::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Kind, NameServer, RecordData};
+use holdfast_types::zone::presentation::parse_data;
 
 use crate::fixture::{a, decode, exchange, name, query, responder_with, sets, tcp, udp, zone};
 

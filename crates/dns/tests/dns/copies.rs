@@ -8,18 +8,19 @@ use std::sync::{Arc, Mutex};
 use hickory_proto::op::{Message, MessageType, OpCode, ResponseCode};
 use hickory_proto::rr::rdata::{A, NS, SOA};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use holdfast_core::copied::{Copied, Fetched, LeftOut};
-use holdfast_core::logic_version::PARTIAL_ZONE_COPIES;
-use holdfast_core::seam::Entropy;
-use holdfast_core::spec::{Primaries, RecordData, Transfer, Zone};
-use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
-use holdfast_core::view::{Answers, Pick, ZoneAnswers};
-use holdfast_core::{Actor, Command, DnsName, Entry, GroupId, State, Timestamp};
 use holdfast_dns::{
     DnsConfig, DnsServer, FetchError, Messages, Peer, Published, Source, Special, Streams,
     Transfers, Transport, channel,
 };
+use holdfast_failover::answers::{Answers, Pick, ZoneAnswers};
 use holdfast_seal::{Sealer, SealingKeys};
+use holdfast_state::{Actor, Command, Entry, State};
+use holdfast_types::logic_version::PARTIAL_ZONE_COPIES;
+use holdfast_types::seam::Entropy;
+use holdfast_types::spec::{Primaries, RecordData, Transfer, Zone};
+use holdfast_types::zone::copied::{Copied, Fetched, LeftOut};
+use holdfast_types::zone::tsig::{TsigAlgorithm, TsigKey};
+use holdfast_types::{DnsName, GroupId, Timestamp};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -213,7 +214,7 @@ async fn a_zone_follows_its_primary_under_a_key_and_by_increments() {
     assert_eq!(follower.fetch(server).await, Err(FetchError::Refused(server, 8)));
     follower.refused = Some(7);
     let fetched = follower.follow(server).await;
-    let pairs = |records: &[holdfast_core::spec::Record]| -> Vec<(DnsName, RecordData)> {
+    let pairs = |records: &[holdfast_types::spec::Record]| -> Vec<(DnsName, RecordData)> {
         records.iter().map(|record| (record.name.clone(), record.data.clone())).collect()
     };
     let shop = |last| vec![(name("shop.example.test"), a(last))];

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hickory_proto::rr::RecordType;
-use holdfast_core::spec::{Denial, KeyAlgorithm, RecordData};
-use holdfast_core::view::{Answers, Pick};
 use holdfast_dns::{ReplySettings, Responder, channel};
+use holdfast_failover::answers::{Answers, Pick};
+use holdfast_types::spec::{Denial, KeyAlgorithm, RecordData};
 use metrics_exporter_prometheus::PrometheusBuilder;
 
 use crate::fixture::{exchange, name, query, sets, udp, view};

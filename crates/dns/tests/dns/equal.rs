@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
-use holdfast_core::SharedMap;
-use holdfast_core::spec::{Binding, Kind, NameServer, RecordData, SvcParams};
-use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
 use holdfast_dns::{ChaosConfig, Peer, Publisher, ReplySettings, Responder, channel};
+use holdfast_failover::answers::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
+use holdfast_types::SharedMap;
+use holdfast_types::spec::{Binding, Kind, NameServer, RecordData, SvcParams};
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 

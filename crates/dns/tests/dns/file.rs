@@ -4,9 +4,10 @@ use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::GroupId;
-use holdfast_core::view::Answers;
-use holdfast_dns::{LkgError, lkg};
+use holdfast_dns::LkgError;
+use holdfast_dns::lkg;
+use holdfast_failover::answers::Answers;
+use holdfast_types::GroupId;
 use tempfile::TempDir;
 
 use crate::fixture::view;

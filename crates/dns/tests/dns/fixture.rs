@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use hickory_proto::op::{Edns, Message, OpCode, Query};
 use hickory_proto::rr::{DNSClass, Name, RecordType};
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::{NameServer, RecordData, Soa, Zone};
-use holdfast_core::steer::Shares;
-use holdfast_core::view::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, GroupId, SharedMap, Timestamp};
 use holdfast_dns::{CookieSecret, Cookies, Peer, ReplySettings, Responder, Transport, channel};
+use holdfast_failover::answers::{Answers, NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_failover::steer::Shares;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{NameServer, RecordData, Soa, Zone};
+use holdfast_types::{DnsName, GroupId, SharedMap, Timestamp};
 
 pub(crate) fn name(text: &str) -> DnsName {
     DnsName::new(text).expect("a valid name")

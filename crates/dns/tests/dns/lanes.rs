@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
-use holdfast_core::regions::ZoneOwner;
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::{RecordData, Zone};
-use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, ZoneAnswers};
-use holdfast_core::{GroupId, Timestamp};
+use holdfast_dns::lkg;
 use holdfast_dns::{
-    AnswersSource, DnsConfig, LastKnownGood, Position, Publisher, Responder, channel, lkg,
+    AnswersSource, DnsConfig, LastKnownGood, Position, Publisher, Responder, channel,
 };
+use holdfast_failover::answers::{Answers, NameAnswers, NameTerms, Pick, ZoneAnswers, ZoneOwner};
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{RecordData, Zone};
+use holdfast_types::{GroupId, Timestamp};
 use proptest::prelude::*;
 
 use crate::fixture::{a, decode, exchange, name, query, sets, udp, zone};

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::RecordData;
-use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick};
 use holdfast_dns::{Position, Publisher, Responder, channel};
+use holdfast_failover::answers::{Answers, NameAnswers, NameTerms, Pick};
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::RecordData;
 
 use crate::fixture::{a, decode, exchange, name, query, sets, udp, view};
 

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
-use holdfast_core::signing::{SigningChange, ZoneKey};
-use holdfast_core::spec::{Denial, KeyAlgorithm};
+use holdfast_dns::lkg;
 use holdfast_dns::{
-    AnswersSource, Peer, Presigner, Publisher, ReplySettings, Responder, SigningContext, lkg,
+    AnswersSource, Peer, Presigner, Publisher, ReplySettings, Responder, SigningContext,
     signing_channel,
 };
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Denial, KeyAlgorithm};
+use holdfast_types::zone::signing::{SigningChange, ZoneKey};
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
 use crate::fixture::{decode, exchange, tcp, udp};
@@ -240,7 +241,7 @@ fn an_agent_that_restarts_alone_has_good_signatures_for_as_long_as_it_runs() {
     lkg::save(&path, "test", &group.view().answers).expect("saved");
 
     let mut server = PresignedServer::new();
-    let answers = lkg::load(&path, "test", holdfast_core::GroupId(1)).expect("whole");
+    let answers = lkg::load(&path, "test", holdfast_types::GroupId(1)).expect("whole");
     server.source.restore(Arc::new(answers.expect("a file")));
     server.sign();
     let records = |reply: &[u8]| decode(reply).answers;

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use hickory_proto::rr::Record;
 use hickory_proto::serialize::binary::BinEncodable as _;
-use holdfast_core::signing::{Ds, Signing, ZoneKey};
-use holdfast_core::spec::{Denial, Dnssec, KeyAlgorithm, RecordData};
-use holdfast_core::view::{Answers, Pick, ZoneAnswers};
 use holdfast_dns::{ReplySettings, Responder, SigningContext, signing_channel};
+use holdfast_failover::answers::{Answers, Pick, ZoneAnswers};
+use holdfast_types::spec::{Denial, Dnssec, KeyAlgorithm, RecordData};
+use holdfast_types::zone::signing::{Ds, Signing, ZoneKey};
 
 use crate::fixture::{a, decode, exchange, name, sets, tcp, udp};
 use crate::signed::{Later, Stage, key_of, query, responders, sealing, signed, zone_key};

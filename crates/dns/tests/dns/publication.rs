@@ -5,9 +5,9 @@ use std::thread;
 
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RecordType;
-use holdfast_core::View;
-use holdfast_core::view::Answers;
 use holdfast_dns::{AnswersSource, PublishOutcome, ReplySettings, Responder, channel};
+use holdfast_failover::answers::Answers;
+use holdfast_state::View;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::Timestamp;
-use holdfast_core::spec::{Denial, Kind, RecordData};
-use holdfast_core::view::{Answers, Pick};
+use holdfast_failover::answers::{Answers, Pick};
 use holdfast_seal::SealingKeys;
+use holdfast_types::Timestamp;
+use holdfast_types::spec::{Denial, Kind, RecordData};
 use metrics_exporter_prometheus::PrometheusBuilder;
 
 use crate::fixture::{decode, exchange, name, sets, tcp, udp};

@@ -4,17 +4,17 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use holdfast_core::seam::{Clock, Entropy};
-use holdfast_core::signing::{Signing, ZoneKey};
-use holdfast_core::spec::{Denial, Dnssec, KeyAlgorithm};
-use holdfast_core::view::{Answers, Pick, ZoneAnswers};
-use holdfast_core::{SharedMap, Timestamp};
 use holdfast_dns::{
     DnsServer, Peer, Publisher, ReplySettings, Responder, SigningContext, Transport,
     UnsignableReason, signing_channel,
 };
+use holdfast_failover::answers::{Answers, Pick, ZoneAnswers};
 use holdfast_seal::SealingKeys;
 use holdfast_sign::{SigningKey, new_secret};
+use holdfast_types::seam::{Clock, Entropy};
+use holdfast_types::spec::{Denial, Dnssec, KeyAlgorithm};
+use holdfast_types::zone::signing::{Signing, ZoneKey};
+use holdfast_types::{SharedMap, Timestamp};
 use metrics_exporter_prometheus::PrometheusBuilder;
 use tokio_util::sync::CancellationToken;
 

@@ -8,12 +8,10 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::{RData, RecordType};
-use holdfast_core::GroupId;
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
-use holdfast_dns::{
-    DnsConfig, DnsError, DnsServer, LastKnownGood, Publisher, TcpConfig, channel, lkg,
-};
+use holdfast_dns::lkg;
+use holdfast_dns::{DnsConfig, DnsError, DnsServer, LastKnownGood, Publisher, TcpConfig, channel};
+use holdfast_types::seam::Clock;
+use holdfast_types::{GroupId, Timestamp};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::time::timeout;

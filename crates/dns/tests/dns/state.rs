@@ -4,19 +4,17 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::id::PoolName;
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_core::overrides::{Order, Scope};
-use holdfast_core::signing::{SigningChange, ZoneKey};
-use holdfast_core::spec::{
+use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::overrides::{Order, Scope};
+use holdfast_state::{Actor, Command, Entry, State, View};
+use holdfast_types::id::PoolName;
+use holdfast_types::spec::{
     Address, Check, CheckKind, ClientRegion, Denial, Dnssec, Endpoint, FailoverRules,
     HeartbeatCheck, Match, NameServer, Policy, Pool, Quorum, Record, RecordData, Reroute, Service,
     ServiceBinding, ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::{
-    Actor, AgentId, BootId, CheckName, Command, EndpointName, Entry, GroupId, ServiceId, State,
-    Timestamp, View,
-};
+use holdfast_types::zone::signing::{SigningChange, ZoneKey};
+use holdfast_types::{AgentId, BootId, CheckName, EndpointName, GroupId, ServiceId, Timestamp};
 
 use crate::fixture::name;
 

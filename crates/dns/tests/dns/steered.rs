@@ -4,12 +4,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hickory_proto::rr::{RData, RecordType};
-use holdfast_core::decision::Served;
-use holdfast_core::spec::{Address, Code, GeoRule, Match, Pool, RecordData, Spread, Steered};
-use holdfast_core::steer::{Latencies, Ring, Shares, Steering};
-use holdfast_core::view::{Pick, ZoneAnswers};
-use holdfast_core::{EndpointName, PoolName};
 use holdfast_dns::{ReplySettings, Responder};
+use holdfast_failover::answers::{Pick, ZoneAnswers};
+use holdfast_failover::decision::Served;
+use holdfast_failover::steer::{Latencies, Ring, Shares, Steering};
+use holdfast_types::spec::{Address, Code, GeoRule, Match, Pool, RecordData, Spread, Steered};
+use holdfast_types::{EndpointName, PoolName};
 
 use crate::fixture::{
     a, decode, exchange, name, options_of, query, responder_with, sets, udp, view, with_options,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use holdfast_cli::client::drills;
-use holdfast_core::ServiceId;
-use holdfast_core::resource::ResourceKind;
+use holdfast_ops::resource::ResourceKind;
+use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 use tokio::time::{Instant, sleep};

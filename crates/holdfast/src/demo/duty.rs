@@ -4,9 +4,9 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use holdfast_core::ServiceId;
-use holdfast_core::alert::{AlertFamily, AlertKey};
-use holdfast_core::resource::{Period, Resource, ResourceKind, ResourceSpec};
+use holdfast_ops::alert::{AlertFamily, AlertKey};
+use holdfast_ops::resource::{Period, Resource, ResourceKind, ResourceSpec};
+use holdfast_types::ServiceId;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
@@ -142,5 +142,5 @@ pub(super) async fn apply(api: &Api, kind: ResourceKind, name: &str, spec: Value
 }
 
 fn ms(duration: Duration) -> String {
-    holdfast_core::time::millis(duration).to_string()
+    holdfast_types::time::millis(duration).to_string()
 }

@@ -12,8 +12,8 @@ use anyhow::{Context as _, Result, anyhow, ensure};
 use bytes::Bytes;
 use data_encoding::BASE64;
 use holdfast_agent::SystemClock;
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock as _;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock as _;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, Response, StatusCode};
@@ -49,13 +49,13 @@ pub(crate) struct Inbox {
     address: SocketAddr,
     /// Secret with which the agents sign.
     secret: String,
-    door: Arc<Door>,
+    door: Arc<InboxState>,
     _running: JoinSet<()>,
 }
 
 /// What every request needs.
 #[derive(Debug)]
-struct Door {
+struct InboxState {
     key: hmac::Key,
     taken: watch::Sender<Taken>,
 }
@@ -76,7 +76,7 @@ impl Inbox {
         let filled = SystemRandom::new().fill(&mut key);
         filled.map_err(|_| anyhow!("the system gives no random numbers"))?;
         let taken = watch::Sender::new(Taken::default());
-        let door = Arc::new(Door { key: hmac::Key::new(hmac::HMAC_SHA256, &key), taken });
+        let door = Arc::new(InboxState { key: hmac::Key::new(hmac::HMAC_SHA256, &key), taken });
         let listener = TcpListener::bind((host, 0)).await?;
         let address = listener.local_addr()?;
         let mut running = JoinSet::new();
@@ -124,7 +124,7 @@ impl Inbox {
 
 /// Takes one request, whose path is the name of the receiver.
 async fn take(
-    door: Arc<Door>,
+    door: Arc<InboxState>,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, Infallible> {
     let (head, body) = request.into_parts();

@@ -27,17 +27,16 @@ use std::fmt::Debug;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
+use cluster::Cluster;
 use holdfast_agent::SystemClock;
 use holdfast_cli::command::ui::{self, Console};
 use holdfast_cli::options::Options;
-use holdfast_core::seam::Clock as _;
+use holdfast_types::seam::Clock as _;
 use holdfast_wire::tls::{TlsFiles, TlsMaterial};
-use tokio::signal::unix::{SignalKind, signal};
-use tonic::transport::ClientTlsConfig;
-
-use cluster::Cluster;
 use report::Report;
 use story::Story;
+use tokio::signal::unix::{SignalKind, signal};
+use tonic::transport::ClientTlsConfig;
 use witness::Api;
 
 /// How the demo is told.

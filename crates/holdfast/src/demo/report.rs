@@ -105,7 +105,7 @@ impl Report {
     }
 
     fn record(&mut self, step: &str, text: &str, ok: bool, facts: Map<String, Value>) {
-        let at_ms = holdfast_core::time::millis(self.began.elapsed());
+        let at_ms = holdfast_types::time::millis(self.began.elapsed());
         self.lines.push(Line { step: step.into(), text: text.into(), at_ms, ok, facts });
     }
 

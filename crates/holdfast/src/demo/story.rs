@@ -6,17 +6,17 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail};
 use hickory_proto::rr::Name;
 use holdfast_agent::SystemClock;
-use holdfast_core::audit::Record;
-use holdfast_core::decision::Cause;
-use holdfast_core::event::Event;
-use holdfast_core::overrides::Order;
-use holdfast_core::resource::ResourceKind;
-use holdfast_core::seam::Clock as _;
-use holdfast_core::spec::{
+use holdfast_failover::decision::Cause;
+use holdfast_failover::overrides::Order;
+use holdfast_ops::resource::ResourceKind;
+use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
+use holdfast_types::seam::Clock as _;
+use holdfast_types::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HttpCheck, NameServer, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
 };
-use holdfast_core::{Epoch, ServiceId, Timestamp};
+use holdfast_types::{Epoch, ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -428,7 +428,7 @@ impl Story {
 }
 
 fn ms(duration: Duration) -> u64 {
-    holdfast_core::time::millis(duration)
+    holdfast_types::time::millis(duration)
 }
 
 pub(super) fn took(began: Instant) -> (String, String) {

@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::call::{Call, CallChange, CallId, CallPhase, CallResult, CallSide, CallStatus};
-use holdfast_core::resource::HookNumber;
-use holdfast_core::{Actor, Command, GroupId, View};
+use holdfast_ops::resource::HookNumber;
+use holdfast_state::recovery::hook_call::{
+    Call, CallChange, CallId, CallPhase, CallResult, CallSide, CallStatus,
+};
+use holdfast_state::{Actor, Command, View};
+use holdfast_types::GroupId;
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 

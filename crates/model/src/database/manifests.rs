@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::{AllDown, Exclusive, Failback, Mode, Service, SwitchoverRules};
-use holdfast_core::{Command, DnsName, View};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::{Command, View};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{AllDown, Exclusive, Failback, Mode, Service, SwitchoverRules};
 use rand::Rng as _;
 use serde_json::{Value, json};
 

@@ -14,9 +14,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use holdfast_core::alert::{AlertKey, Severity};
-use holdfast_core::spec::{Address, Service};
-use holdfast_core::{Actor, ActorKind, Command, GroupId, Outcome, View};
+use holdfast_ops::alert::{AlertKey, Severity};
+use holdfast_state::{Actor, ActorKind, Command, Outcome, View};
+use holdfast_types::GroupId;
+use holdfast_types::spec::{Address, Service};
 use rand::{Rng as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 

@@ -4,19 +4,20 @@
 
 use std::time::Duration;
 
-use holdfast_core::alert::Span;
-use holdfast_core::drill::DrillChange;
-use holdfast_core::guidance::SteerRequest;
-use holdfast_core::overrides::{Order, Scope};
-use holdfast_core::pauses::PausedPart;
-use holdfast_core::plan::Plan;
-use holdfast_core::regions::ZoneMove;
-use holdfast_core::resource::{Resource, ResourceKey, ResourceKind};
-use holdfast_core::revision::{Note, Provisional};
-use holdfast_core::run::{RunChange, RunOf, RunRequest};
-use holdfast_core::spec::{Pool, Service};
-use holdfast_core::view::ServiceStatus;
-use holdfast_core::{Actor, ActorKind, Command, GroupId, RequestId, View};
+use holdfast_failover::overrides::{Order, Scope};
+use holdfast_failover::pauses::PausedPart;
+use holdfast_failover::placement::SteerRequest;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{Resource, ResourceKey, ResourceKind};
+use holdfast_state::recovery::drill::DrillChange;
+use holdfast_state::recovery::run::{RunChange, RunOf, RunRequest};
+use holdfast_state::regions::registry::ZoneMove;
+use holdfast_state::resources::revision::{Note, Provisional};
+use holdfast_state::resources::window_schedule::Plan;
+use holdfast_state::{Actor, ActorKind, Command, View};
+use holdfast_types::spec::{Pool, Service};
+use holdfast_types::{GroupId, RequestId};
 use rand::Rng as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
@@ -31,7 +32,7 @@ const REASON: &str = "simulation";
 const IN_FLIGHT: Duration = Duration::from_secs(15);
 
 /// Makes a command; `None` if there is nothing to apply it to.
-type Make = fn(&mut Turn<'_>) -> Option<Command>;
+type Make = fn(&mut CommandInputs<'_>) -> Option<Command>;
 
 pub(super) const COMMANDS: &[(&str, Make)] = &[
     ("pin", |it| it.set(Order::Pin(it.pool.name.clone()))),
@@ -174,7 +175,8 @@ impl Database {
         let lasting = Duration::from_secs(self.dice.random_range(1..=30));
         let flag = self.dice.random_ratio(1, 3);
         self.operator.acts_at = self.now;
-        if let Some(command) = make(&mut Turn { database: self, view, status, pool, lasting, flag })
+        if let Some(command) =
+            make(&mut CommandInputs { database: self, view, status, pool, lasting, flag })
         {
             self.log.push(format!("operator: {name}, pool {}, {lasting:?}, {flag}", pool.name));
             self.issue(&format!("{name} {}", pool.endpoints[0].address), command);
@@ -226,7 +228,7 @@ impl Database {
 }
 
 /// What one command is made from.
-pub(super) struct Turn<'a> {
+pub(super) struct CommandInputs<'a> {
     database: &'a mut Database,
     view: &'a View,
     status: &'a ServiceStatus,
@@ -236,7 +238,7 @@ pub(super) struct Turn<'a> {
     flag: bool,
 }
 
-impl Turn<'_> {
+impl CommandInputs<'_> {
     fn scope(&self) -> Scope {
         match self.flag {
             true => Scope::Endpoint(self.pool.endpoints[0].name.clone()),

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::authorization::held_for;
-use holdfast_core::spec::{Address, Service};
-use holdfast_core::{Actor, ActorKind, Command};
+use holdfast_failover::writer_lease::held_for;
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::spec::{Address, Service};
 use rand::Rng as _;
 
 use super::{Database, QuorumRead};

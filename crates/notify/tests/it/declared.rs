@@ -1,6 +1,6 @@
 //! What a declaration may say and what the libraries take, which must agree.
 
-use holdfast_core::resource::{Plain as _, Receiver};
+use holdfast_ops::resource::{Plain as _, Receiver};
 use lettre::message::Mailbox;
 use serde_json::json;
 use url::Url;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_core::Timestamp;
 use holdfast_notify::{
     Alertmanager, Courier, Delivery, Notification, OpenReceiver, Origin, Outbound, OutboundServer,
     PagerDuty, Secret, SlackBot, SlackWebhook, Teams, Webhook,
 };
+use holdfast_types::Timestamp;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd,
 };

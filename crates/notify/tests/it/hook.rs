@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::call::{Call, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus};
-use holdfast_core::resource::Hook;
-use holdfast_core::{Epoch, Timestamp};
+use holdfast_ops::resource::Hook;
+use holdfast_state::recovery::hook_call::{
+    Call, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus,
+};
+use holdfast_types::{Epoch, Timestamp};
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
 use hyper::server::conn::http2;

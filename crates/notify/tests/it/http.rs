@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::alert::Labels;
 use holdfast_notify::{
     Alertmanager, Courier, Delivery, Notification, OpenReceiver, RepeatedAlert, Secret, Webhook,
 };
+use holdfast_ops::alert::Labels;
+use holdfast_types::Timestamp;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
 use holdfast_notify::{Courier, Delivery, OtlpBatch, OtlpCollector, OtlpTaken, Secret, TraceSpan};
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::server::{Heard, Server, Turn, answer};

@@ -150,7 +150,7 @@ async fn custom_headers_are_sent_and_never_shown() {
 
     let OpenReceiver::Webhook(mut hook) = webhook(&server.url) else { panic!("it is one") };
     hook.options.headers.push(("X-Team".to_owned(), Secret::new("hunter3")));
-    hook.options.content_type = Some(holdfast_core::resource::ContentType::Json);
+    hook.options.content_type = Some(holdfast_ops::resource::ContentType::Json);
     let sent = courier.deliver(&notification(), &OpenReceiver::Webhook(hook), None).await;
     assert!(format!("{sent:?}").contains("401: no …"), "{sent:?}");
     let head = server.heard().await.head;

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
 use holdfast_notify::{
     Courier, PrometheusLogin, PrometheusServer, QueryFailure, QueryMoments, QuerySeries, Secret,
 };
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use crate::fixture::courier;

@@ -1,10 +1,10 @@
 //! The manual's webhook recipes, as a server receives them.
 
-use holdfast_core::resource::{Plain as _, Receiver};
 use holdfast_notify::{
     Delivery, Notification, NotificationSeverity, NotificationStatus, OpenReceiver, Secret,
     Webhook, WebhookOptions,
 };
+use holdfast_ops::resource::{Plain as _, Receiver};
 use serde_json::{Value, json};
 use url::Url;
 

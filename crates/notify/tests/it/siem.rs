@@ -1,7 +1,7 @@
 //! A batch counts only if the SIEM has taken it.
 
-use holdfast_core::Timestamp;
 use holdfast_notify::{EventCollector, NotTaken, Secret, SyslogServer};
+use holdfast_types::Timestamp;
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};

@@ -2,16 +2,17 @@
 
 use std::net::Ipv4Addr;
 
-use holdfast_core::alert::{Severity, Span};
-use holdfast_core::id::IncidentId;
-use holdfast_core::incident::{IncidentChange, IncidentStatus, NewIncident, NewNote};
-use holdfast_core::plan::Plan;
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::spec::{
+use holdfast_ops::alert::{Severity, Span};
+use holdfast_ops::incident::{IncidentChange, IncidentStatus, NewIncident, NewNote};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::resources::window_schedule::Plan;
+use holdfast_state::{Actor, ActorKind, Command, Entry, State};
+use holdfast_types::id::IncidentId;
+use holdfast_types::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, NameServer, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, Soa, Zone,
 };
-use holdfast_core::{Actor, ActorKind, Command, DnsName, Entry, GroupId, State};
+use holdfast_types::{DnsName, GroupId};
 
 use super::*;
 

@@ -9,14 +9,14 @@ mod redis;
 
 use std::time::Duration;
 
-use holdfast_core::sample::{AbstentionKind, EndpointRole, FailureKind, Phase};
-use holdfast_core::spec::{DatabaseCheck, DatabaseEngine, Endpoint, TlsOptions};
+use holdfast_failover::sample::{AbstentionKind, EndpointRole, FailureKind, Phase};
+use holdfast_types::spec::{DatabaseCheck, DatabaseEngine, Endpoint, TlsOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
 use crate::connect::broken;
 use crate::exchange::Stream;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop, abstained, failed};
 
 /// Most bytes that one probe accepts from a server.
@@ -33,7 +33,7 @@ enum Replication {
 }
 
 pub(crate) async fn probe(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     endpoint: &Endpoint,
     check: &DatabaseCheck,
 ) -> Step {
@@ -70,7 +70,11 @@ struct Connection {
 }
 
 impl Connection {
-    async fn open(course: &mut Course<'_>, tcp: TcpStream, tls: Option<&TlsOptions>) -> Step<Self> {
+    async fn open(
+        course: &mut ProbeContext<'_>,
+        tcp: TcpStream,
+        tls: Option<&TlsOptions>,
+    ) -> Step<Self> {
         let stream: Box<dyn Stream> = match tls {
             Some(options) => Box::new(course.start_tls(tcp, options).await?),
             None => Box::new(tcp),

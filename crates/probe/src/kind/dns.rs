@@ -13,15 +13,15 @@ use std::str::FromStr as _;
 
 use hickory_proto::op::{Edns, Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::spec::{DnsCheck, Endpoint, Kind};
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_types::spec::{DnsCheck, Endpoint, Kind};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UdpSocket;
 
 use self::response::Response;
 use crate::connect::{self, broken};
 use crate::lookup::wire_name;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Trace, abstained, failed};
 
 /// The EDNS payload size that passes everywhere without fragments (DNS flag day 2020).
@@ -31,7 +31,11 @@ const MAX_RCODE: u16 = 0xfff;
 /// The largest datagram that is taken.
 const MAX_DATAGRAM: usize = 4096;
 
-pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &DnsCheck) -> Step {
+pub(crate) async fn probe(
+    course: &mut ProbeContext<'_>,
+    endpoint: &Endpoint,
+    check: &DnsCheck,
+) -> Step {
     let question = ProbeQuery::of(check).map_err(|why| abstained(AbstentionKind::Invalid, why))?;
     let port = check.port.unwrap_or(endpoint.port);
     let addresses = course.resolve(&endpoint.address, port).await?;
@@ -47,7 +51,7 @@ pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &
 
 /// Sends the query to all addresses of an endpoint, and returns the first answer with its server.
 async fn ask(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     addresses: &[SocketAddr],
     question: &ProbeQuery,
 ) -> Step<(SocketAddr, Response)> {
@@ -172,7 +176,7 @@ async fn over_udp(trace: &mut Trace, server: SocketAddr, question: &ProbeQuery) 
 }
 
 async fn over_tcp(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     server: SocketAddr,
     question: &ProbeQuery,
 ) -> Step<Response> {

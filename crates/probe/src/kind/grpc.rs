@@ -2,21 +2,25 @@
 //! `HealthCheckRequest{service = 1}` and `HealthCheckResponse{status = 1}`.
 
 use bytes::Bytes;
-use holdfast_core::DnsName;
-use holdfast_core::sample::{AbstentionKind, FailureKind, Phase};
-use holdfast_core::spec::{Address, Endpoint, GrpcCheck};
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Address, Endpoint, GrpcCheck};
 use http_body_util::Full;
 use hyper::Request;
 
-use crate::exchange::{Answer, Stream, Upto, exchange};
+use crate::exchange::{Answer, ReadExtent, Stream, exchange};
 use crate::kind::http::usual_authority;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::tls::{Alpn, Peer, usual_names};
 use crate::trace::{Step, Trace, abstained, failed};
 
 const METHOD: &str = "/grpc.health.v1.Health/Check";
 
-pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &GrpcCheck) -> Step {
+pub(crate) async fn probe(
+    course: &mut ProbeContext<'_>,
+    endpoint: &Endpoint,
+    check: &GrpcCheck,
+) -> Step {
     let port = check.port.unwrap_or(endpoint.port);
     let request = request(endpoint, check, Some(&course.spec.service)).ok_or_else(|| {
         abstained(AbstentionKind::Invalid, "the endpoint's address cannot stand in a request")
@@ -30,7 +34,7 @@ pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &
         }
         None => Box::new(course.connect(&endpoint.address, port).await?),
     };
-    let answer = exchange(course.trace, stream, request, Upto::End).await?;
+    let answer = exchange(course.trace, stream, request, ReadExtent::End).await?;
     course.trace.enter(Phase::Assert);
     judge(course.trace, &answer)
 }

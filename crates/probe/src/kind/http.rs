@@ -12,10 +12,12 @@
 use std::io::Write as _;
 
 use bytes::Bytes;
-use holdfast_core::DnsName;
-use holdfast_core::observation::Target;
-use holdfast_core::sample::{AbstentionKind, EndpointRole, FailureKind, Phase};
-use holdfast_core::spec::{Address, BodyExpectation, Endpoint, HttpCheck, HttpVersion, TlsOptions};
+use holdfast_failover::observation::Target;
+use holdfast_failover::sample::{AbstentionKind, EndpointRole, FailureKind, Phase};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{
+    Address, BodyExpectation, Endpoint, HttpCheck, HttpVersion, TlsOptions,
+};
 use http_body_util::Full;
 use hyper::header::{
     ACCEPT, CONTENT_ENCODING, CONTENT_LENGTH, HOST, HeaderValue, LOCATION, TRANSFER_ENCODING,
@@ -29,16 +31,20 @@ use url::{Host, Position, Url};
 use crate::batch::give_way;
 use crate::charset::to_utf8;
 use crate::connect::broken;
+use crate::connection_pool::{IdleConnection, LIFETIME, Origin};
 use crate::encoding::decoded;
-use crate::exchange::{Answer, Stream, Upto, exchange};
+use crate::exchange::{Answer, ReadExtent, Stream, exchange};
 use crate::expect;
-use crate::line::Line;
-use crate::prober::{Course, ProbeSpec};
-use crate::reuse::{LIFETIME, Origin, Spare};
+use crate::http1_connection::Line;
+use crate::prober::{ProbeContext, ProbeSpec};
 use crate::tls::{Alpn, Peer, usual_names};
 use crate::trace::{Step, Stop, abstained, failed};
 
-pub(crate) async fn probe(course: &mut Course<'_>, spec: &ProbeSpec, check: &HttpCheck) -> Step {
+pub(crate) async fn probe(
+    course: &mut ProbeContext<'_>,
+    spec: &ProbeSpec,
+    check: &HttpCheck,
+) -> Step {
     let first = Hop::first(&spec.endpoint, check, Some(&course.spec.service));
     let first = first.map_err(|why| abstained(AbstentionKind::Invalid, why))?;
     let reuses = check.reuse_connection && spec.check.interval < LIFETIME;
@@ -77,8 +83,8 @@ pub(crate) fn possible(endpoint: &Endpoint, check: &HttpCheck) -> Result<(), Str
     }
 }
 
-fn judge(course: &mut Course<'_>, check: &HttpCheck, mut answer: Answer) -> Step {
-    let Course { net, trace, .. } = course;
+fn judge(course: &mut ProbeContext<'_>, check: &HttpCheck, mut answer: Answer) -> Step {
+    let ProbeContext { net, trace, .. } = course;
     let code = answer.status.as_u16();
     if check.standby_status.iter().any(|range| (range.from..=range.to).contains(&code)) {
         trace.note(|| format!("status {code} is that of a standby"));
@@ -169,14 +175,14 @@ impl Hop {
     /// Asks, over the spare connection of `owner` if it has one. Returns the connection too if it stays open.
     async fn fetch(
         &self,
-        course: &mut Course<'_>,
+        course: &mut ProbeContext<'_>,
         check: &HttpCheck,
         owner: Option<&Target>,
-    ) -> Step<(Answer, Option<Spare>)> {
+    ) -> Step<(Answer, Option<IdleConnection>)> {
         let expected = check.expect_body.as_ref();
         let enough = expected
             .map(|expected| move |headers: &_, body: &_| is_enough(expected, headers, body));
-        let upto = enough.as_ref().map_or(Upto::Head, |enough| Upto::Body(enough));
+        let upto = enough.as_ref().map_or(ReadExtent::Head, |enough| ReadExtent::Body(enough));
         if check.version == HttpVersion::Http2 {
             return Ok((Box::pin(self.fetch_h2(course, upto)).await?, None));
         }
@@ -209,17 +215,17 @@ impl Hop {
         give_way().await;
         let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
         let origin = course.trace.address.map(|address| Origin { address, at, terms });
-        Ok((answer, line.zip(origin).map(|(line, origin)| Spare { line, origin })))
+        Ok((answer, line.zip(origin).map(|(line, origin)| IdleConnection { line, origin })))
     }
 
     /// Asks over a spare connection; `None` if it leads to another address, or brings no head of an answer.
     async fn fetch_again(
         &self,
-        course: &mut Course<'_>,
-        Spare { mut line, origin }: Spare,
+        course: &mut ProbeContext<'_>,
+        IdleConnection { mut line, origin }: IdleConnection,
         request: &[u8],
-        upto: Upto<'_>,
-    ) -> Step<Option<(Answer, Option<Spare>)>> {
+        upto: ReadExtent<'_>,
+    ) -> Step<Option<(Answer, Option<IdleConnection>)>> {
         if !course.resolve(&self.host, self.port).await?.contains(&origin.address) {
             return Ok(None);
         }
@@ -234,10 +240,10 @@ impl Hop {
         };
         // Some servers say this as they close an idle connection (RFC 9110, 15.5.9).
         let is_farewell = answer.status == StatusCode::REQUEST_TIMEOUT;
-        Ok((!is_farewell).then(|| (answer, line.map(|line| Spare { line, origin }))))
+        Ok((!is_farewell).then(|| (answer, line.map(|line| IdleConnection { line, origin }))))
     }
 
-    async fn fetch_h2(&self, course: &mut Course<'_>, upto: Upto<'_>) -> Step<Answer> {
+    async fn fetch_h2(&self, course: &mut ProbeContext<'_>, upto: ReadExtent<'_>) -> Step<Answer> {
         let request = self.request().map_err(|why| abstained(AbstentionKind::Invalid, why))?;
         let stream: Box<dyn Stream> = match &self.tls {
             Some(options) => {

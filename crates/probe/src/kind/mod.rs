@@ -8,14 +8,14 @@ pub(crate) mod http;
 pub(crate) mod tcp;
 pub(crate) mod tls;
 
-use holdfast_core::sample::AbstentionKind;
-use holdfast_core::spec::CheckKind;
+use holdfast_failover::sample::AbstentionKind;
+use holdfast_types::spec::CheckKind;
 
-use crate::prober::{Course, ProbeSpec};
+use crate::prober::{ProbeContext, ProbeSpec};
 use crate::trace::{Step, abstained};
 
 /// Runs the probe of the check's kind. Rarer kinds are boxed, so that no probe copies the largest future.
-pub(crate) async fn probe(mut course: Course<'_>, spec: &ProbeSpec) -> Step {
+pub(crate) async fn probe(mut course: ProbeContext<'_>, spec: &ProbeSpec) -> Step {
     let endpoint = &spec.endpoint;
     match &spec.check.kind {
         CheckKind::Http(check) => http::probe(&mut course, spec, check).await,

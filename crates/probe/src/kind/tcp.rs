@@ -1,18 +1,22 @@
 //! A TCP connection, optionally with a short exchange.
 
-use holdfast_core::sample::{FailureKind, Phase};
-use holdfast_core::spec::{Endpoint, TcpCheck};
+use holdfast_failover::sample::{FailureKind, Phase};
+use holdfast_types::spec::{Endpoint, TcpCheck};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::connect::broken;
 use crate::expect::{contains, excerpt};
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, failed};
 
 /// How much is read in search of what is expected.
 const READ_LIMIT: usize = 4096;
 
-pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &TcpCheck) -> Step {
+pub(crate) async fn probe(
+    course: &mut ProbeContext<'_>,
+    endpoint: &Endpoint,
+    check: &TcpCheck,
+) -> Step {
     let port = check.port.unwrap_or(endpoint.port);
     let mut stream = course.connect(&endpoint.address, port).await?;
     let trace = &mut *course.trace;

@@ -1,12 +1,16 @@
 //! A TLS handshake and the certificate it shows.
 
-use holdfast_core::spec::{Endpoint, TlsCheck};
+use holdfast_types::spec::{Endpoint, TlsCheck};
 
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::tls::{Alpn, Peer, usual_names};
 use crate::trace::Step;
 
-pub(crate) async fn probe(course: &mut Course<'_>, endpoint: &Endpoint, check: &TlsCheck) -> Step {
+pub(crate) async fn probe(
+    course: &mut ProbeContext<'_>,
+    endpoint: &Endpoint,
+    check: &TlsCheck,
+) -> Step {
     let port = check.port.unwrap_or(endpoint.port);
     let asked: Vec<_> = usual_names(&endpoint.address, Some(&course.spec.service)).collect();
     let peer = Peer { host: &endpoint.address, asked: &asked, options: &check.options };

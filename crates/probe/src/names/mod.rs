@@ -11,10 +11,10 @@
 //! may have lost a zone, so the last addresses are used for [`GONE`]. While they are known, no
 //! probe waits for a resolver. A lookup goes on when the probe that began it has ended.
 
-mod kept;
-mod machine;
-mod others;
+mod disk_cache;
 mod servers;
+mod system_config;
+mod system_resolver;
 #[cfg(test)]
 mod tests;
 
@@ -25,15 +25,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use hickory_proto::rr::RecordType;
-use holdfast_core::DnsName;
-use holdfast_core::seam::Clock;
+use holdfast_types::DnsName;
+use holdfast_types::seam::Clock;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use kept::Kept;
-use machine::{Machine, Sources};
-use others::Others;
+use disk_cache::Kept;
 use servers::ResolverAnswer;
+use system_config::{Machine, Sources};
+use system_resolver::Others;
 
 /// The time for which the last addresses of a name are used without an answer.
 const LAST_KNOWN: Duration = Duration::from_hours(7 * 24);
@@ -75,7 +75,7 @@ pub(crate) struct Names {
     kept: Option<Kept>,
 }
 
-type Entries = BTreeMap<DnsName, Arc<watch::Sender<Known>>>;
+type Entries = BTreeMap<DnsName, Arc<watch::Sender<CachedName>>>;
 
 /// The origin of the settings for name resolution.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ enum Origin {
 
 /// The cached addresses of a name, and the state of its lookups.
 #[derive(Debug, Clone)]
-struct Known {
+struct CachedName {
     v6: Family,
     v4: Family,
     /// The start of the lookup that is under way.
@@ -137,7 +137,7 @@ impl Names {
     }
 
     /// The cached addresses of all names.
-    fn all(&self) -> Vec<(DnsName, Known)> {
+    fn all(&self) -> Vec<(DnsName, CachedName)> {
         let all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         all.iter().map(|(name, entry)| (name.clone(), entry.borrow().clone())).collect()
     }
@@ -206,7 +206,7 @@ impl Names {
         });
     }
 
-    fn entry(&self, name: &DnsName, now: Instant) -> Arc<watch::Sender<Known>> {
+    fn entry(&self, name: &DnsName, now: Instant) -> Arc<watch::Sender<CachedName>> {
         let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(entry) = all.get(name) {
             entry.send_if_modified(|known| {
@@ -218,7 +218,7 @@ impl Names {
         if all.len() >= MAX_NAMES {
             all.retain(|_, entry| now - entry.borrow().used < LAST_KNOWN);
         }
-        let entry = Arc::new(watch::Sender::new(Known::new(now)));
+        let entry = Arc::new(watch::Sender::new(CachedName::new(now)));
         all.insert(name.clone(), entry.clone());
         entry
     }
@@ -227,7 +227,7 @@ impl Names {
         self: Arc<Self>,
         name: DnsName,
         sources: Arc<Sources>,
-        entry: Arc<watch::Sender<Known>>,
+        entry: Arc<watch::Sender<CachedName>>,
     ) {
         let late = || ResolverAnswer::Unclear("the resolvers do not answer in time".to_owned());
         let before = entry.borrow().sorted();
@@ -244,7 +244,7 @@ impl Names {
         &self,
         name: &DnsName,
         sources: &Sources,
-        entry: &watch::Sender<Known>,
+        entry: &watch::Sender<CachedName>,
     ) -> [ResolverAnswer; 2] {
         let _place = self.places.acquire().await;
         let mut answers = [ResolverAnswer::Nothing, ResolverAnswer::Nothing];
@@ -264,7 +264,7 @@ impl Names {
             }
         }
         if sources.others {
-            match self.others.ask(machine::as_asked(name)).await {
+            match self.others.ask(system_config::as_asked(name)).await {
                 Ok(found) if found.is_empty() => {}
                 Ok(found) => return by_family(found),
                 Err(why) => return [why.clone(), why].map(ResolverAnswer::Unclear),
@@ -295,7 +295,7 @@ fn by_family(found: Vec<IpAddr>) -> [ResolverAnswer; 2] {
     [answer(v6), answer(v4)]
 }
 
-impl Known {
+impl CachedName {
     fn new(now: Instant) -> Self {
         let (v6, v4) = (Family::default(), Family::default());
         Self {

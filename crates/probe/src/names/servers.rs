@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::RecordType;
-use holdfast_core::DnsName;
+use holdfast_types::DnsName;
 
-use super::machine::Sources;
+use super::system_config::Sources;
+use crate::happy_eyeballs::first_of;
 use crate::lookup::{LookupError, resolved};
-use crate::race::first_of;
 
 /// The time after which the next server is asked while one is silent.
 const STAGGER: Duration = Duration::from_millis(400);

@@ -6,10 +6,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use hickory_proto::op::{Message, ResponseCode};
 use hickory_proto::rr::rdata::{A, AAAA};
 use hickory_proto::rr::{RData, Record};
-use holdfast_core::observation::Target;
-use holdfast_core::sample::{AbstentionKind, Finding};
-use holdfast_core::spec::{Address, Check, CheckKind, Endpoint, TcpCheck};
-use holdfast_core::{CheckName, EndpointName, ServiceId, Timestamp};
+use holdfast_failover::observation::Target;
+use holdfast_failover::sample::{AbstentionKind, Finding};
+use holdfast_types::spec::{Address, Check, CheckKind, Endpoint, TcpCheck};
+use holdfast_types::{CheckName, EndpointName, ServiceId, Timestamp};
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::*;
@@ -188,7 +188,7 @@ async fn the_last_addresses_go_on_while_nobody_says_otherwise() {
 #[test]
 fn the_last_addresses_go_on_for_a_while_after_a_name_is_gone() {
     let begun = Instant::now();
-    let mut known = Known::new(begun);
+    let mut known = CachedName::new(begun);
     let address = IpAddr::from([192, 0, 2, 1]);
     let found = || ResolverAnswer::Addresses(vec![address], SHORTEST_FRESH);
     let some = || [ResolverAnswer::Nothing, found()];

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_core::sample::{FailureKind, Phase};
+use holdfast_failover::sample::{FailureKind, Phase};
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription as Alert, SignatureScheme};

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::Timestamp;
-use holdfast_core::sample::{FailureKind, Phase};
+use holdfast_failover::sample::{FailureKind, Phase};
+use holdfast_types::Timestamp;
 use rustls::RootCertStore;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::WebPkiSupportedAlgorithms;
@@ -11,8 +11,8 @@ use rustls::server::ParsedCertificate;
 use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::certificate::X509Certificate;
 
+use super::certificate_errors::{called, day, parsed};
 use super::verify::Trust;
-use super::words::{called, day, parsed};
 use crate::trace::{Step, Trace, failed};
 
 const DAY: u64 = 86_400;

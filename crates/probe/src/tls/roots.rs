@@ -25,9 +25,9 @@ const MISSING: &str = "this node has no certificate authorities; install the pac
 
 /// The authorities. They keep their address until their content changes.
 #[derive(Default)]
-pub(super) struct SystemRoots(Arc<Mutex<Option<Known>>>);
+pub(super) struct SystemRoots(Arc<Mutex<Option<CachedRoots>>>);
 
-struct Known {
+struct CachedRoots {
     roots: Arc<RootCertStore>,
     /// When they were read; `None` while they are read again.
     at: Option<Instant>,
@@ -42,7 +42,8 @@ impl SystemRoots {
     fn get_from(&self, read: fn() -> RootCertStore) -> Result<Arc<RootCertStore>, String> {
         let now = Instant::now();
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = known.get_or_insert_with(|| Known { roots: Arc::new(read()), at: Some(now) });
+        let known =
+            known.get_or_insert_with(|| CachedRoots { roots: Arc::new(read()), at: Some(now) });
         if known.at.take_if(|at| now - *at >= FRESH).is_some() {
             let shared = Self(self.0.clone());
             tokio::task::spawn_blocking(move || shared.replace(read(), now));

@@ -13,8 +13,8 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_t
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
 
+use super::certificate_errors::{OLD_VERSION, without_authority};
 use super::expiry;
-use super::words::{OLD_VERSION, without_authority};
 
 /// The certificates that a check trusts, and what verifies chains that begin with them.
 #[derive(Debug)]

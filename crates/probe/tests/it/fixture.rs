@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::observation::Target;
-use holdfast_core::seam::Clock;
-use holdfast_core::spec::{Address, Check, CheckKind, Endpoint, HttpCheck, TcpCheck, TlsOptions};
-use holdfast_core::{CheckName, DnsName, EndpointName, ServiceId, Timestamp};
+use holdfast_failover::observation::Target;
 use holdfast_probe::ProbeSpec;
+use holdfast_types::seam::Clock;
+use holdfast_types::spec::{Address, Check, CheckKind, Endpoint, HttpCheck, TcpCheck, TlsOptions};
+use holdfast_types::{CheckName, DnsName, EndpointName, ServiceId, Timestamp};
 
 /// Wall time that stands still, on 2026-11-21.
 #[derive(Debug)]

@@ -10,13 +10,13 @@ use std::time::Duration;
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::RData;
 use hickory_proto::rr::rdata::A;
-use holdfast_core::DnsName;
-use holdfast_core::sample::{AbstentionKind as Why, FailureKind as K, Finding, Phase as P};
-use holdfast_core::spec::{
+use holdfast_failover::sample::{AbstentionKind as Why, FailureKind as K, Finding, Phase as P};
+use holdfast_probe::{AddressPolicy, NetProber, ProbeReport};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{
     Address, BodyExpectation, CheckKind, DnsCheck, Endpoint, GrpcCheck, HttpCheck, HttpVersion,
     StatusRange, TcpCheck, TlsCheck, TlsOptions,
 };
-use holdfast_probe::{AddressPolicy, NetProber, ProbeReport};
 use hyper::Request;
 use hyper::body::Incoming;
 use rustls::version::{TLS12, TLS13};

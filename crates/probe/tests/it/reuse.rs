@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use holdfast_core::sample::{FailureKind, Finding, Phase};
-use holdfast_core::spec::{BodyExpectation, CheckKind, HttpCheck, TlsOptions};
+use holdfast_failover::sample::{FailureKind, Finding, Phase};
 use holdfast_probe::{AddressPolicy, NetProber, ProbeReport};
+use holdfast_types::spec::{BodyExpectation, CheckKind, HttpCheck, TlsOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;

@@ -12,23 +12,24 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
-use holdfast_core::decision::Selection;
-use holdfast_core::observation::{Observation, ObserverState, Target, fingerprint};
-use holdfast_core::quorum::{Share, Tally, Verdict};
-use holdfast_core::sample::{Failure, FailureKind, Finding, Phase, Sample};
-use holdfast_core::spec::{
-    Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, HttpCheck, Policy, Pool, Quorum,
-    Service, ServiceContext, ServiceDns, TcpCheck,
-};
-use holdfast_core::ttl::Ttl;
-use holdfast_core::view::{Agent, CheckStatus, EndpointStatus, ServiceStatus, View};
-use holdfast_core::{
-    AgentId, AgentName, CheckName, DnsName, EndpointName, Epoch, PoolName, RegionName, ServiceId,
-    Timestamp,
-};
+use holdfast_failover::decision::Selection;
+use holdfast_failover::observation::{Observation, ObserverState, Target, fingerprint};
+use holdfast_failover::quorum::{Share, Tally, Verdict};
+use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
+use holdfast_failover::status::{Agent, CheckStatus, EndpointStatus, ServiceStatus};
+use holdfast_failover::ttl::Ttl;
 use holdfast_probe::{
     ConfirmHandle, Digest, ProbeSpec, Prober, Scheduler, SchedulerConfig, SentinelSilence,
     Sentinels,
+};
+use holdfast_state::view::View;
+use holdfast_types::spec::{
+    Check, CheckKind, Endpoint, FailoverRules, HeartbeatCheck, HttpCheck, Policy, Pool, Quorum,
+    Service, ServiceContext, ServiceDns, TcpCheck,
+};
+use holdfast_types::{
+    AgentId, AgentName, CheckName, DnsName, EndpointName, Epoch, PoolName, RegionName, ServiceId,
+    Timestamp,
 };
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

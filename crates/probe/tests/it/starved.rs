@@ -4,9 +4,9 @@ use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
-use holdfast_core::sample::{AbstentionKind, FailureKind, Finding};
-use holdfast_core::spec::CheckKind;
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Finding};
 use holdfast_probe::{AddressPolicy, NetProber};
+use holdfast_types::spec::CheckKind;
 use tokio::time::Instant;
 
 use crate::fixture::{clock, endpoint, http, ms, spec};

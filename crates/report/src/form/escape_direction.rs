@@ -1,6 +1,6 @@
 //! Bidirectional controls in the text of users, which could make a report show other words than it holds.
 
-use holdfast_core::signs::changes_direction;
+use holdfast_types::control_chars::changes_direction;
 
 /// Replaces each control by U+FFFD. The number of characters stays, so tables remain aligned.
 pub(crate) fn undirected(text: &str) -> String {

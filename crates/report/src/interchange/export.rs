@@ -3,9 +3,9 @@
 //! An annotation keeps the keys for which OpenSLO has no place, so an import gives the objective
 //! again. Tokens, logins and waivers are left out.
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::{BudgetMethod, BurnRule, Indicator, Slo, SloTerms};
-use holdfast_core::time::millis;
+use holdfast_ops::resource::{BudgetMethod, BurnRule, Indicator, Slo, SloTerms};
+use holdfast_types::ResourceName;
+use holdfast_types::time::millis;
 use serde_json::{Map, Value, json};
 
 use super::{OPENSLO, OWN_KEYS, OWN_SOURCE, window};

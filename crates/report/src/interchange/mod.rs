@@ -14,9 +14,9 @@ pub use export::export_openslo;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::alert::Labels;
-use holdfast_core::resource::{Percent, Plain as _, Slo};
-use holdfast_core::{ResourceName, ServiceId};
+use holdfast_ops::alert::Labels;
+use holdfast_ops::resource::{Percent, Plain as _, Slo};
+use holdfast_types::{ResourceName, ServiceId};
 use serde_json::Value;
 
 /// The version of OpenSLO that is read and written.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::{BudgetMethod, Indicator, Period, Slo};
+use holdfast_ops::resource::{BudgetMethod, Indicator, Period, Slo};
 use serde_json::{Map, Value};
 
 use super::source::{self, Side};

@@ -1,7 +1,7 @@
 //! Reads Sloth's `prometheus/v1`, and the same as a resource of Kubernetes, whose keys differ in case.
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::{Slo, SloWindow};
+use holdfast_ops::resource::{Slo, SloWindow};
+use holdfast_types::ResourceName;
 use serde_json::Value;
 
 use super::source::{self, Side};

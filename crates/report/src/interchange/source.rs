@@ -2,7 +2,7 @@
 //!
 //! Queries are wrapped, and only the spelling of their window changes. So their ratio stays what it was.
 
-use holdfast_core::resource::{BudgetMethod, Indicator, Period, PrometheusSource, Slo};
+use holdfast_ops::resource::{BudgetMethod, Indicator, Period, PrometheusSource, Slo};
 
 use super::ImportHints;
 

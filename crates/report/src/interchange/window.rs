@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::resource::{CalendarUnit, Period, SloWindow};
+use holdfast_ops::resource::{CalendarUnit, Period, SloWindow};
 use jiff::civil::{DateTime, Time, Weekday};
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};

@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Record;
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_core::resource::{Resource, ResourceKind, ResourceSpec};
-use holdfast_core::sample::{Failure, FailureKind, Phase};
-use holdfast_core::spec::{
+use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::sample::{Failure, FailureKind, Phase};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::{Actor, ActorKind, Command, Entry, Snapshot, State};
+use holdfast_types::spec::{
     Address, Check, CheckKind, Endpoint, FailoverRules, NameServer, Policy, Pool, Quorum, Service,
     ServiceContext, ServiceDns, Soa, TcpCheck, Zone,
 };
-use holdfast_core::state::Snapshot;
-use holdfast_core::{
-    Actor, ActorKind, AgentId, BootId, Command, Entry, GroupId, ServiceId, State, Timestamp,
-};
+use holdfast_types::{AgentId, BootId, GroupId, ServiceId, Timestamp};
 use serde_json::Value;
 
 pub(super) fn read<T: std::str::FromStr<Err: std::fmt::Debug>>(text: &str) -> T {

@@ -1,7 +1,7 @@
 //! OpenSLO and Sloth in, and OpenSLO out and in again.
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::{Slo, SloTerms};
+use holdfast_ops::resource::{Slo, SloTerms};
+use holdfast_types::ResourceName;
 use serde_json::{Value, json};
 
 use super::group::read;

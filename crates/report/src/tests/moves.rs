@@ -1,12 +1,12 @@
 //! Reports of services whose zone moves between two real states.
 
-use holdfast_core::audit::{Head, Record};
-use holdfast_core::courier::errands;
-use holdfast_core::membership::Member;
-use holdfast_core::observation::{Extent, Report};
-use holdfast_core::regions::{RegionChange, ZoneMove};
-use holdfast_core::state::Snapshot;
-use holdfast_core::{Actor, ActorKind, AgentId, BootId, Command, GroupId, State, Timestamp};
+use holdfast_failover::observation::{Extent, Report};
+use holdfast_state::audit::chain::{Head, Record};
+use holdfast_state::cluster::membership::Member;
+use holdfast_state::regions::registry::{RegionChange, ZoneMove};
+use holdfast_state::regions::zone_migration::errands;
+use holdfast_state::{Actor, ActorKind, Command, Snapshot, State};
+use holdfast_types::{AgentId, BootId, GroupId, Timestamp};
 use serde_json::{Value, json};
 
 use super::group::{Group, read, time};

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::retention::{
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::{
     HoldScope, KeepRule, Pruning, RetentionChange, RetentionClass, RetentionReport,
 };
-use holdfast_core::{Actor, Command};
+use holdfast_state::log::event::Event;
+use holdfast_state::{Actor, Command};
 use serde_json::Value;
 
 use super::group::{Group, time};

@@ -2,19 +2,20 @@
 
 use std::time::Duration;
 
-use holdfast_core::alert::{AlertKey, Severity, Span};
-use holdfast_core::audit::Record;
-use holdfast_core::drill::DrillChange;
-use holdfast_core::id::IncidentId;
-use holdfast_core::incident::{
+use holdfast_failover::propagation::{Convergence, Ending, Figures};
+use holdfast_ops::alert::{AlertKey, Severity, Span};
+use holdfast_ops::incident::{
     ChangeDetails, ChangeReport, IncidentCause, IncidentChange, IncidentStatus, NewIncident,
     NewNote,
 };
-use holdfast_core::propagation::{Convergence, Ending, Figures};
-use holdfast_core::resource::{ResourceKey, ResourceKind};
-use holdfast_core::run::{RunOf, RunRequest};
-use holdfast_core::spec::{CheckKind, TcpCheck};
-use holdfast_core::{Actor, ActorKind, Command, ServiceId};
+use holdfast_ops::resource::{ResourceKey, ResourceKind};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::recovery::drill::DrillChange;
+use holdfast_state::recovery::run::{RunOf, RunRequest};
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::ServiceId;
+use holdfast_types::id::IncidentId;
+use holdfast_types::spec::{CheckKind, TcpCheck};
 use serde_json::{Value, json};
 
 use super::group::{Group, declaration, read, service, time};
@@ -368,7 +369,7 @@ fn a_changed_report_or_chain_is_found() {
     content.at.0 += 1;
     records[8] = Record::from_parts(9, previous, content.clone(), hash);
     assert_eq!(refused(&records), Some(ReportError::Changed(9)));
-    records[8] = Record::after(&records[7].head(), content, holdfast_core::State::LOGIC_VERSION);
+    records[8] = Record::after(&records[7].head(), content, holdfast_state::State::LOGIC_VERSION);
     assert_eq!(refused(&records), Some(ReportError::Changed(10)));
 }
 
@@ -470,10 +471,11 @@ fn downtime_is_listed_in_intervals_that_end_with_the_period() {
 #[test]
 fn an_exclusive_service_is_down_until_its_next_writer_is_writable() {
     let (mut group, mut db) = (Group::new(), service("db"));
-    db.failover.failback = holdfast_core::spec::Failback::Manual;
+    db.failover.failback = holdfast_types::spec::Failback::Manual;
     db.failover.exclusive = Some(Default::default());
-    let epoch =
-        holdfast_core::Epoch(group.apply(Command::ApplyService { service: db, if_revision: None }));
+    let epoch = holdfast_types::Epoch(
+        group.apply(Command::ApplyService { service: db, if_revision: None }),
+    );
     group.sees("db", "e1 e2", true, 0);
     group.at("03-02 10:00:00").sees("db", "e1", false, 3);
     let expiry = Command::ExpireLeases { grants: vec![(read("db"), epoch)] };

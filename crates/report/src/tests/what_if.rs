@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::event::Event;
-use holdfast_core::objective::{EventCount, SliceCount};
-use holdfast_core::resource::ResourceKind;
-use holdfast_core::{Command, Timestamp};
+use holdfast_ops::resource::ResourceKind;
+use holdfast_ops::slo::{EventCount, SliceCount};
+use holdfast_state::Command;
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 use serde_json::{Value, json};
 
 use super::group::{Group, read, time};

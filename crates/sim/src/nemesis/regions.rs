@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::AgentId;
-use holdfast_core::membership::MembershipChange;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_types::AgentId;
 use tokio::time::sleep;
 
 use super::{Nemesis, struck};
 use crate::catalogue::{self, SHOP};
 use crate::machine::Machine;
-use crate::members;
 use crate::placement::Placement;
 use crate::plan::Whom;
 use crate::regions::faults::{RegionFault, cut_off};
@@ -18,7 +17,7 @@ use crate::regions::wanderer;
 use crate::stage::{Live, Stage};
 use crate::trace::note;
 use crate::world::Trouble;
-use crate::writers;
+use crate::{members, writers};
 
 /// How long an agent may be without a lease, as while the writer changes.
 const LEASE: Duration = Duration::from_secs(8);

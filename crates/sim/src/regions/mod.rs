@@ -22,17 +22,17 @@ pub(crate) mod wanderer;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::regions::{RegionChange, ZoneMove};
-use holdfast_core::spec::Service;
-use holdfast_core::{Command, RegionName};
+use holdfast_state::Command;
+use holdfast_state::regions::registry::{RegionChange, ZoneMove};
+use holdfast_types::RegionName;
+use holdfast_types::spec::Service;
 
 use crate::catalogue::{self, SHOP};
 use crate::clients::declare;
-use crate::liveness;
 use crate::nemesis::Nemesis;
 use crate::run::Measured;
 use crate::stage::{Live, Stage};
-use crate::writers;
+use crate::{liveness, writers};
 
 /// Time in which a zone or a writer has moved, without faults.
 const MOVE: Duration = Duration::from_secs(10);

@@ -11,18 +11,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::regions::ZoneMove;
-use holdfast_core::spec::{Address, Service};
-use holdfast_core::{AgentId, Command, DnsName, Epoch, GroupId, View};
+use holdfast_state::regions::registry::ZoneMove;
+use holdfast_state::{Command, View};
+use holdfast_types::spec::{Address, Service};
+use holdfast_types::{AgentId, DnsName, Epoch, GroupId};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::faults::MOVE;
-use crate::catalogue;
 use crate::liveness::served;
 use crate::stage::{Live, Stage};
 use crate::trace::note;
-use crate::writers;
+use crate::{catalogue, writers};
 
 /// How often all agents are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(50);

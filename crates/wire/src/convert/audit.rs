@@ -1,12 +1,15 @@
 //! The audit chain: heads, records, and the facts that they hold.
 
-use holdfast_core::Timestamp;
-use holdfast_core::audit::{Content, Hash, Head, Record};
-use holdfast_core::event::Event;
+mod attestation;
+pub(crate) mod retention;
+
+use holdfast_state::audit::chain::{Content, Hash, Head, Record};
+use holdfast_state::log::event::Event;
+use holdfast_types::Timestamp;
 
 use super::Convert;
-use super::alert::SeverityName;
 use super::mapping::{Inline, List, Millis, Narrow, Nested, Raw, Required, Text, oneof};
+use super::monitoring::alert::SeverityName;
 use super::primitive::{parse, request_id, required};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -194,9 +197,9 @@ oneof!(Event => Kind in pb {
             reason: reason.clone(),
         }),
         Event::RetentionChanged { news, reason } => {
-            Kind::RetentionChanged(super::retention::changed(news, reason))
+            Kind::RetentionChanged(retention::changed(news, reason))
         }
-        Event::GroupRestored(backup) => Kind::GroupRestored(super::restoration::to_event(backup)),
+        Event::GroupRestored(backup) => Kind::GroupRestored(super::backup::restore::to_event(backup)),
         Event::NoticeDelivered { receiver, group } => {
             let (receiver, group) = (receiver.to_string(), group.clone());
             Kind::NotificationDelivered(pb::NotificationDelivered { receiver, group })
@@ -217,8 +220,8 @@ oneof!(Event => Kind in pb {
             by: e.by,
             reason: e.reason,
         }),
-        Kind::RetentionChanged(changed) => super::retention::from_changed(changed),
-        Kind::GroupRestored(e) => Ok(Event::GroupRestored(super::restoration::from_event(e))),
+        Kind::RetentionChanged(changed) => retention::from_changed(changed),
+        Kind::GroupRestored(e) => Ok(Event::GroupRestored(super::backup::restore::from_event(e))),
         Kind::NotificationDelivered(e) => {
             Ok(Event::NoticeDelivered { receiver: parse("receiver", &e.receiver)?, group: e.group })
         }

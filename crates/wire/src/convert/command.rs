@@ -1,14 +1,17 @@
 //! Log entries and their commands.
 
-use holdfast_core::Timestamp;
-use holdfast_core::access::Ask;
-use holdfast_core::command::{Command, Entry};
-use holdfast_core::observation::Target;
-use holdfast_core::patch::{Splice, ZonePatch};
+use holdfast_failover::observation::Target;
+use holdfast_state::access::rbac::Ask;
+use holdfast_state::log::command::{Command, Entry};
+use holdfast_types::Timestamp;
+use holdfast_types::zone::patch::{Splice, ZonePatch};
 
+use super::Convert;
 use super::mapping::{Inline, List, Millis, Narrow, Nested, Raw, Required, Text, message, oneof};
+use super::monitoring::outbox;
 use super::primitive::{from_list, from_request_id_bytes, list, parse, request_id_bytes, required};
-use super::{Convert, call, outbox, tsig};
+use super::recovery::hook_call;
+use super::zones::tsig;
 use crate::codec::ENTRY_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -155,14 +158,14 @@ oneof!(Command => Kind in pb {
             Kind::RecordHeartbeats(pb::RecordHeartbeats { term: *term, beats })
         }
         Command::ChangeRetention { change, reason } => {
-            Kind::ChangeRetention(super::retention::change(change, reason))
+            Kind::ChangeRetention(super::audit::retention::change(change, reason))
         }
         Command::ReportBackup { agent, report } => {
-            Kind::ReportBackup(super::backups::report(*agent, report))
+            Kind::ReportBackup(super::backup::schedule::report(*agent, report))
         }
-        Command::RecordSeen { run, seen } => Kind::RecordSeen(super::run::seen(*run, seen)),
+        Command::RecordSeen { run, seen } => Kind::RecordSeen(super::recovery::plan_run::seen(*run, seen)),
         Command::ChangeCall { agent, id, change } => {
-            Kind::ChangeCall(call::change(*agent, *id, change))
+            Kind::ChangeCall(hook_call::change(*agent, *id, change))
         }
         Command::ChangeOutbox { to, change } => Kind::ChangeOutbox(outbox::change(to, change)),
     }
@@ -197,9 +200,9 @@ oneof!(Command => Kind in pb {
             Ok(Command::RecordHeartbeats { term: proto.term, beats })
         }
         Kind::ChangeRetention(change) => super::retention_command(change),
-        Kind::ReportBackup(proto) => super::backups::from_report(proto),
-        Kind::RecordSeen(proto) => super::run::from_seen(&proto),
-        Kind::ChangeCall(proto) => call::from_change(proto),
+        Kind::ReportBackup(proto) => super::backup::schedule::from_report(proto),
+        Kind::RecordSeen(proto) => super::recovery::plan_run::from_seen(&proto),
+        Kind::ChangeCall(proto) => hook_call::from_change(proto),
         Kind::ChangeOutbox(proto) => {
             let (to, change) = outbox::from_change(proto)?;
             Ok(Command::ChangeOutbox { to, change })

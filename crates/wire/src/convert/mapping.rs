@@ -17,11 +17,11 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::hash::Hash;
-use holdfast_core::id::{CallId, ChangeId, IncidentId, RunId};
-use holdfast_core::octets::Octets;
-use holdfast_core::resource::{HookNumber, Percent, Period};
-use holdfast_core::{AgentId, BootId, Epoch, GroupId, OverrideId, Timestamp};
+use holdfast_ops::resource::{HookNumber, Percent, Period};
+use holdfast_types::hash::Hash;
+use holdfast_types::id::{CallId, ChangeId, IncidentId, RunId};
+use holdfast_types::octets::Octets;
+use holdfast_types::{AgentId, BootId, Epoch, GroupId, OverrideId, Timestamp};
 
 use super::Convert;
 use super::primitive::{from_list, from_ms, hash, list, ms, narrow, parse, required};

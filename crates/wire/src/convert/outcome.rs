@@ -1,8 +1,9 @@
 //! Answers to entries, refusals among them.
 
-use holdfast_core::spec::SpecError;
-use holdfast_core::update::UpdateRefusal;
-use holdfast_core::{Outcome, OverrideId, Rejection, Reply, Timestamp};
+use holdfast_state::{Outcome, Rejection, Reply};
+use holdfast_types::spec::SpecError;
+use holdfast_types::zone::update::UpdateRefusal;
+use holdfast_types::{OverrideId, Timestamp};
 
 use super::Convert;
 use crate::codec::OUTCOME_FORMAT;

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 
-use holdfast_core::hash::Hash;
-use holdfast_core::{RequestId, Timestamp};
+use holdfast_types::hash::Hash;
+use holdfast_types::{RequestId, Timestamp};
 
 use super::Convert;
 use crate::error::DecodeError;
@@ -85,7 +85,7 @@ pub(super) fn hash(field: &str, bytes: &[u8]) -> Result<Hash, DecodeError> {
 }
 
 pub(super) fn ms(duration: Duration) -> u64 {
-    holdfast_core::time::millis(duration)
+    holdfast_types::time::millis(duration)
 }
 
 pub(super) fn from_ms(ms: u64) -> Duration {

@@ -3,40 +3,47 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::alert::Outbox;
-use holdfast_core::backups::BackupLedger;
-use holdfast_core::ballot::SignedVote;
-use holdfast_core::call::HookCalls;
-use holdfast_core::command::Outcome;
-use holdfast_core::copied::Copied;
-use holdfast_core::drill::Drills;
-use holdfast_core::guidance::Guidance;
-use holdfast_core::observation::Target;
-use holdfast_core::offline::OfflineMarks;
-use holdfast_core::readiness::PlanChecks;
-use holdfast_core::removals::Removals;
-use holdfast_core::resource::{Resource, ResourceKey, ResourceState};
-use holdfast_core::retention::Retention;
-use holdfast_core::revision::Revisions;
-use holdfast_core::selection::{Admission, Automatic, Departures};
-use holdfast_core::spec::Record;
-use holdfast_core::state::{
+use holdfast_failover::observation::Target;
+use holdfast_failover::placement::Guidance;
+use holdfast_failover::removals::Removals;
+use holdfast_failover::selection::{Admission, Automatic, Departures};
+use holdfast_failover::status::Agent;
+use holdfast_failover::vote_signature::SignedVote;
+use holdfast_ops::alert::Outbox;
+use holdfast_ops::resource::{Resource, ResourceKey, ResourceState};
+use holdfast_state::audit::retention::Retention;
+use holdfast_state::backup::ledger::BackupLedger;
+use holdfast_state::failover::offline_override::OfflineMarks;
+use holdfast_state::log::command::Outcome;
+use holdfast_state::recovery::drill::Drills;
+use holdfast_state::recovery::hook_call::HookCalls;
+use holdfast_state::recovery::readiness::PlanChecks;
+use holdfast_state::resources::revision::Revisions;
+use holdfast_state::view::Dynamic;
+use holdfast_state::{
     AgentState, CheckState, EndpointState, OpinionState, ServiceState, Snapshot, StoredReply,
     ZoneState,
 };
-use holdfast_core::view::{Agent, Dynamic};
-use holdfast_core::{AgentId, BootId, DnsName, Epoch, GroupId, RequestId, ResourceName, Timestamp};
+use holdfast_types::spec::Record;
+use holdfast_types::zone::copied::Copied;
+use holdfast_types::{
+    AgentId, BootId, DnsName, Epoch, GroupId, RequestId, ResourceName, Timestamp,
+};
 
-use super::alert::{alert, from_alert};
-use super::authorization::from_state as from_authorization;
-use super::incident::{from_incident, from_outside_change, incident, outside_change};
-use super::orders::{from_part_pause, part_pause};
+use super::Convert;
+use super::failover::overrides::{from_part_pause, part_pause};
+use super::failover::writer_lease::from_state as from_authorization;
+use super::monitoring::alert::{alert, from_alert};
+use super::monitoring::incident::{from_incident, from_outside_change, incident, outside_change};
+use super::monitoring::{outages, outbox, slo};
 use super::primitive::{
     enumerated, from_list, from_request_id_bytes, list, narrow, optional, parse, parse_option,
     request_id_bytes, required, stamps,
 };
-use super::revision::{from_pending, pending};
-use super::{Convert, call, objective, outages, outbox, plan, tsig};
+use super::recovery::hook_call;
+use super::resources::revision::{from_pending, pending};
+use super::resources::window_schedule;
+use super::zones::tsig;
 use crate::codec::SNAPSHOT_FORMAT;
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as pb;
@@ -70,7 +77,11 @@ impl Convert for Snapshot {
             pause: self.pause.as_ref().map(Convert::to_proto),
             audit: Some(self.audit.to_proto()),
             writers: (self.writers != Arc::default()).then(|| self.writers.to_proto()),
-            authorizations: self.authorizations.iter().map(super::authorization::state).collect(),
+            authorizations: self
+                .authorizations
+                .iter()
+                .map(super::failover::writer_lease::state)
+                .collect(),
             membership: Some(self.membership.to_proto()),
             tsig_keys: self.tsig_keys.iter().map(tsig::to_proto).collect(),
             agents: self.agents.values().map(agent).collect(),
@@ -96,7 +107,7 @@ impl Convert for Snapshot {
             outbox: self.outbox.places.iter().map(outbox::place).collect(),
             notices_dropped: self.outbox.dropped,
             failing_receivers: self.outbox.failing.iter().map(outbox::failing).collect(),
-            plans: self.plans.iter().map(plan::state).collect(),
+            plans: self.plans.iter().map(window_schedule::state).collect(),
             drills: (*self.drills != Drills::default()).then(|| self.drills.to_proto()),
             sealing: (self.sealing != Arc::default()).then(|| self.sealing.to_proto()),
             inheritance: self.inheritance.as_ref().map(|had| had.to_proto()),
@@ -113,20 +124,20 @@ impl Convert for Snapshot {
             warned_at_ms: self.warned_at.0,
             offline: (self.offline != OfflineMarks::default()).then(|| self.offline.to_proto()),
             watched: self.watched,
-            credentials: super::credentials::state(&self.credentials),
+            credentials: super::access::credentials::state(&self.credentials),
             runs: self.runs.values().map(|run| run.to_proto()).collect(),
-            headroom: super::run::headroom(&self.headroom),
-            readiness: super::readiness::state(&self.readiness),
+            headroom: super::recovery::plan_run::headroom(&self.headroom),
+            readiness: super::recovery::readiness::state(&self.readiness),
             fired: self.fired.iter().map(ToString::to_string).collect(),
-            calls: call::state(&self.calls),
+            calls: hook_call::state(&self.calls),
             journeys: self.journeys.iter().map(outages::outages).collect(),
-            objectives: self.objectives.iter().map(objective::state).collect(),
+            objectives: self.objectives.iter().map(slo::state).collect(),
         }
     }
 
     #[expect(clippy::too_many_lines, reason = "one field each: the compiler finds a missing one")]
     fn from_proto(proto: pb::Snapshot) -> Result<Self, DecodeError> {
-        let overrides: Vec<holdfast_core::overrides::Override> =
+        let overrides: Vec<holdfast_failover::overrides::Override> =
             from_list("overrides", proto.overrides)?;
         let order = |o: pb::ReplyOrder| Ok((Timestamp(o.at_ms), known_id(&o.request_id)?));
         let reply = |r: pb::ReplyState| {
@@ -176,7 +187,7 @@ impl Convert for Snapshot {
                 dropped: proto.notices_dropped,
                 failing: each("failing_receivers", proto.failing_receivers, outbox::from_failing)?,
             }),
-            plans: each("plans", proto.plans, plan::from_state)?,
+            plans: each("plans", proto.plans, window_schedule::from_state)?,
             drills: Arc::new(optional("drills", proto.drills)?.unwrap_or_default()),
             sealing: Arc::new(optional("sealing", proto.sealing)?.unwrap_or_default()),
             inheritance: optional("inheritance", proto.inheritance)?.map(Arc::new),
@@ -194,13 +205,13 @@ impl Convert for Snapshot {
             offline: optional::<OfflineMarks>("offline", proto.offline)?.unwrap_or_default(),
             watched: proto.watched,
             credentials: Arc::new(optional("credentials", proto.credentials)?.unwrap_or_default()),
-            runs: each("runs", proto.runs, super::run::from_run)?,
-            headroom: super::run::from_headroom(proto.headroom)?,
+            runs: each("runs", proto.runs, super::recovery::plan_run::from_run)?,
+            headroom: super::recovery::plan_run::from_headroom(proto.headroom)?,
             readiness: optional::<PlanChecks>("readiness", proto.readiness)?.unwrap_or_default(),
             fired: each("fired", proto.fired, |name| parse("plan", &name))?,
             calls: optional::<HookCalls>("calls", proto.calls)?.unwrap_or_default(),
             journeys: each("journeys", proto.journeys, outages::from_outages)?,
-            objectives: each("objectives", proto.objectives, objective::from_state)?,
+            objectives: each("objectives", proto.objectives, slo::from_state)?,
         })
     }
 }
@@ -280,7 +291,7 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
     let paged: Option<Target> = optional("paged", proto.paged)?;
     let conditions = optional("conditions", proto.conditions)?;
     let (sequence, roles) = (proto.sequence, optional("roles", proto.roles)?);
-    let signer = proto.signer.map(holdfast_core::octets::Octets);
+    let signer = proto.signer.map(holdfast_types::octets::Octets);
     Ok((agent.id, AgentState { agent, boot, sequence, paged, conditions, roles, signer }))
 }
 
@@ -315,7 +326,7 @@ fn zone(state: &ZoneState) -> pb::ZoneState {
 }
 
 fn from_zone(proto: pb::ZoneState) -> Result<(DnsName, ZoneState), DecodeError> {
-    let zone: holdfast_core::spec::Zone = required("zone", proto.zone)?;
+    let zone: holdfast_types::spec::Zone = required("zone", proto.zone)?;
     let name = zone.name.clone();
     let signing = optional("signing", proto.signing)?.unwrap_or_default();
     let copied: Option<Copied> = optional("copied", proto.copied)?;
@@ -367,7 +378,7 @@ fn service(state: &ServiceState) -> pb::ServiceState {
         recheck_ms: state.recheck.map(|at| at.0),
         unjudged: state.unjudged.iter().map(ToString::to_string).collect(),
         guidance: (state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
-        rerouting: super::reroute::rerouting(&state.rerouting),
+        rerouting: super::failover::reroute::rerouting(&state.rerouting),
         writer: state.writer.as_deref().map(Convert::to_proto),
         hosts: state.hosts.to_proto(),
     }
@@ -375,8 +386,8 @@ fn service(state: &ServiceState) -> pb::ServiceState {
 
 fn from_service(
     proto: pb::ServiceState,
-) -> Result<(holdfast_core::ServiceId, Arc<ServiceState>), DecodeError> {
-    let spec: holdfast_core::spec::Service = required("spec", proto.spec)?;
+) -> Result<(holdfast_types::ServiceId, Arc<ServiceState>), DecodeError> {
+    let spec: holdfast_types::spec::Service = required("spec", proto.spec)?;
     let state = ServiceState {
         revision: proto.revision,
         epoch: Epoch(proto.epoch),
@@ -432,7 +443,7 @@ impl Convert for Automatic {
     type Proto = pb::Automatic;
 
     fn to_proto(&self) -> pb::Automatic {
-        let admitted = |(endpoint, admission): (&holdfast_core::EndpointName, &Admission)| {
+        let admitted = |(endpoint, admission): (&holdfast_types::EndpointName, &Admission)| {
             pb::Admitted { endpoint: endpoint.to_string(), admission: admission.to_proto() }
         };
         pb::Automatic {
@@ -456,7 +467,7 @@ impl Convert for Automatic {
     }
 }
 
-fn endpoint((name, state): (&holdfast_core::EndpointName, &EndpointState)) -> pb::EndpointState {
+fn endpoint((name, state): (&holdfast_types::EndpointName, &EndpointState)) -> pb::EndpointState {
     pb::EndpointState {
         endpoint: name.to_string(),
         verdict: state.verdict.to_proto(),
@@ -471,7 +482,7 @@ fn endpoint((name, state): (&holdfast_core::EndpointName, &EndpointState)) -> pb
 
 fn from_endpoint(
     proto: pb::EndpointState,
-) -> Result<(holdfast_core::EndpointName, EndpointState), DecodeError> {
+) -> Result<(holdfast_types::EndpointName, EndpointState), DecodeError> {
     let state = EndpointState {
         verdict: enumerated("verdict", proto.verdict)?,
         since: Timestamp(proto.since_ms),
@@ -484,7 +495,7 @@ fn from_endpoint(
     Ok((parse("endpoint", &proto.endpoint)?, state))
 }
 
-fn check((name, state): (&holdfast_core::CheckName, &CheckState)) -> pb::CheckState {
+fn check((name, state): (&holdfast_types::CheckName, &CheckState)) -> pb::CheckState {
     pb::CheckState {
         check: name.to_string(),
         fingerprint: state.fingerprint,
@@ -495,7 +506,7 @@ fn check((name, state): (&holdfast_core::CheckName, &CheckState)) -> pb::CheckSt
 
 fn from_check(
     proto: pb::CheckState,
-) -> Result<(holdfast_core::CheckName, CheckState), DecodeError> {
+) -> Result<(holdfast_types::CheckName, CheckState), DecodeError> {
     let opinions = each("opinions", proto.opinions, from_opinion)?;
     let verdict = enumerated("verdict", proto.verdict)?;
     let state = CheckState { fingerprint: proto.fingerprint, verdict, opinions };

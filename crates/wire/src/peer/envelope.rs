@@ -1,10 +1,9 @@
 //! Converts messages between agents, and refusals, to and from protobuf.
 
-use holdfast_core::{AgentId, GroupId};
+use holdfast_types::{AgentId, GroupId};
 
 use super::{Message, MessageKind, PeerRefusal, RefusalReason};
-use crate::pb::internal::v1 as pb;
-use crate::pb::internal::v1::RefusalReason as Number;
+use crate::pb::internal::v1::{self as pb, RefusalReason as Number};
 
 pub(super) fn to_proto(message: Message) -> pb::PeerMessage {
     pb::PeerMessage {

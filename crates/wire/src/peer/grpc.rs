@@ -21,7 +21,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _};
-use holdfast_core::AgentId;
+use holdfast_types::AgentId;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
@@ -29,7 +29,7 @@ use tonic::{Code, Request, Response, Status};
 use tonic_prost::ProstCodec;
 
 use super::envelope::{refusal_from_proto, to_proto};
-use super::line::{Line, MAX_BODY_BYTES};
+use super::stream::{Line, MAX_BODY_BYTES};
 use super::{
     MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES, Message, MessageKind, PeerAddress, PeerRefusal,
     RefusalReason, Wire, WireError,

@@ -11,8 +11,8 @@
 
 mod envelope;
 mod grpc;
-mod line;
 mod server;
+mod stream;
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use holdfast_core::{AgentId, GroupId};
+use holdfast_types::{AgentId, GroupId};
 
 pub use grpc::{GrpcWire, GrpcWireConfig};
 pub use server::{CONNECTIONS, SILENCE, ServeError, serve};

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, StreamExt as _};
-use holdfast_core::ActorKind;
+use holdfast_state::ActorKind;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio_util::task::AbortOnDropHandle;
@@ -28,11 +28,11 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::envelope::{from_proto, refusal_to_proto};
 use super::grpc::chain;
-use super::line::{Line, MAX_ASKED};
+use super::stream::{Line, MAX_ASKED};
 use super::{
     MAX_MESSAGE_BYTES, MessageKind, PeerHandler, PeerRefusal, RefusalReason, Sender, WireError,
 };
-use crate::door::{ConnectionLimits, Door, Port};
+use crate::listener::{ConnectionLimits, LimitedListener, Port};
 use crate::pb::internal::v1 as pb;
 use crate::pb::internal::v1::peer_service_server::{PeerService, PeerServiceServer};
 use crate::tls::{CertificateFacts, Identity, ServerTls};
@@ -71,23 +71,23 @@ struct Peers {
     /// Closed when the server accepts no more messages.
     open: watch::Receiver<()>,
     /// The limits of each connection, by its address.
-    places: Arc<Mutex<BTreeMap<Option<SocketAddr>, Weak<Places>>>>,
+    places: Arc<Mutex<BTreeMap<Option<SocketAddr>, Weak<StreamLimits>>>>,
 }
 
 /// The limits for the conversations of one connection. Appends and proposals have one each.
 #[derive(Debug)]
-struct Places {
+struct StreamLimits {
     appends: Semaphore,
     proposals: Semaphore,
 }
 
-impl Default for Places {
+impl Default for StreamLimits {
     fn default() -> Self {
         Self { appends: Semaphore::new(MAX_ASKED), proposals: Semaphore::new(MAX_ASKED) }
     }
 }
 
-impl Places {
+impl StreamLimits {
     /// Takes a permit for a message. Errors: it does not belong in a conversation, or too many are
     /// under way.
     fn take(&self, question: &pb::PeerMessage) -> Result<SemaphorePermit<'_>, PeerRefusal> {
@@ -126,7 +126,7 @@ pub async fn serve(
     let (closing, open) = watch::channel(());
     let peers = Peers { handler, open, places: Arc::default() };
     let trust = tls.clone();
-    let incoming = Door::new(listener, Port::Peers, CONNECTIONS, SILENCE).incoming();
+    let incoming = LimitedListener::new(listener, Port::Peers, CONNECTIONS, SILENCE).incoming();
     let service = PeerServiceServer::new(peers)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
@@ -214,7 +214,7 @@ impl Peers {
     }
 
     /// The limits that all conversations of a connection share.
-    fn places_of(&self, connection: Option<SocketAddr>) -> Arc<Places> {
+    fn places_of(&self, connection: Option<SocketAddr>) -> Arc<StreamLimits> {
         let mut connections = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         connections.retain(|_, places| places.strong_count() > 0);
         if let Some(places) = connections.get(&connection).and_then(Weak::upgrade) {
@@ -230,7 +230,7 @@ impl Peers {
 struct Conversation {
     peers: Peers,
     entitled: Entitled,
-    places: Arc<Places>,
+    places: Arc<StreamLimits>,
 }
 
 impl Conversation {
@@ -332,14 +332,14 @@ fn reply(result: Result<bytes::Bytes, PeerRefusal>) -> pb::PeerReply {
 mod tests {
     use bytes::Bytes;
     use futures_util::future::BoxFuture;
-    use holdfast_core::{AgentId, GroupId};
+    use holdfast_types::{AgentId, GroupId};
     use tokio::sync::mpsc;
     use tokio::task::JoinHandle;
     use tonic::transport::{Channel, Endpoint};
 
     use super::super::envelope::to_proto;
     use super::super::grpc::answer;
-    use super::super::line::MAX_BODY_BYTES;
+    use super::super::stream::MAX_BODY_BYTES;
     use super::super::{GrpcWire, GrpcWireConfig, Message, PeerAddress, Wire as _};
     use super::*;
     use crate::pb::internal::v1::peer_service_client::PeerServiceClient;

@@ -3,23 +3,23 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_core::audit::Record;
-use holdfast_core::id::{ChangeId, IncidentId};
-use holdfast_core::membership::MembershipChange;
-use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::ZoneState;
-use holdfast_core::{Actor, AgentId, Command, Entry, GroupId, Sealed, State, Timestamp};
+use holdfast_state::audit::chain::Record;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::{Actor, Command, Entry, State, ZoneState};
+use holdfast_types::id::{ChangeId, IncidentId};
+use holdfast_types::spec::{Service, Zone};
+use holdfast_types::{AgentId, GroupId, Sealed, Timestamp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use prost::Message as _;
 
 use super::value;
 use crate::codec::ENTRY_FORMAT;
-use crate::command::Proposal;
+use crate::command::{self, Proposal};
 use crate::convert::request_id;
 use crate::lookup::{Lookup, LookupReply};
 use crate::pb::internal::v1 as internal;
-use crate::{Convert, DecodeError, command, entry, outcome, report, snapshot};
+use crate::{Convert, DecodeError, entry, outcome, report, snapshot};
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
@@ -126,15 +126,15 @@ proptest! {
     fn snapshots_hold_runs(run in value::plan_run(), percent: u16) {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         for (id, target) in &run.targets {
-            let report = holdfast_core::run::Headroom { percent, at: run.started_at };
+            let report = holdfast_state::recovery::run::Headroom { percent, at: run.started_at };
             snapshot.headroom.insert(id.clone(), [(target.to.clone(), report)].into());
         }
         snapshot.fired.insert(run.plan.clone());
         snapshot.runs.insert(run.id, Arc::new(run));
         prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
-        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        let stored = holdfast_types::stored::encode(&snapshot, State::LOGIC_VERSION);
         prop_assert_eq!(stored.unlisted, None);
-        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+        prop_assert_eq!(holdfast_types::stored::decode(&stored.bytes, stored.version), Some(snapshot));
     }
 
     #[test]
@@ -142,10 +142,10 @@ proptest! {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         snapshot.ownership = Arc::new(ownership);
         prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
-        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        let stored = holdfast_types::stored::encode(&snapshot, State::LOGIC_VERSION);
         let version = if snapshot.ownership.carried_pauses.is_empty() { 15 } else { 18 };
         prop_assert_eq!((stored.unlisted, stored.version), (None, version));
-        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+        prop_assert_eq!(holdfast_types::stored::decode(&stored.bytes, stored.version), Some(snapshot));
     }
 
     #[test]
@@ -153,9 +153,9 @@ proptest! {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         snapshot.credentials = Arc::new(credentials);
         prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
-        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        let stored = holdfast_types::stored::encode(&snapshot, State::LOGIC_VERSION);
         prop_assert_eq!((stored.unlisted, stored.version), (None, 14));
-        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+        prop_assert_eq!(holdfast_types::stored::decode(&stored.bytes, stored.version), Some(snapshot));
     }
 
     #[test]
@@ -163,9 +163,9 @@ proptest! {
         let mut snapshot = State::new(GroupId(1)).snapshot().clone();
         snapshot.objectives.insert("up".parse().expect("a name"), Arc::new(objective));
         prop_assert_eq!(snapshot::decode(&snapshot::encode(&snapshot)), Ok(snapshot.clone()));
-        let stored = holdfast_core::stored::encode(&snapshot, State::LOGIC_VERSION);
+        let stored = holdfast_types::stored::encode(&snapshot, State::LOGIC_VERSION);
         prop_assert_eq!(stored.unlisted, None);
-        prop_assert_eq!(holdfast_core::stored::decode(&stored.bytes, stored.version), Some(snapshot));
+        prop_assert_eq!(holdfast_types::stored::decode(&stored.bytes, stored.version), Some(snapshot));
     }
 
     #[test]
@@ -214,7 +214,7 @@ proptest! {
 
     #[test]
     fn request_ids_are_read_as_they_are_written(id: u128, upper: bool) {
-        let id = holdfast_core::RequestId(id);
+        let id = holdfast_types::RequestId(id);
         let text = id.to_string();
         let text = if upper { text.to_uppercase() } else { text };
         prop_assert_eq!(request_id(&text), Ok(id));

@@ -13,12 +13,12 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use holdfast_core::audit::Record as AuditRecord;
-use holdfast_core::copied::Fetched;
-use holdfast_core::spec::{Service, Zone};
-use holdfast_core::state::Snapshot;
-use holdfast_core::view::Answers;
-use holdfast_core::{Entry, GroupId, State, stored};
+use holdfast_failover::answers::Answers;
+use holdfast_state::audit::chain::Record as AuditRecord;
+use holdfast_state::{Entry, Snapshot, State};
+use holdfast_types::spec::{Service, Zone};
+use holdfast_types::zone::copied::Fetched;
+use holdfast_types::{GroupId, stored};
 
 use crate::codec::{entry, outcome, report, snapshot};
 
@@ -53,7 +53,7 @@ fn marked<T: serde::Serialize>(value: &T, version: u32) -> Vec<u8> {
     let encoded = stored::encode(value, version);
     assert_eq!(
         encoded.unlisted, None,
-        "not listed in crates/core/src/base/stored/shapes.rs: {INSTEAD}"
+        "not listed in crates/types/src/stored/shapes.rs: {INSTEAD}"
     );
     let version = u8::try_from(encoded.version).expect("a small number");
     [&[version], &*encoded.bytes].concat()

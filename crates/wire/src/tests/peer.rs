@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
-use holdfast_core::{AgentId, GroupId};
+use holdfast_types::{AgentId, GroupId};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 

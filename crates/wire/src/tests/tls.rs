@@ -2,7 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
-use holdfast_core::{ActorKind, Timestamp};
+use holdfast_state::ActorKind;
+use holdfast_types::Timestamp;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject as _;
 

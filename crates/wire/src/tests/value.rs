@@ -10,61 +10,60 @@ mod custody;
 mod drill;
 mod event;
 mod guidance;
-mod incident;
-mod lookup;
-mod objective;
+pub(crate) mod incident;
+pub(crate) mod lookup;
+pub(crate) mod objective;
 mod offline;
 mod ownership;
 mod retention;
 mod run;
-mod service;
-mod zone;
+pub(crate) mod service;
+pub(crate) mod zone;
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use holdfast_core::alert::{
-    AgentCondition, AgentConditions, AgentTrouble, AlertFamily, AlertKey, AttemptResult,
-    Destination, GroupKey, Labels, Letter, OutboxChange, OutsideAlert, OutsideReport, Severity,
-    Span,
-};
-use holdfast_core::audit::{Content, Head, Record as AuditRecord};
-use holdfast_core::copied::Fetched;
-use holdfast_core::decision::{Basis, BlockReason, Cause, Selection, Served};
-use holdfast_core::event::Event;
-use holdfast_core::id::{ChangeId, IncidentId};
-use holdfast_core::incident::{
-    ChangeDetails, ChangeReport, FollowUp, Incident, IncidentCause, IncidentChange, IncidentNote,
-    IncidentStatus, NewIncident, NewNote, OutsideChange, Postmortem, PostmortemStatus,
-};
-use holdfast_core::membership::{Member, MembershipChange};
-use holdfast_core::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_core::overrides::{Order, Override, Pause, Scope};
-use holdfast_core::patch::{Splice, ZonePatch};
-use holdfast_core::pauses::PausedPart;
-use holdfast_core::plan::Plan;
-use holdfast_core::propagation::{
+use holdfast_failover::decision::{Basis, BlockReason, Cause, Selection, Served};
+use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::overrides::{Order, Override, Pause, Scope};
+use holdfast_failover::pauses::PausedPart;
+use holdfast_failover::propagation::{
     Convergence, Delegation, Ending, Fault, Figures, ParentSighting, QueryType, Seen, Sighting,
     Unasked,
 };
-use holdfast_core::quorum::{Evidence, Verdict};
-use holdfast_core::resource::{ResourceKey, ResourceKind};
-use holdfast_core::sample::{
+use holdfast_failover::quorum::{Evidence, Verdict};
+use holdfast_failover::sample::{
     Abstention, AbstentionKind, EndpointRole, Failure, FailureKind, Phase,
 };
-use holdfast_core::sealed::SealingKeyId;
-use holdfast_core::signing::{Ds, ParentDs, Signing, SigningChange, ZoneKey};
-use holdfast_core::spec::Tier;
-use holdfast_core::spec::*;
-use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
-use holdfast_core::ttl::TtlCause;
-use holdfast_core::update::{
+use holdfast_failover::ttl::TtlCause;
+use holdfast_ops::alert::{
+    AgentCondition, AgentConditions, AgentTrouble, AlertFamily, AlertKey, AttemptResult,
+    Destination, GroupKey, Labels, OutboxChange, OutsideAlert, OutsideReport, PendingNotification,
+    Severity, Span,
+};
+use holdfast_ops::incident::{
+    ChangeDetails, ChangeReport, FollowUp, Incident, IncidentCause, IncidentChange, IncidentNote,
+    IncidentStatus, NewIncident, NewNote, OutsideChange, Postmortem, PostmortemStatus,
+};
+use holdfast_ops::resource::{ResourceKey, ResourceKind};
+use holdfast_state::audit::chain::{Content, Head, Record as AuditRecord};
+use holdfast_state::cluster::membership::{Member, MembershipChange};
+use holdfast_state::log::event::Event;
+use holdfast_state::resources::window_schedule::Plan;
+use holdfast_state::{Actor, ActorKind, Command, Entry, Outcome, Rejection, Reply};
+use holdfast_types::id::{ChangeId, IncidentId};
+use holdfast_types::sealed::SealingKeyId;
+use holdfast_types::spec::{Tier, *};
+use holdfast_types::zone::copied::Fetched;
+use holdfast_types::zone::patch::{Splice, ZonePatch};
+use holdfast_types::zone::signing::{Ds, ParentDs, Signing, SigningChange, ZoneKey};
+use holdfast_types::zone::tsig::{TsigAlgorithm, TsigKey};
+use holdfast_types::zone::update::{
     Action, Change, Condition, Prerequisite, UpdateCode, UpdateRefusal, ZoneUpdate,
 };
-use holdfast_core::{
-    Actor, ActorKind, AgentId, AgentName, BootId, CheckName, Command, DnsName, EndpointName, Entry,
-    Epoch, Outcome, OverrideId, PoolName, RegionName, Rejection, Reply, RequestId, ResourceName,
-    Sealed, ServiceId, Timestamp,
+use holdfast_types::{
+    AgentId, AgentName, BootId, CheckName, DnsName, EndpointName, Epoch, OverrideId, PoolName,
+    RegionName, RequestId, ResourceName, Sealed, ServiceId, Timestamp,
 };
 use proptest::collection::vec;
 use proptest::option::of;

@@ -3,7 +3,7 @@
 //! The chain has been verified before; this only reads. A certificate without our URI is a person's at most, so that
 //! a foreign certificate authority cannot make agents.
 
-use holdfast_core::{Actor, ActorKind};
+use holdfast_state::{Actor, ActorKind};
 use rustls_pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};

@@ -14,8 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use holdfast_core::hash::Hash;
-use holdfast_core::{ActorKind, Timestamp};
+use holdfast_state::ActorKind;
+use holdfast_types::Timestamp;
+use holdfast_types::hash::Hash;
 use prost::Message as _;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};

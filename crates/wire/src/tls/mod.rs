@@ -6,24 +6,24 @@
 //!
 //! What it does not do: watch files. Whoever sees new ones loads them and renews what is in use ([`LiveTls`]).
 
-mod facts;
+mod certificate_info;
 mod identity;
 mod join;
 mod live;
 mod material;
-mod open;
+mod server_only;
 mod signature;
 mod trust;
 
 use std::path::PathBuf;
 
-pub use facts::CertificateFacts;
+pub use certificate_info::CertificateFacts;
 pub use identity::{Identity, IdentityError};
 pub use join::{JoinDesk, redeem_token};
 pub(crate) use live::Dialler;
 pub use live::{ClientTls, LiveTls, ServerTls};
 pub use material::{TlsFiles, TlsMaterial};
-pub use open::OpenTls;
+pub use server_only::OpenTls;
 pub use signature::DocumentSignature;
 pub use trust::Secured;
 
@@ -39,7 +39,7 @@ pub enum TlsError {
         why: String,
     },
     /// The name of a file is the key itself.
-    #[error("{}", holdfast_core::pem::NO_FILE)]
+    #[error("{}", holdfast_types::pem::NO_FILE)]
     NoFile,
     /// A file belongs to somebody else.
     #[error(
@@ -69,7 +69,7 @@ pub enum TlsError {
         /// The file.
         file: String,
         /// Its end.
-        expired: holdfast_core::Timestamp,
+        expired: holdfast_types::Timestamp,
     },
     /// An authority's certificate is past its end, and with it all that it signed.
     #[error(
@@ -80,7 +80,7 @@ pub enum TlsError {
         /// The file.
         file: String,
         /// Its end.
-        expired: holdfast_core::Timestamp,
+        expired: holdfast_types::Timestamp,
     },
     /// A certificate is before its beginning.
     #[error(
@@ -90,7 +90,7 @@ pub enum TlsError {
         /// The file.
         file: String,
         /// Its beginning.
-        begins: holdfast_core::Timestamp,
+        begins: holdfast_types::Timestamp,
     },
     /// The key is another certificate's.
     #[error(

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use rustls::SignatureScheme;
 use rustls_pki_types::CertificateDer;
 use x509_parser::prelude::{FromDer as _, X509Certificate};

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use holdfast_core::RequestId;
 use holdfast_tests::cluster::Cluster;
 use holdfast_tests::poll;
+use holdfast_types::RequestId;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use tokio::task::JoinSet;

@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use holdfast_core::ResourceName;
-use holdfast_core::time::millis;
+use holdfast_types::ResourceName;
+use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::rpc;
-use crate::events::custody;
+use crate::events::access;
+use crate::humanize;
 use crate::output::{Cell, Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
-use crate::words;
 
 /// Arguments of `access request`.
 #[derive(Debug, clap::Args)]
@@ -21,7 +21,7 @@ pub(crate) struct RequestArgs {
     #[arg(long, value_name = "KIND/NAME")]
     on: Vec<String>,
     /// How long you need it, from the approval on; at most 24h.
-    #[arg(long = "for", value_parser = words::parse_duration, value_name = "DURATION")]
+    #[arg(long = "for", value_parser = humanize::parse_duration, value_name = "DURATION")]
     lasting: Duration,
     /// Why you need it; the approver and the audit log get this.
     #[arg(long, value_name = "TEXT")]
@@ -46,7 +46,7 @@ pub(crate) struct LockdownArgs {
     #[arg(value_name = "INCIDENT", required_unless_present = "end")]
     incident: Option<u64>,
     /// How long the lockdown lasts; at most 24h.
-    #[arg(long = "for", value_parser = words::parse_duration, value_name = "DURATION", required_unless_present = "end")]
+    #[arg(long = "for", value_parser = humanize::parse_duration, value_name = "DURATION", required_unless_present = "end")]
     lasting: Option<Duration>,
     /// Why; everybody whose change is refused gets this.
     #[arg(long, value_name = "TEXT", required_unless_present = "end")]
@@ -61,7 +61,7 @@ pub(super) async fn request(args: RequestArgs, session: &Session) -> Outcome {
     let client = session.client()?;
     let RequestArgs { role, on, lasting, reason } = args;
     let wish = pb::AccessWish { role: role.to_string(), on, lasting_ms: millis(lasting), reason };
-    let asked = custody::wish(&wish);
+    let asked = access::wish(&wish);
     let message =
         pb::RequestAccessRequest { request_id: client.request_id(), wish: Some(wish), group: 0 };
     let answer = rpc!(client.settle("ask for access"), grants.request_access(message)).await?;
@@ -90,8 +90,8 @@ pub(super) async fn review(
     let answer = rpc!(client.settle(what), grants.review_access(message)).await?;
     let text = match &answer.entry {
         Some(pb::AccessEntry { request: Some(request), state }) => {
-            let wish = custody::wish(&request.wish.clone().unwrap_or_default());
-            let until = request.until_ms.filter(|_| state == "granted").map(words::moment);
+            let wish = access::wish(&request.wish.clone().unwrap_or_default());
+            let until = request.until_ms.filter(|_| state == "granted").map(humanize::moment);
             let until = until.map(|until| format!(", until {until}")).unwrap_or_default();
             format!("request {id} of {} is {state}: {}{until}", request.by, shown(&wish))
         }
@@ -115,9 +115,9 @@ pub(super) async fn list(session: &Session) -> Outcome {
             Cell::new(request.id),
             Cell::new(&entry.state),
             Cell::new(request.by),
-            Cell::new(custody::wish(&wish)),
-            Cell::new(words::dash(&request.reviewer)),
-            Cell::new(request.until_ms.map_or_else(|| "-".to_owned(), words::moment)),
+            Cell::new(access::wish(&wish)),
+            Cell::new(humanize::dash(&request.reviewer)),
+            Cell::new(request.until_ms.map_or_else(|| "-".to_owned(), humanize::moment)),
             Cell::new(wish.reason),
         ]);
     }
@@ -128,7 +128,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
 
 /// The line that tells of a lockdown.
 pub(crate) fn warning(lockdown: &pb::Lockdown) -> String {
-    format!("LOCKDOWN: {} (holdfast access lockdown --end)", shown(&custody::lockdown(lockdown)))
+    format!("LOCKDOWN: {} (holdfast access lockdown --end)", shown(&access::lockdown(lockdown)))
 }
 
 /// Begins, renews or ends the lockdown.

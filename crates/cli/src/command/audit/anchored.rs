@@ -9,7 +9,7 @@ use std::path::Path;
 use holdfast_audit::{
     Anchoring, Anchors, Contiguity, Mismatch, Tampering, TamperingKind, verify_export_with,
 };
-use holdfast_core::audit::{Head, Record};
+use holdfast_state::audit::chain::{Head, Record};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
@@ -17,12 +17,12 @@ use super::VerifyArgs;
 use super::checkpoint::{self, Trust};
 use super::votes::Votes;
 use crate::client::Client;
-use crate::command::records;
+use crate::command::audit::records;
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::{Page, shown};
 use crate::session::{Outcome, Session};
-use crate::words;
 
 /// What was found in some records.
 #[derive(Debug)]
@@ -253,7 +253,7 @@ impl Found {
                 0 => String::new(),
                 _ => format!(
                     "; records up to {covered} match {}",
-                    words::count(matching, "checkpoint")
+                    humanize::count(matching, "checkpoint")
                 ),
             };
             format!("OK records {first}..{last}, every hash fits{anchored}\nhead {hash}")

@@ -5,17 +5,17 @@
 
 use std::path::PathBuf;
 
-use holdfast_core::audit::Record;
-use holdfast_core::event::Event;
-use holdfast_core::retention::Pruning;
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::Pruning;
+use holdfast_state::log::event::Event;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::command::records;
+use crate::command::audit::records;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::Page;
 use crate::session::Session;
-use crate::words;
 
 /// Arguments of `audit retention verify-archive`.
 #[derive(Debug, clap::Args)]
@@ -83,7 +83,7 @@ pub(super) async fn verify(args: &Args, session: &Session) -> Result<Page, Failu
         "pruning": number,
         "sequence": sequence,
     });
-    let records = words::count(archived.len(), "record");
+    let records = humanize::count(archived.len(), "record");
     let text =
         format!("OK {name} has the {records} of pruning {number}, as record {sequence} tells");
     Ok(Page::line(data, text))

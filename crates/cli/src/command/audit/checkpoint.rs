@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_audit::AuditCheckpoint;
-use holdfast_core::ActorKind;
+use holdfast_state::ActorKind;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::DocumentSignature;
 use serde_json::{Value, json};
@@ -15,9 +15,9 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Page, shown};
-use crate::reading::{report_age, seek_quorum};
 use crate::session::{Outcome, Session};
-use crate::{durable, saved};
+use crate::stale_reads::{report_age, seek_quorum};
+use crate::{durable, text_input};
 
 /// Most bytes of a checkpoint or a proof; the largest record has 16 MiB as a line.
 const MOST_BYTES: u64 = 40 << 20;
@@ -82,7 +82,7 @@ pub(super) fn facts(checkpoint: &AuditCheckpoint) -> Value {
 pub(super) fn text_of(path: &Path) -> Result<String, Failure> {
     let text = match path.metadata() {
         Ok(found) if found.len() > MOST_BYTES => Err("it is too large".to_owned()),
-        _ => saved::read(path).map_err(|error| error.to_string()),
+        _ => text_input::read(path).map_err(|error| error.to_string()),
     };
     let text = text.map_err(|why| {
         Failure::error(format!("cannot read {}: {why}", path.display())).next("check the path")

@@ -9,18 +9,18 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_audit::{cloud_event, syslog_message};
-use holdfast_core::audit::{Hash, Record};
+use holdfast_state::audit::chain::{Hash, Record};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use super::{TailArgs, list};
 use crate::client::{Client, rpc};
-use crate::command::events::{StreamPosition, follow_with, show};
+use crate::command::audit::events::{StreamPosition, follow_with, show};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::reading::seek_quorum;
 use crate::session::{Outcome, Session};
-use crate::{durable, saved};
+use crate::stale_reads::seek_quorum;
+use crate::{durable, text_input};
 
 /// The first word of a cursor file.
 const MARK: &str = "holdfast-audit-cursor";
@@ -64,7 +64,7 @@ impl Cursor {
         }
         let file = OpenOptions::new().write(true).open(path).map_err(|why| refused(path, why))?;
         file.try_lock().map_err(|_| refused(path, "another `audit tail` follows it"))?;
-        let text = saved::read(path).map_err(|error| refused(path, error))?;
+        let text = text_input::read(path).map_err(|error| refused(path, error))?;
         let words: Vec<&str> = text.trim().splitn(4, ' ').collect();
         let none = || refused(path, "it is not a file that `audit tail --cursor` wrote");
         let [MARK, sequence, hash, of] = words[..] else { return Err(none()) };

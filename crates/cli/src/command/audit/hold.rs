@@ -1,21 +1,21 @@
 //! `holdfast audit hold …`: legal holds, which keep records whatever their age.
 
-use holdfast_core::logic_version::CROSS_GROUP_STATE;
-use holdfast_core::retention::HoldScope;
-use holdfast_core::{ServiceId, Timestamp};
+use holdfast_state::audit::retention::HoldScope;
+use holdfast_types::logic_version::CROSS_GROUP_STATE;
+use holdfast_types::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use super::retention::{fetch, glance};
 use crate::client::{Client, rpc};
-use crate::command::events::moment;
+use crate::command::audit::events::moment;
 use crate::events::retention::{held, left_out};
 use crate::failure::Failure;
+use crate::humanize;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table, json};
 use crate::session::{Outcome, Session};
 use crate::survey::cluster_of;
-use crate::words;
 
 /// Commands of `audit hold`.
 #[derive(Debug, clap::Subcommand)]
@@ -112,7 +112,7 @@ fn list(answer: &pb::GetRetentionResponse) -> Page {
             Cell::new(hold.id),
             Cell::new(held(hold.scope.as_ref())),
             Cell::new(&hold.by),
-            Cell::new(words::moment(hold.at_ms)),
+            Cell::new(humanize::moment(hold.at_ms)),
             Cell::new(&hold.reason),
         ]);
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_audit::merkle::{leaf, proves_consistency, proves_inclusion};
 use holdfast_audit::{AuditCheckpoint, parse_hash, record_from_json};
-use holdfast_core::audit::{Hash, Record};
+use holdfast_state::audit::chain::{Hash, Record};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde::{Deserialize, Serialize};

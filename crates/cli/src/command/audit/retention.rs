@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_core::ResourceName;
-use holdfast_core::resource::Period;
-use holdfast_core::retention::{KeepRule, Retention, RetentionClass};
+use holdfast_ops::resource::Period;
+use holdfast_state::audit::retention::{KeepRule, Retention, RetentionClass};
+use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use tonic::transport::Channel;
@@ -14,11 +14,11 @@ use super::archived;
 use crate::client::{Client, retention, rpc};
 use crate::events::retention::{class, kept_for};
 use crate::failure::Failure;
+use crate::humanize;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table, json};
-use crate::reading::{read, read_in_silence};
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::stale_reads::{read, read_in_silence};
 
 const READING: &str = "read the retention";
 /// Seconds of a year. It has the leap day, so that no year of the calendar is longer.
@@ -159,7 +159,9 @@ fn rules_page(answer: &pb::GetRetentionResponse) -> Page {
             Cell::new(class(number)),
             Cell::new(kept_for(&rule.unwrap_or_default())),
             Cell::new(pruned.map_or(0, |pruned| pruned.records)),
-            Cell::new(pruned.map_or_else(|| "-".into(), |pruned| words::moment(pruned.through_ms))),
+            Cell::new(
+                pruned.map_or_else(|| "-".into(), |pruned| humanize::moment(pruned.through_ms)),
+            ),
         ]);
     }
     let archive = if kept.needs_archive { "required" } else { "optional" };
@@ -177,8 +179,8 @@ fn streams_page(answer: &pb::GetRetentionResponse) -> Page {
             Cell::new(&cursor.name),
             Cell::new(cursor.sent),
             Cell::new(lag.records),
-            Cell::new(if lag.records == 0 { "-".into() } else { words::duration(lag.age_ms) }),
-            Cell::new(words::dash(&cursor.problem)),
+            Cell::new(if lag.records == 0 { "-".into() } else { humanize::duration(lag.age_ms) }),
+            Cell::new(humanize::dash(&cursor.problem)),
         ]);
     }
     match table.is_empty() {

@@ -5,21 +5,21 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 
 use holdfast_audit::{JudgedVerdict, VoteAudit, VoteStanding, Vouching};
-use holdfast_core::ActorKind;
-use holdfast_core::audit::Record;
-use holdfast_core::ballot::Ballot;
-use holdfast_core::event::Event;
-use holdfast_core::octets::Octets;
-use holdfast_core::retention::RetentionClass;
+use holdfast_failover::vote_signature::VoteSignature;
+use holdfast_state::ActorKind;
+use holdfast_state::audit::chain::Record;
+use holdfast_state::audit::retention::RetentionClass;
+use holdfast_state::log::event::Event;
+use holdfast_types::octets::Octets;
 use holdfast_wire::tls::DocumentSignature;
 use serde_json::{Value, json};
 
 use super::VerifyArgs;
 use super::checkpoint::{Trust, text_of};
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::shown;
 use crate::session::Session;
-use crate::words;
 
 /// Most verdicts of one standing that programs get.
 const MOST_LISTED: usize = 10_000;
@@ -59,7 +59,7 @@ impl Votes {
     /// Takes the next record.
     pub(super) fn see(&mut self, record: &Record) {
         let ca = &self.ca;
-        let mut voucher = |statement: &[u8], ballot: &Ballot, certificates: &[Octets]| {
+        let mut voucher = |statement: &[u8], ballot: &VoteSignature, certificates: &[Octets]| {
             vouching(statement, ballot, certificates, ca)
         };
         let judged = self.audit.see(record, &mut voucher);
@@ -94,7 +94,7 @@ impl Votes {
             (0, _) => "NOT VERIFIED:",
             _ => "FORGED:",
         };
-        let all = words::count(forged + too_few + no_votes + signed, "verdict");
+        let all = humanize::count(forged + too_few + no_votes + signed, "verdict");
         let mut lines = vec![format!(
             "{result} {all} of down: {signed} signed, {too_few} with too few signatures, \
              {forged} forged, {no_votes} without votes"
@@ -113,7 +113,7 @@ impl Votes {
 
     /// Says what the count leaves open.
     pub(super) fn warning(&self) -> Option<String> {
-        let records = words::count(self.pruned, "pruned record");
+        let records = humanize::count(self.pruned, "pruned record");
         (self.pruned > 0).then(|| format!("verdicts in {records} were not judged"))
     }
 
@@ -156,7 +156,12 @@ fn line(verdict: &JudgedVerdict) -> String {
 }
 
 /// Judges a signature as that of a checkpoint is judged: by its certificate at the signed time.
-fn vouching(statement: &[u8], ballot: &Ballot, certificates: &[Octets], ca: &Path) -> Vouching {
+fn vouching(
+    statement: &[u8],
+    ballot: &VoteSignature,
+    certificates: &[Octets],
+    ca: &Path,
+) -> Vouching {
     let chain = certificates.iter().map(|one| one.0.clone()).collect();
     let (signed_at, bytes) = (ballot.signed_at, ballot.signature.0.clone());
     let signature = DocumentSignature { signed_at, chain, bytes };

@@ -1,21 +1,19 @@
 //! `holdfast backup bundle`: the files that a restore needs beside a backup, encrypted.
 
-use std::fs;
-use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use holdfast_backup::{BundledFile, WriteError};
 use serde_json::json;
 
 use super::destination::Destination;
 use super::keys::Recipients;
-use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::{clock, humanize};
 
 /// Bounds of a bundle: its bytes, its files, and the depth of its directories.
 const MOST_BYTES: u64 = 64 << 20;
@@ -60,11 +58,11 @@ pub(super) fn run(args: &Args, session: &Session) -> Outcome {
         WriteError::Output(error) => destination.failure(&error),
         other => Failure::error(format!("cannot write the bundle: {other}")),
     })?;
-    let (name, count) = (destination.name(), words::count(files.len(), "file"));
+    let (name, count) = (destination.name(), humanize::count(files.len(), "file"));
     let names: Vec<&str> = files.iter().map(|file| file.name.as_str()).collect();
     let text = format!(
         "wrote {name} with {count}: {}\nunpack it with: age --decrypt --identity KEY FILE | tar -x",
-        words::first(&names, 20)
+        humanize::first(&names, 20)
     );
     destination.finish(session, &Page::line(json!({ "file": name, "packed": names }), text))?;
     Ok(Exit::Success)

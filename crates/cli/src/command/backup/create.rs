@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_backup::{BackupError, BackupHeader, SeriesError, Summed};
-use holdfast_core::audit::Head;
+use holdfast_state::audit::chain::Head;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -19,8 +19,8 @@ use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::Page;
-use crate::reading::with_quorum;
 use crate::session::{Outcome, Session};
+use crate::stale_reads::with_quorum;
 use crate::survey::survey;
 
 /// How long an agent may send nothing, unless `--timeout` says otherwise.

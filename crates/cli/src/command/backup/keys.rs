@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_backup::{AgeKeyError, Openers, Recipient, identities_in, recipients_in};
+use holdfast_backup::{AgeKeyError, DecryptionKeys, Recipient, identities_in, recipients_in};
 use holdfast_seal::{KeyFileError, SealingKeys};
 
 use crate::failure::Failure;
@@ -25,7 +25,7 @@ pub(crate) struct Keys {
 
 impl Keys {
     /// Reads the files. Errors: one cannot be read, or has something else.
-    pub(crate) fn openers(&self) -> Result<Openers, Failure> {
+    pub(crate) fn openers(&self) -> Result<DecryptionKeys, Failure> {
         let sealing = SealingKeys::read(&self.sealing_key).map_err(|error| match error {
             KeyFileError::Unreadable { path, source } => unreadable(&path, &source.to_string()),
             other => Failure::error(other.to_string()),
@@ -34,7 +34,7 @@ impl Keys {
         for path in &self.identity {
             identities.extend(keys_in(path, identities_in)?);
         }
-        Ok(Openers { sealing, identities })
+        Ok(DecryptionKeys { sealing, identities })
     }
 }
 

@@ -4,6 +4,7 @@ mod bundle;
 mod create;
 mod destination;
 mod keys;
+pub(crate) mod restore;
 pub(crate) mod schedule;
 mod verify;
 
@@ -11,9 +12,9 @@ use holdfast_backup::{BackupHeader, SeriesError};
 
 pub(crate) use self::keys::Keys;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::options::StaleArgs;
 use crate::session::{Outcome, Session};
-use crate::words;
 
 /// Commands for backups.
 #[derive(Debug, clap::Subcommand)]
@@ -52,8 +53,8 @@ fn staleness(header: &BackupHeader) -> Option<String> {
         format!(
             "{} had no quorum: its state is of {}, {} before the backup; later changes may be missing",
             header.agent,
-            words::moment(header.known_until.0),
-            words::duration(holdfast_core::time::millis(header.age())),
+            humanize::moment(header.known_until.0),
+            humanize::duration(holdfast_types::time::millis(header.age())),
         )
     })
 }

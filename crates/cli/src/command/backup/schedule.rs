@@ -1,8 +1,8 @@
 //! `holdfast backup list` and `status`: the group's record of its scheduled backups.
 
-use holdfast_core::Timestamp;
-use holdfast_core::backups::{BackupLedger, BackupWork};
-use holdfast_core::time::{millis, spelled};
+use holdfast_state::backup::ledger::{BackupLedger, BackupWork};
+use holdfast_types::Timestamp;
+use holdfast_types::time::{millis, spelled};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -11,11 +11,11 @@ use crate::client::{Client, backups};
 use crate::events::backups::rehearsed;
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table, Tone, fact, json, shown};
-use crate::reading::read;
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::stale_reads::read;
 
 /// What is said of a cluster without a schedule, and the next step.
 pub(crate) const UNPLANNED: (&str, &str) = (
@@ -71,7 +71,7 @@ pub(super) async fn list(args: &StaleArgs, session: &Session) -> Outcome {
     for entry in ledger.entries.iter().rev() {
         table.row([
             Cell::new(&entry.name),
-            Cell::new(words::since(now.0, entry.taken_at.0)),
+            Cell::new(humanize::since(now.0, entry.taken_at.0)),
             Cell::new(entry.bytes),
             Cell::new(if entry.follows.is_empty() { "whole" } else { "increment" }),
             match entry.passed {
@@ -120,7 +120,7 @@ fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
         facts.push(("schedule", format!("{}; {}", UNPLANNED.0, UNPLANNED.1)));
     }
     let newest = ledger.newest().map(|entry| {
-        let age = words::since(now.0, entry.taken_at.0);
+        let age = humanize::since(now.0, entry.taken_at.0);
         let rehearsal = if entry.passed.is_none() { "; it was never rehearsed" } else { "" };
         format!("{} in {}, by {} {age} ago{rehearsal}", entry.name, entry.store, entry.agent)
     });
@@ -131,7 +131,7 @@ fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
             facts.push(("next", format!("{} takes it now", claim.agent)));
         }
         (_, Some(due)) if due > now => {
-            facts.push(("next", format!("in {}", words::duration(millis(due.since(now))))));
+            facts.push(("next", format!("in {}", humanize::duration(millis(due.since(now))))));
         }
         (_, Some(_)) => facts.push(("next", "due now".into())),
         (_, None) => {}
@@ -142,7 +142,7 @@ fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
 /// What came of the last rehearsal, and when.
 pub(crate) fn last_rehearsal(ledger: &BackupLedger, now: Timestamp) -> String {
     ledger.rehearsed().map_or("no backup was ever rehearsed".into(), |last| {
-        format!("{} ago, {}", words::since(now.0, last.at.0), rehearsed(&last.to_proto()))
+        format!("{} ago, {}", humanize::since(now.0, last.at.0), rehearsed(&last.to_proto()))
     })
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn concerns(ledger: &BackupLedger, now: Timestamp) -> Vec<Concern> {
     let mut all = Vec::new();
     if ledger.overdue_at().is_some_and(|overdue| overdue <= now) {
         let newest = ledger.newest().map_or("there is none".into(), |newest| {
-            format!("the newest is {} old", words::since(now.0, newest.taken_at.0))
+            format!("the newest is {} old", humanize::since(now.0, newest.taken_at.0))
         });
         let text = format!("a backup is due every {}, and {newest}", spelled(every));
         all.push(concern(true, text, writing));

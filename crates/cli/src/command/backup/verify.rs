@@ -3,14 +3,13 @@
 use std::path::PathBuf;
 
 use holdfast_backup::{BackupHeader, Series};
-use holdfast_core::state::Snapshot;
+use holdfast_state::Snapshot;
 use serde_json::{Value, json};
 
 use super::{Keys, records, refused, staleness};
-use crate::clock;
 use crate::output::{Cell, Page, Table};
 use crate::session::{Outcome, Session};
-use crate::words;
+use crate::{clock, humanize};
 
 /// Arguments of `backup verify`.
 #[derive(Debug, clap::Args)]
@@ -80,12 +79,12 @@ fn summary(series: &Series, header: &BackupHeader, contents: &[(&str, usize)]) -
         contents.iter().map(|(name, count)| format!("{name} {count}")).collect();
     let keys: Vec<String> = header.sealing_keys.iter().map(ToString::to_string).collect();
     let keys = if keys.is_empty() { "none".to_owned() } else { keys.join(", ") };
-    let ago = words::duration(clock::now().0.saturating_sub(header.taken_at.0));
+    let ago = humanize::duration(clock::now().0.saturating_sub(header.taken_at.0));
     [
         format!("intact: cluster {} at index {}", header.cluster, header.index),
         format!(
             "taken:        {} ({ago} ago) by {}",
-            words::moment(header.taken_at.0),
+            humanize::moment(header.taken_at.0),
             header.agent
         ),
         format!("program:      {}, logic version {}", header.program, header.logic_version),
@@ -102,7 +101,7 @@ fn table(series: &Series) -> Table {
     for (file, header) in series.parts() {
         table.row([
             Cell::new(file.display()),
-            Cell::new(words::moment(header.taken_at.0)),
+            Cell::new(humanize::moment(header.taken_at.0)),
             Cell::new(&header.agent),
             Cell::new(header.index),
             Cell::new(header.records()),

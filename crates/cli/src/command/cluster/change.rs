@@ -2,18 +2,17 @@
 
 use std::time::Duration;
 
-use holdfast_core::logic_version::MEMBER_UPDATES;
-use holdfast_core::{AgentName, RegionName};
+use holdfast_types::logic_version::MEMBER_UPDATES;
+use holdfast_types::{AgentName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 
 use super::members::{find, find_or};
 use crate::client::{Client, rpc};
 use crate::failure::Failure;
-use crate::number;
 use crate::output::{Page, json as told};
-use crate::placement;
 use crate::session::{Outcome, Session};
 use crate::survey::{knowing, leader_view};
+use crate::{number, placement};
 
 /// How long a new member may take to receive what there is.
 const CATCH_UP: Duration = Duration::from_secs(150);
@@ -159,7 +158,7 @@ pub(super) async fn remove(args: &MemberArgs, session: &Session) -> Outcome {
     session.confirm(&format!("remove member {}", args.member))?;
     let mut client = session.client()?;
     let member = find_or(&client, &args.member, REMOVED).await?;
-    crate::command::region::check_may_leave(&client, &member).await?;
+    crate::command::regions::check_may_leave(&client, &member).await?;
     client.renew();
     let message = pb::RemoveMemberRequest { request_id: client.request_id(), id: member.id };
     let what = format!("remove member {}", member.name);

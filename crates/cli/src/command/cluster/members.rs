@@ -4,11 +4,11 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::{Cell, Page, Table, json as told};
 use crate::placement::{duties, has_roles, roles_of};
 use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
-use crate::words;
 
 /// Shows the members.
 pub(super) async fn run(session: &Session) -> Outcome {
@@ -32,7 +32,7 @@ fn page(answer: &pb::GetClusterResponse) -> Page {
             member.peer_address.as_str().into(),
             member.api_address.as_str().into(),
             number(member.matched_index),
-            member.last_heard_ms.map_or_else(|| "-".to_owned(), words::duration).into(),
+            member.last_heard_ms.map_or_else(|| "-".to_owned(), humanize::duration).into(),
             yes(member.observing && roles_of(member).prober),
             duties(member, &answer.members).into(),
         ]);

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use holdfast_core::time::spelled;
-use holdfast_core::{Generation, GroupId};
+use holdfast_types::time::spelled;
+use holdfast_types::{Generation, GroupId};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use crate::clock;
-use crate::command::cluster_upgrade::{left_behind, pending};
+use crate::command::cluster::finalize_upgrade::{left_behind, pending};
 use crate::events::membership;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -16,7 +15,7 @@ use crate::output::{Cell, Page, Table, Tone, json as told};
 use crate::placement::{duties, has_roles, weakness};
 use crate::session::{Outcome, Session};
 use crate::survey::{Margin, Member, Survey, dismissal, survey};
-use crate::words;
+use crate::{clock, humanize};
 
 /// A certificate that ends this soon is marked.
 const CERTIFICATE_WARNING_MS: u64 = 30 * 86_400_000;
@@ -134,7 +133,7 @@ fn row(member: &Member, newest: u64, now: u64) -> Vec<Cell> {
     let running = node.tasks.iter().filter(|task| task.state == "running").count();
     vec![
         listed.name.as_str().into(),
-        words::role(node.role).into(),
+        humanize::role(node.role).into(),
         Cell::state(if node.ready { "ready" } else { "not_ready" }),
         listed.api_address.as_str().into(),
         format!("{}/{}/{}", answer.term, answer.committed_index, answer.applied_index).into(),
@@ -160,7 +159,7 @@ fn clock_cell(offset_ms: Option<i64>) -> Cell {
         Some(0) => Cell::new("ok"),
         Some(ms) => {
             let sign = if ms < 0 { '-' } else { '+' };
-            Cell::toned(format!("{sign}{}!", words::duration(ms.unsigned_abs())), Tone::Warn)
+            Cell::toned(format!("{sign}{}!", humanize::duration(ms.unsigned_abs())), Tone::Warn)
         }
     }
 }
@@ -207,7 +206,7 @@ fn warnings(survey: &Survey) -> Vec<String> {
         );
         let failing = node.tasks.iter().filter(|task| task.state != "running");
         warnings.extend(failing.map(|task| {
-            let restarts = words::count(task.restarts as usize, "restart");
+            let restarts = humanize::count(task.restarts as usize, "restart");
             format!(
                 "{name}: task {} is {} after {restarts}: {}",
                 task.name, task.state, task.last_error

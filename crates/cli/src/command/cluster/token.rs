@@ -7,11 +7,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use holdfast_core::credentials::Invitation;
-use holdfast_core::logic_version::{AGENT_ROLES, MANAGED_CREDENTIALS};
-use holdfast_core::membership::Member;
-use holdfast_core::roles::AgentRoles;
-use holdfast_core::{AgentName, RegionName};
+use holdfast_state::access::credentials::Invitation;
+use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_state::cluster::membership::Member;
+use holdfast_types::logic_version::{AGENT_ROLES, MANAGED_CREDENTIALS};
+use holdfast_types::{AgentName, RegionName};
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{CertificateRole, Subject};
 use holdfast_wire::pb::v1 as pb;
@@ -20,15 +20,15 @@ use holdfast_wire::token::JoinSecret;
 use serde_json::json;
 
 use crate::client::{Client, rpc};
-use crate::command::ca::renew::{facts_of, failed};
-use crate::command::ca::store::{Store, put};
-use crate::command::ca::{CERT_MODE, DAYS, KEY_MODE, load};
+use crate::command::access::ca::renew::{facts_of, failed};
+use crate::command::access::ca::store::{Store, put};
+use crate::command::access::ca::{CERT_MODE, DAYS, KEY_MODE, load};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
 use crate::session::{Outcome, Session};
 use crate::survey::{cluster_of, knowing};
-use crate::{clock, durable, words};
+use crate::{clock, durable, humanize};
 
 /// Arguments of `cluster token`.
 #[derive(Debug, clap::Args)]
@@ -46,7 +46,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "IP:PORT", required_unless_present = "cancel")]
     api: Option<SocketAddr>,
     /// Time within which the token must be used, at most 7d.
-    #[arg(long = "for", value_parser = words::parse_duration, default_value = "1h", value_name = "DURATION")]
+    #[arg(long = "for", value_parser = humanize::parse_duration, default_value = "1h", value_name = "DURATION")]
     lasting: Duration,
     /// Give the member no vote.
     #[arg(long)]
@@ -138,7 +138,7 @@ fn tell(args: &Args, session: &Session, token: &JoinSecret, id: u64, address: &s
     let next = format!(
         "the token lets {} join once as agent {id}, until {}\nnext, on its machine: holdfast agent join {address} --token-file FILE",
         args.name,
-        words::moment(until.0)
+        humanize::moment(until.0)
     );
     let data = json!({
         "name": args.name.as_str(),

@@ -6,15 +6,16 @@
 use std::collections::BTreeMap;
 
 use holdfast_console::{EndpointFacts, ExplainedLine, LaneState, ServiceFacts, Shade, StateMark};
-use holdfast_core::ServiceId;
+use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 use pb::event::Event;
 
 use crate::client::Client;
-use crate::command::{audit, service};
+use crate::command::audit;
+use crate::command::failover::service;
 use crate::failure::Failure;
+use crate::humanize;
 use crate::output::{Cell, shown};
-use crate::words;
 
 /// Most records of each kind from which the past is drawn.
 const MOST_RECORDS: u32 = 200;
@@ -92,8 +93,9 @@ fn declared(spec: &pb::Service) -> Vec<(String, String)> {
         (spec.failover.clone().unwrap_or_default(), spec.owner.clone().unwrap_or_default());
     let needs: Vec<&str> = spec.depends_on.iter().map(|one| one.service.as_str()).collect();
     let tier = spec.dns.as_ref().and_then(|dns| dns.tier);
-    let (mode, failback) = (words::mode(rules.mode), words::failback(rules.failback));
-    let (hold, cool) = (words::seconds(rules.hold_down_ms), words::seconds(rules.cooldown_ms));
+    let (mode, failback) = (humanize::mode(rules.mode), humanize::failback(rules.failback));
+    let (hold, cool) =
+        (humanize::seconds(rules.hold_down_ms), humanize::seconds(rules.cooldown_ms));
     let facts = [
         ("policy", service::policy(spec).to_owned()),
         ("moves", format!("{mode}, failback {failback}, hold-down {hold}, cooldown {cool}")),
@@ -106,7 +108,7 @@ fn declared(spec: &pb::Service) -> Vec<(String, String)> {
     ];
     let checks = spec.checks.iter().map(|check| {
         let (every, timeout) =
-            (words::seconds(check.interval_ms), words::seconds(check.timeout_ms));
+            (humanize::seconds(check.interval_ms), humanize::seconds(check.timeout_ms));
         let path = match &check.kind {
             Some(pb::check::Kind::Http(http)) => format!(" {}", http.path),
             _ => String::new(),

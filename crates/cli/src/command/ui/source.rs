@@ -21,20 +21,22 @@ use tokio_util::sync::CancellationToken;
 use super::facts::facts;
 use crate::cli::{Cli, Command};
 use crate::client::{Client, rpc};
-use crate::clock;
 use crate::command::audit::recent::Searches;
-use crate::command::{
-    alert, audit, cluster, dns, events, freeze, incident, maintenance, overrides, pause, plan,
-    service, silence, slo, status,
-};
+use crate::command::audit::{self, events};
+use crate::command::cluster;
+use crate::command::failover::{overrides, pause, service, status};
+use crate::command::monitoring::{alert, incident, silence, slo};
+use crate::command::recovery::plan;
+use crate::command::resources::{freeze, maintenance};
+use crate::command::zones::dns;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::groups;
 use crate::options::{Options, RequestId};
 use crate::output::{Format, captured};
-use crate::reading::{age_in_words, note_age, seek_quorum};
 use crate::session::{Outcome, Session};
+use crate::stale_reads::{age_in_words, note_age, seek_quorum};
 use crate::survey::cluster_of;
+use crate::{clock, groups};
 
 /// Age at which connections are made anew, with the certificate that is in the files then.
 const RENEW_AFTER: Duration = Duration::from_secs(300);
@@ -50,7 +52,7 @@ pub(super) struct Source {
     runtime: Handle,
     /// Ends what is under way, so that the process does not wait for it.
     stop: CancellationToken,
-    known: Mutex<Known>,
+    known: Mutex<SourceCache>,
     /// Parser of all commands. Making it takes longer than most of them do.
     parser: Mutex<clap::Command>,
     searches: Arc<Searches>,
@@ -58,7 +60,7 @@ pub(super) struct Source {
 }
 
 #[derive(Debug)]
-struct Known {
+struct SourceCache {
     client: Client,
     connected_at: Instant,
     /// Name of the operator, once the cluster was asked for it.
@@ -76,13 +78,14 @@ impl Source {
     ) -> Result<Self, Failure> {
         let options = Options { output: Format::Table, request_id: None, ..options.clone() };
         let client = Session::new(options.clone()).client()?;
-        let known = Known { client, connected_at: Instant::now(), operator: None, cut_off: None };
+        let known =
+            SourceCache { client, connected_at: Instant::now(), operator: None, cut_off: None };
         let (known, parser) = (Mutex::new(known), Mutex::new(Cli::command()));
         let (runtime, searches) = (Handle::current(), Arc::default());
         Ok(Self { options, runtime, stop, known, parser, searches, grafana })
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, SourceCache> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use holdfast_core::pem;
-use holdfast_core::spec::TlsOptions;
+use holdfast_types::pem;
+use holdfast_types::spec::TlsOptions;
 use serde::{Deserialize, Serialize};
 
 use super::Problem;
 use crate::manifest::guards;
-use crate::saved;
+use crate::text_input;
 
 /// The largest file of certificate authorities.
 const MAX_CA_BYTES: u64 = 1 << 20;
@@ -136,5 +136,5 @@ fn read_pem(path: &Path, why_not: fn(&[u8]) -> &'static str) -> Result<String, S
     if size > MAX_CA_BYTES {
         return Err(unreadable(&format_args!("{size} bytes are more than {MAX_CA_BYTES}")));
     }
-    saved::pem(path, why_not).map_err(|e| unreadable(&e))
+    text_input::pem(path, why_not).map_err(|e| unreadable(&e))
 }

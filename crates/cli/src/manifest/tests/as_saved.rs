@@ -14,7 +14,7 @@ fn line_ends_marks_and_empty_documents_change_nothing() {
         format!("# Shop\n\n{SMALL}"),
         format!("\u{feff}{SMALL}"),
     ] {
-        let text = saved::text(text.into_bytes()).expect("text");
+        let text = text_input::text(text.into_bytes()).expect("text");
         assert_eq!(yaml(&text).unwrap_or_else(|e| panic!("{e}\n{text}")), clean, "{text}");
     }
 }

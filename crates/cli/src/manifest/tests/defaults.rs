@@ -1,7 +1,7 @@
 //! The defaults in docs/manifests.md are what every kind has without the key.
 
-use holdfast_core::alert::Way;
-use holdfast_core::resource::{BudgetMethod, Period, Receiver, StatusPage, Weighting};
+use holdfast_ops::alert::ResolvedRoute;
+use holdfast_ops::resource::{BudgetMethod, Period, Receiver, StatusPage, Weighting};
 use serde_json::{Value, json};
 
 use super::*;
@@ -164,7 +164,7 @@ fn meant(mut manifest: Manifest) -> Manifest {
             one.prometheus.iter_mut().for_each(|one| one.scrape = Some(Period(one.scrape())));
         }
         ResourceSpec::AlertRoute(one) => {
-            let usual = Way::default();
+            let usual = ResolvedRoute::default();
             one.group_by.get_or_insert(usual.group_by);
             one.group_wait.get_or_insert(Period(usual.group_wait));
             one.group_interval.get_or_insert(Period(usual.group_interval));

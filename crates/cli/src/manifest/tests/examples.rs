@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::spec::Service;
-use holdfast_core::stored;
+use holdfast_types::spec::Service;
+use holdfast_types::stored;
 use holdfast_wire::Convert as _;
 use serde_json::Value;
 

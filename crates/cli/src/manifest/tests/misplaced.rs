@@ -61,7 +61,7 @@ fn the_range_that_is_told_of_a_number_is_the_one_that_is_taken() {
         let after = after.trim_start_matches(|one: char| one.is_ascii_digit());
         yaml(&format!("{before} {key}: {number}{after}"))
     };
-    for (key, least, most) in wrong::RANGES {
+    for (key, least, most) in parse_errors::RANGES {
         for number in [least, most] {
             with(key, number).unwrap_or_else(|e| panic!("{key}: {number}: {e}"));
         }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use self::source::{Definition, Field, Shape, TypeRef};
 use super::defaults;
-use crate::manifest::{API_VERSION, wrong};
+use crate::manifest::{API_VERSION, parse_errors};
 
 fn text() -> Value {
     json!({ "type": "string" })
@@ -48,7 +48,7 @@ fn builtin(ty: &TypeRef, path: &str) -> Option<(Value, &'static str)> {
         "Vec" if path == "slos" => (json!({ "type": ["object", "array"] }), "table"),
         "bool" => (json!({ "anyOf": [{ "type": "boolean" }, variable()] }), "`true` or `false`"),
         "u8" | "u16" | "u32" | "u64" => {
-            let number = match wrong::RANGES.into_iter().find(|range| range.0 == key) {
+            let number = match parse_errors::RANGES.into_iter().find(|range| range.0 == key) {
                 Some((_, min, max)) => json!({ "type": "integer", "minimum": min, "maximum": max }),
                 None => json!({ "type": "integer" }),
             };

@@ -1,6 +1,6 @@
 //! Names and data of a zone, as people write them in zone files and in manifests.
 
-use holdfast_core::spec::Zone;
+use holdfast_types::spec::Zone;
 
 use super::{Manifest, yaml};
 

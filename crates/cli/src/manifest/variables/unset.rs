@@ -1,9 +1,9 @@
 //! Errors of values in which a variable stayed text: they are told as a missing `--set`.
 
-use holdfast_core::spec::SpecError;
+use holdfast_types::spec::SpecError;
 
 use super::{OPEN, STAYS_TEXT, current, keys_in};
-use crate::manifest::{ManifestError, TextPosition, wrong};
+use crate::manifest::{ManifestError, TextPosition, parse_errors};
 
 /// How errors read that do not repeat the value.
 const WITHOUT_VALUE: [&str; 2] = [" is written, and ", "invalid IP address"];
@@ -37,7 +37,7 @@ fn key_at<'t>(text: &'t str, place: TextPosition, message: &str) -> Option<&'t s
     if !WITHOUT_VALUE.iter().any(|words| message.contains(words)) {
         return None;
     }
-    let (_, behind) = wrong::value_at(text, place.0?)?;
+    let (_, behind) = parse_errors::value_at(text, place.0?)?;
     let value = match behind.chars().next() {
         Some(quote @ ('"' | '\'')) => behind[1..].split(quote).next(),
         _ => behind.split([',', ' ']).next(),

@@ -13,7 +13,7 @@ use std::net::Ipv6Addr;
 
 use super::{RecordForm, Span, Texts};
 use crate::manifest::duration;
-use crate::saved::is_outside_quotes;
+use crate::text_input::is_outside_quotes;
 
 /// What some versions of YAML take for a truth value, a number or nothing.
 const WORDS: [&str; 12] =

@@ -1,5 +1,6 @@
-use holdfast_core::event::Event;
-use holdfast_core::{ActorKind, Rejection, RequestId};
+use holdfast_state::log::event::Event;
+use holdfast_state::{ActorKind, Rejection};
+use holdfast_types::RequestId;
 use openraft::EntryPayload;
 
 use super::*;
@@ -272,7 +273,7 @@ async fn a_member_that_lags_and_misses_the_last_question_is_still_catching_up() 
     let (refused, ()) = tokio::join!(cluster.try_change(leader, 1, lead(voter)), busy);
     let refused = refused.expect("an answer").result;
     let Err(Rejection::Membership { next_step, .. }) = refused else { panic!("{refused:?}") };
-    assert_eq!(next_step, holdfast_core::membership::STILL_CATCHING_UP);
+    assert_eq!(next_step, holdfast_state::cluster::membership::STILL_CATCHING_UP);
 }
 
 #[tokio::test(start_paused = true)]

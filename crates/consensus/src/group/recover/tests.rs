@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_core::event::Event;
-use holdfast_core::membership::MembershipChange;
+use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::log::event::Event;
 use tokio::time::Instant;
 
 use super::*;
@@ -372,7 +372,7 @@ async fn move_to(cluster: &mut Cluster, moved: u64, address: &str) {
 async fn an_agent_that_moves_is_reached_again_the_leader_too() {
     let mut cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
-    let rules = Command::RaiseLogicVersion { version: holdfast_core::State::LOGIC_VERSION };
+    let rules = Command::RaiseLogicVersion { version: holdfast_state::State::LOGIC_VERSION };
     let raised = cluster.group(leader).propose(None, Actor::system(), rules).await;
     assert!(raised.is_ok_and(|outcome| outcome.result.is_ok()));
     move_to(&mut cluster, others(leader)[0], "10.0.0.98:7000").await;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_core::State;
-use holdfast_core::restoration::{RestoreOrder, RestoredBackup};
+use holdfast_state::State;
+use holdfast_state::backup::restoration::{RestoreOrder, RestoredBackup};
 
 use super::*;
 use crate::log_store::MemoryDisk;
@@ -41,7 +41,7 @@ async fn stage(cluster: &Cluster, backup: &Snapshot) -> u64 {
         reason: String::new(),
     };
     let (actor, logic_version) = (person(), State::LOGIC_VERSION);
-    let (pause, audit_after) = (None, holdfast_core::audit::Head::EMPTY);
+    let (pause, audit_after) = (None, holdfast_state::audit::chain::Head::EMPTY);
     let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup: told };
     for id in cluster.storages.keys() {
         let members = cluster.group(*id).members_to_restore().expect("it is empty");

@@ -1,6 +1,6 @@
 //! Members that are far apart, with a long log: new leaders, catching up, and handing over.
 
-use holdfast_core::Rejection;
+use holdfast_state::Rejection;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::task::JoinSet;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::State;
+use holdfast_state::State;
 use tokio::time::{sleep, timeout};
 
 use crate::state_machine::Stage;

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::answer::{AnswerRecord, all_records};
-use holdfast_core::view::{Answers, NameAnswers, ZoneAnswers};
+use holdfast_failover::answer::{AnswerRecord, all_records};
+use holdfast_failover::answers::{Answers, NameAnswers, ZoneAnswers};
+use holdfast_types::DnsName;
 
 use super::zone::{is_of, servers_of, soa_of};
-use crate::aliases::Aliases;
+use crate::view::aliases::Aliases;
 
 /// The most records that an increment takes away and adds; what is more is transferred as a whole.
 const MAX_RECORDS: usize = 50_000;

@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use hickory_proto::rr::Record;
 use hickory_proto::serialize::binary::{BinEncodable as _, BinEncoder};
-use holdfast_core::answer::AnswerRecord;
-use holdfast_core::seam::Clock;
+use holdfast_failover::answer::AnswerRecord;
+use holdfast_types::seam::Clock;
 
-use crate::limits::{HEADER, MAX_NAME, OPT};
-use crate::opt::Opt;
-use crate::question::Question;
-use crate::record::{encoder_behind, wire_record};
-use crate::reply_opt::{Remarks, ReplyOpt};
-use crate::tsig::Signer;
+use crate::base::limits::{HEADER, MAX_NAME, OPT};
+use crate::base::opt::Opt;
+use crate::base::record::{encoder_behind, wire_record};
+use crate::exchange::tsig::Signer;
+use crate::reply::question::Question;
+use crate::reply::reply_opt::{Remarks, ReplyOpt};
 
 /// The most bytes of a message of a transfer: a longer one saves nothing, for pointers reach 16 KiB (RFC 5936, 3.4).
 pub(crate) const MAX_MESSAGE: u16 = 16 * 1024;

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use holdfast_core::DnsName;
+use holdfast_types::DnsName;
 use tokio::sync::Notify;
 
 /// The most zones that wait: as many as a group has.

@@ -21,9 +21,9 @@ use std::time::Duration;
 
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::RecordType;
-use holdfast_core::DnsName;
-use holdfast_core::spec::NotifyTarget;
-use holdfast_core::view::{Answers, ZoneAnswers};
+use holdfast_failover::answers::{Answers, ZoneAnswers};
+use holdfast_types::DnsName;
+use holdfast_types::spec::NotifyTarget;
 use metrics::counter;
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::net::UdpSocket;
@@ -33,10 +33,10 @@ use tokio_util::sync::CancellationToken;
 use super::messages::seconds;
 use super::server::Transfers;
 use super::zone::soa_of;
-use crate::metric;
-use crate::publish::{AnswersSource, Published};
-use crate::record::{wire_name, wire_record};
-use crate::tsig::{Signer, Verifier};
+use crate::base::metric;
+use crate::base::record::{wire_name, wire_record};
+use crate::exchange::tsig::{Signer, Verifier};
+use crate::view::publish::{AnswersSource, Published};
 
 /// The shortest time between two messages to one server about one zone, and the first pause before a repetition.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::answer::AnswerRecord;
-use holdfast_core::copied::is_newer;
-use holdfast_core::view::{Answers, ZoneAnswers};
+use holdfast_failover::answer::AnswerRecord;
+use holdfast_failover::answers::{Answers, ZoneAnswers};
+use holdfast_types::DnsName;
+use holdfast_types::zone::copied::is_newer;
 
 use super::delta::Delta;
 use super::zone::{ZoneWalk, soa_of};
-use crate::publish::Published;
+use crate::view::publish::Published;
 
 /// The records of a reply, in order.
 pub(crate) enum Outgoing {

@@ -4,12 +4,12 @@
 
 use hickory_proto::op::{Message, OpCode, ResponseCode};
 use hickory_proto::rr::{DNSClass, LowerName, RData, RecordType};
-use holdfast_core::DnsName;
+use holdfast_types::DnsName;
 
-use crate::limits::HEADER;
-use crate::opt::{Opt, Options};
-use crate::question::{Question, question_end};
-use crate::record::core_name;
+use crate::base::limits::HEADER;
+use crate::base::opt::{Opt, Options};
+use crate::base::record::core_name;
+use crate::reply::question::{Question, question_end};
 
 /// The request of another server about a zone.
 #[derive(Debug)]

@@ -23,26 +23,26 @@ use std::sync::{Arc, Mutex, PoisonError};
 use arc_swap::ArcSwap;
 use futures_util::stream;
 use hickory_proto::op::ResponseCode;
-use holdfast_core::seam::Clock;
-use holdfast_core::tsig::TsigKey;
-use holdfast_core::view::{Answers, ZoneAnswers};
-use holdfast_core::{DnsName, GroupId};
+use holdfast_failover::answers::{Answers, ZoneAnswers};
 use holdfast_seal::SealingKeys;
+use holdfast_types::seam::Clock;
+use holdfast_types::zone::tsig::TsigKey;
+use holdfast_types::{DnsName, GroupId};
 use metrics::counter;
 
 use super::messages::{MAX_MESSAGE, Messages as Packed, seconds};
 use super::notices::Notices;
 use super::outgoing::Outgoing;
 use super::request::{ZoneRequest, is_special, is_update, read};
-use crate::limits::{MAX_TCP, MAX_UDP};
-use crate::metric;
-use crate::peer::{Peer, Transport};
-use crate::publish::Published;
-use crate::question::Question;
-use crate::reply_opt::{ExtendedError, Remarks, ReplyOpt};
-use crate::streams::{Finish, Messages, Special, Streams};
-use crate::tsig::{Key, Keyring, Signer, TsigError, TsigStatus, find, verify};
-use crate::update::{Path, WrongUpdates};
+use crate::base::limits::{MAX_TCP, MAX_UDP};
+use crate::base::metric;
+use crate::base::peer::{Peer, Transport};
+use crate::exchange::tsig::{Key, Keyring, Signer, TsigError, TsigStatus, find, verify};
+use crate::exchange::update::{Path, WrongUpdates};
+use crate::reply::question::Question;
+use crate::reply::reply_opt::{ExtendedError, Remarks, ReplyOpt};
+use crate::reply::streams::{Finish, Messages, Special, Streams};
+use crate::view::publish::Published;
 
 /// The most transfers at a time.
 const MAX_TRANSFERS: usize = 64;
@@ -292,7 +292,7 @@ impl Transfers {
         serial: u32,
         signer: Option<Signer>,
     ) -> PreparedReply {
-        let limit = crate::opt::Opt::limit(question.opt).min(MAX_UDP);
+        let limit = crate::base::opt::Opt::limit(question.opt).min(MAX_UDP);
         let packed = |outgoing: Outgoing| {
             let (clock, label) = (Arc::clone(&self.clock), outgoing.label());
             let records = outgoing.into_records();
@@ -382,9 +382,9 @@ fn refuse_signature(message: &[u8], fault: TsigError, now: u64) -> Vec<u8> {
 
 fn fault_label(error: u16) -> &'static str {
     match error {
-        crate::tsig::error::BADSIG => "BADSIG",
-        crate::tsig::error::BADKEY => "BADKEY",
-        crate::tsig::error::BADTIME => "BADTIME",
+        crate::exchange::tsig::error::BADSIG => "BADSIG",
+        crate::exchange::tsig::error::BADKEY => "BADKEY",
+        crate::exchange::tsig::error::BADTIME => "BADTIME",
         _ => "BADTRUNC",
     }
 }

@@ -5,17 +5,17 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use futures_util::stream;
 use hickory_proto::op::ResponseCode;
-use holdfast_core::{DnsName, GroupId};
+use holdfast_types::{DnsName, GroupId};
 use metrics::counter;
 
 use super::messages::seconds;
 use super::server::{Incoming, PreparedReply, Transfers, bare_reply};
-use crate::metric;
-use crate::peer::Transport;
-use crate::question::Question;
-use crate::reply_opt::ExtendedError;
-use crate::tsig::FUDGE;
-use crate::update::{self, Agreement, Decided};
+use crate::base::metric;
+use crate::base::peer::Transport;
+use crate::exchange::tsig::FUDGE;
+use crate::exchange::update::{self, Agreement, Decided};
+use crate::reply::question::Question;
+use crate::reply::reply_opt::ExtendedError;
 
 impl Transfers {
     /// Sets what decides the updates of the global group's zones. `None` answers them with SERVFAIL.

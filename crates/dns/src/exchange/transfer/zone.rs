@@ -6,10 +6,10 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::answer::{self, AnswerData, AnswerRecord};
-use holdfast_core::spec::RecordData;
-use holdfast_core::view::{Answers, ZoneAnswers};
+use holdfast_failover::answer::{self, AnswerData, AnswerRecord};
+use holdfast_failover::answers::{Answers, ZoneAnswers};
+use holdfast_types::DnsName;
+use holdfast_types::spec::RecordData;
 
 /// The records of a zone but the SOA, taken from one view.
 #[derive(Debug)]

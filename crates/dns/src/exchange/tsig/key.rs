@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::tsig::TsigAlgorithm;
+use holdfast_types::DnsName;
+use holdfast_types::zone::tsig::TsigAlgorithm;
 use ring::hmac;
 
 /// A key that messages are signed with.

@@ -3,12 +3,12 @@
 
 use hickory_proto::rr::{LowerName, Name};
 use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
-use holdfast_core::DnsName;
+use holdfast_types::DnsName;
 
-use crate::cursor::Cursor;
-use crate::limits::HEADER;
-use crate::record::core_name;
-use crate::screen::TYPE_TSIG;
+use crate::base::cursor::Cursor;
+use crate::base::limits::HEADER;
+use crate::base::record::core_name;
+use crate::reply::precheck::TYPE_TSIG;
 
 /// The TSIG record of a received message.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::key::Key;
 use super::{CLASS, FUDGE, Variables, digest_mac};
-use crate::screen::TYPE_TSIG;
+use crate::reply::precheck::TYPE_TSIG;
 
 /// Signs the messages of one exchange, in order.
 #[derive(Debug, Clone)]

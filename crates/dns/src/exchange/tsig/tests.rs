@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use holdfast_core::DnsName;
-use holdfast_core::tsig::TsigAlgorithm;
+use holdfast_types::DnsName;
+use holdfast_types::zone::tsig::TsigAlgorithm;
 use proptest::prelude::*;
 
 use super::sign::Remark;

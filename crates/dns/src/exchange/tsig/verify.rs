@@ -7,7 +7,7 @@ use ring::hmac;
 use super::key::{Key, Keyring};
 use super::sign::{Remark, push_unsigned};
 use super::{Signer, Tsig, TsigStatus, Variables, digest_mac, error, find};
-use crate::limits::HEADER;
+use crate::base::limits::HEADER;
 
 /// The most unsigned messages between two signed ones of a reply (RFC 8945, 5.3.1).
 const MAX_UNSIGNED: u32 = 99;
@@ -59,7 +59,7 @@ impl TsigError {
 /// The key's name in wire form, as in the request. The root where this server cannot express the
 /// name.
 fn wire_name(tsig: &Tsig<'_>) -> Vec<u8> {
-    let name = crate::record::wire_name(&tsig.key);
+    let name = crate::base::record::wire_name(&tsig.key);
     let bytes = name.and_then(|name| {
         let mut bytes = Vec::new();
         for label in name.iter() {

@@ -13,17 +13,17 @@
 //! ([`WrongUpdates`]). The others are refused here, which saves the group the work.
 //!
 //! Invariant: total on any bytes. No DNS thread waits for the group. At most
-//! [`agreement::MAX_UNDER_WAY`] updates are pending, and a further one gets SERVFAIL.
+//! [`proposal::MAX_UNDER_WAY`] updates are pending, and a further one gets SERVFAIL.
 
-mod agreement;
-mod read;
-mod wrong;
+mod proposal;
+pub(crate) mod read;
+mod rejection_log;
 
 #[cfg(test)]
 mod tests;
 
-pub use agreement::{Agreement, Decided, UpdatePlace, UpdatePlaces};
-pub(crate) use agreement::{Path, request_id};
+pub use proposal::{Agreement, Decided, UpdatePlace, UpdatePlaces};
+pub(crate) use proposal::{Path, request_id};
 pub use read::read_update;
 pub(crate) use read::{UpdateSections, opt_alone, read};
-pub(crate) use wrong::WrongUpdates;
+pub(crate) use rejection_log::WrongUpdates;

@@ -10,16 +10,16 @@
 use std::time::Duration;
 
 use hickory_proto::op::ResponseCode;
-use holdfast_core::DnsName;
-use holdfast_core::rdata::{Reader, Unread};
-use holdfast_core::spec::Kind;
-use holdfast_core::update::{Action, Change, Condition, Prerequisite, ZoneUpdate};
+use holdfast_types::DnsName;
+use holdfast_types::spec::Kind;
+use holdfast_types::zone::rdata::{Reader, Unread};
+use holdfast_types::zone::update::{Action, Change, Condition, Prerequisite, ZoneUpdate};
 
-use crate::cursor::Cursor;
-use crate::limits::HEADER;
-use crate::opt::{Opt, Options};
-use crate::peer::Transport;
-use crate::rdata::read_data;
+use crate::base::cursor::Cursor;
+use crate::base::limits::HEADER;
+use crate::base::opt::{Opt, Options};
+use crate::base::peer::Transport;
+use crate::exchange::rdata::read_data;
 
 const IN: u16 = 1;
 const NONE: u16 = 254;

@@ -10,22 +10,21 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt as _};
 use hickory_proto::op::{Message, ResponseCode};
-use holdfast_core::event::Event;
-use holdfast_core::spec::{NameServer, Soa, UpdateRule, Zone};
-use holdfast_core::tsig::{TsigAlgorithm, TsigKey};
-use holdfast_core::update::ZoneUpdate;
-use holdfast_core::{
-    Actor, ActorKind, Command, Entry, GroupId, Rejection, RequestId, State, Timestamp,
-};
 use holdfast_seal::{Sealer, SealingKeys};
+use holdfast_state::log::event::Event;
+use holdfast_state::{Actor, ActorKind, Command, Entry, Rejection, State};
+use holdfast_types::spec::{NameServer, Soa, UpdateRule, Zone};
+use holdfast_types::zone::tsig::{TsigAlgorithm, TsigKey};
+use holdfast_types::zone::update::ZoneUpdate;
+use holdfast_types::{GroupId, RequestId, Timestamp};
 use tokio::sync::Notify;
 
 use super::*;
-use crate::peer::{Peer, Transport};
-use crate::streams::{Special, Streams as _};
+use crate::base::peer::{Peer, Transport};
+use crate::exchange::transfer::Transfers;
+use crate::exchange::tsig::{Keyring, Signer};
+use crate::reply::streams::{Special, Streams as _};
 use crate::testing::{Counting, NOW, Still, name};
-use crate::transfer::Transfers;
-use crate::tsig::{Keyring, Signer};
 use crate::{AnswersSource, channel};
 
 const SECRET: &[u8] = b"a secret of updates";
@@ -167,7 +166,10 @@ impl Stage {
     fn ask(&self, wire: &[u8], transport: Transport) -> (ResponseCode, bool) {
         let reply = self.reply(wire, transport);
         assert_eq!((&reply[..2], reply[2] & 0xf8), (&wire[..2], 0x80 | 5 << 3));
-        let signed = matches!(crate::tsig::find(&reply), crate::tsig::TsigStatus::Signed(_));
+        let signed = matches!(
+            crate::exchange::tsig::find(&reply),
+            crate::exchange::tsig::TsigStatus::Signed(_)
+        );
         (Message::from_vec(&reply).expect("a message").metadata.response_code, signed)
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 
 use super::*;
 

@@ -4,15 +4,15 @@
 
 use hickory_proto::op::{LowerQuery, Metadata, ResponseCode};
 use hickory_proto::rr::{Name, Record, RecordType};
-use holdfast_core::DnsName;
-use holdfast_core::answer::{self, Kind, exists_within};
-use holdfast_core::steer::Client;
-use holdfast_core::view::ZoneAnswers;
+use holdfast_failover::answer::{self, Kind, exists_within};
+use holdfast_failover::answers::ZoneAnswers;
+use holdfast_failover::steer::Client;
+use holdfast_types::DnsName;
 
 use super::{Decision, express, txt};
-use crate::names::STATUS;
-use crate::publish::Published;
-use crate::record::{Records, core_name};
+use crate::base::names::STATUS;
+use crate::base::record::{Records, core_name};
+use crate::view::publish::Published;
 
 /// Whether the name is that of a zone's state, or below it where nothing is declared.
 pub(super) fn is_above(published: &Published, zone: &ZoneAnswers, name: &DnsName) -> bool {

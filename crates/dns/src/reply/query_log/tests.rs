@@ -2,7 +2,7 @@ use std::path::Path;
 use std::sync::mpsc::sync_channel;
 
 use super::*;
-use crate::peer::Transport;
+use crate::base::peer::Transport;
 
 struct Stopped;
 

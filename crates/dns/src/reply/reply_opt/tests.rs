@@ -3,9 +3,9 @@
 use hickory_proto::op::Message;
 
 use super::*;
-use crate::limits::HEADER;
-use crate::opt::Options;
-use crate::peer::Transport;
+use crate::base::limits::HEADER;
+use crate::base::opt::Options;
+use crate::base::peer::Transport;
 
 fn asked(options: &[u8]) -> Opt {
     let options = Options::parse(options, Transport::Tcp).expect("well-formed");

@@ -3,13 +3,13 @@
 use hickory_proto::op::ResponseCode;
 
 use super::{PendingQuery, Responder, write_bare};
-use crate::limits::TC;
-use crate::peer::{Peer, Transport};
-use crate::plain::{AnswerLabels, Plain};
-use crate::rate_limit::{Limited, Subject};
-use crate::reply_opt::Remarks;
-use crate::table::hash_of_any_case;
-use crate::tally::Instead;
+use crate::base::limits::TC;
+use crate::base::peer::{Peer, Transport};
+use crate::reply::fast_path::{AnswerLabels, Plain};
+use crate::reply::rate_limit::{Limited, Subject};
+use crate::reply::reply_opt::Remarks;
+use crate::reply::tally::RateLimitedReply;
+use crate::view::table::hash_of_any_case;
 
 impl Responder {
     /// Counts the bytes by which a reply over UDP is longer than its query. Errors: the client is
@@ -68,16 +68,16 @@ impl Responder {
         out: &mut Vec<u8>,
     ) -> bool {
         let (instead, code) = match (limited, asked.cookie) {
-            (Limited::Dropped, _) => (Instead::Nothing, ResponseCode::NoError),
-            (Limited::Cut, None) => (Instead::Truncated, ResponseCode::NoError),
-            (Limited::Cut, Some(_)) => (Instead::BadCookie, ResponseCode::BADCOOKIE),
+            (Limited::Dropped, _) => (RateLimitedReply::Nothing, ResponseCode::NoError),
+            (Limited::Cut, None) => (RateLimitedReply::Truncated, ResponseCode::NoError),
+            (Limited::Cut, Some(_)) => (RateLimitedReply::BadCookie, ResponseCode::BADCOOKIE),
         };
         self.withheld.count_limited(instead);
-        if instead == Instead::Nothing {
+        if instead == RateLimitedReply::Nothing {
             return false;
         }
         write_bare(asked.wire, code, Some(asked.query.question_end()), out);
-        if instead == Instead::Truncated {
+        if instead == RateLimitedReply::Truncated {
             out[2] |= TC;
         }
         if let Some(opt) = self.reply_opt(asked) {

@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use hickory_proto::op::ResponseCode;
-use holdfast_core::Timestamp;
+use holdfast_types::Timestamp;
 use metrics::counter;
 
 use super::{Counted, PendingQuery, Responder, UnsignedAnswer, write_bare};
-use crate::class::Class;
+use crate::base::class::Class;
+use crate::base::limits::{AA, TC};
+use crate::base::metric;
+use crate::base::peer::Transport;
 use crate::dnssec::{self, Completed, Signers, apex};
-use crate::limits::{AA, TC};
-use crate::metric;
-use crate::peer::Transport;
-use crate::rate_limit::prefix_of;
-use crate::reply_opt::{ExtendedError, Remarks};
+use crate::reply::rate_limit::prefix_of;
+use crate::reply::reply_opt::{ExtendedError, Remarks};
 
 /// The type that replaces RRSIG in the handler's query. Only the signatures of its answer are sent
 /// (RFC 8482, 4.1).

@@ -1,18 +1,18 @@
 //! Answers signed messages, transfers over UDP, NOTIFY and UPDATE through
-//! [`Streams`](crate::streams::Streams).
+//! [`Streams`](crate::reply::streams::Streams).
 //!
 //! These replies are limited like all replies over UDP, since their senders may be forged.
 
 use hickory_proto::op::ResponseCode;
 
 use super::Responder;
-use crate::limits::TC;
-use crate::peer::Peer;
-use crate::question::Question;
-use crate::rate_limit::{Limited, Subject};
-use crate::screen::{Screened, screen};
-use crate::streams::{Finish, Special};
-use crate::tally::Instead;
+use crate::base::limits::TC;
+use crate::base::peer::Peer;
+use crate::reply::precheck::{Screened, screen};
+use crate::reply::question::Question;
+use crate::reply::rate_limit::{Limited, Subject};
+use crate::reply::streams::{Finish, Special};
+use crate::reply::tally::RateLimitedReply;
 
 impl Responder {
     /// Answers a signed message, or one that is no query. False if it gets no reply.
@@ -61,7 +61,11 @@ impl Responder {
     fn write_cut(&mut self, wire: &[u8], limited: Limited, out: &mut Vec<u8>) -> bool {
         let question = Question::of(wire);
         let answered = limited == Limited::Cut && question.opcode == 0;
-        self.withheld.count_limited(if answered { Instead::Truncated } else { Instead::Nothing });
+        self.withheld.count_limited(if answered {
+            RateLimitedReply::Truncated
+        } else {
+            RateLimitedReply::Nothing
+        });
         if answered {
             *out = question.bare(ResponseCode::NoError);
             out[2] |= TC;

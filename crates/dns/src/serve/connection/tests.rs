@@ -11,12 +11,12 @@ use tokio::task::coop::poll_proceed;
 use tokio::time::advance;
 
 use super::*;
-use crate::admission::Admission;
-use crate::config::TcpConfig;
-use crate::handler::ReplySettings;
-use crate::peer::Transport;
-use crate::publish::{Published, channel};
-use crate::streams::{Special, Streams};
+use crate::base::peer::Transport;
+use crate::reply::handler::ReplySettings;
+use crate::reply::streams::{Special, Streams};
+use crate::serve::admission::Admission;
+use crate::serve::config::TcpConfig;
+use crate::view::publish::{Published, channel};
 
 /// Far more than anybody has to wait for.
 const MOST: usize = 20_000;

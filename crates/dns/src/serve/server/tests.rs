@@ -12,7 +12,7 @@ fn server(shutdown: &CancellationToken) -> DnsServer {
         xdp: XdpStatus::default(),
         addresses: Vec::new(),
         encrypted: Vec::new(),
-        kept: Kept::of(&[], None, &crate::publish::channel().1).expect("nothing is kept"),
+        kept: Kept::of(&[], None, &crate::view::publish::channel().1).expect("nothing is kept"),
         tasks: TaskTracker::new(),
         threads: Vec::new(),
         parts: Parts::default(),

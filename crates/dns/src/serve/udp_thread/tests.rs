@@ -4,12 +4,12 @@ use std::fs::File;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_core::Timestamp;
-use holdfast_core::seam::Clock;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
 use tokio::time::advance;
 
 use super::*;
-use crate::query_log::{self, QueryLogConfig};
+use crate::reply::query_log::{self, QueryLogConfig};
 use crate::{ReplySettings, channel};
 
 const QUERY: &[u8] = b"\x12\x34\0\0\0\x01\0\0\0\0\0\0\x03www\x04test\0\0\x01\0\x01";
@@ -93,7 +93,7 @@ fn a_socket_that_fails_rests_alone() {
     let client = client(address);
     client.send(QUERY).expect("sends");
     let mut thread = stopping(vec![UdpSocket::from(OwnedFd::from(nothing)), server], responder());
-    let (mut work, mut health) = (Work::new(), vec![Health::default(); 2]);
+    let (mut work, mut health) = (WorkerState::new(), vec![Health::default(); 2]);
     assert!(thread.turn(&mut work, &mut health));
     assert_eq!(replies(&client), 1, "answered in the turn in which the other socket failed");
     assert_eq!([health[0].failures, health[1].failures], [1, 0]);

@@ -23,12 +23,12 @@
 //! - The payload of a reply is that of the sockets: both come from a `Responder`.
 
 mod frame;
-mod keeper;
 mod kernel;
 mod port;
 mod program;
 mod shares;
+mod supervisor;
 mod worker;
 
-pub(crate) use keeper::{Keeper, XdpShared};
-pub use keeper::{XdpFallback, XdpStatus};
+pub(crate) use supervisor::{InterfaceSupervisor, XdpShared};
+pub use supervisor::{XdpFallback, XdpStatus};

@@ -14,14 +14,14 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::frame::Datagram;
-use super::keeper::XdpShared;
 use super::kernel::Queue;
 use super::shares::{Gate, Rounds};
-use crate::limits::{BATCH, MAX_UDP};
-use crate::metric;
-use crate::peer::{Peer, Transport};
-use crate::respond::Responder;
-use crate::udp_thread::{DRAIN, LONGEST_WAIT, outlive, wait_for};
+use super::supervisor::XdpShared;
+use crate::base::limits::{BATCH, MAX_UDP};
+use crate::base::metric;
+use crate::base::peer::{Peer, Transport};
+use crate::reply::respond::Responder;
+use crate::serve::udp_thread::{DRAIN, LONGEST_WAIT, outlive, wait_for};
 
 /// The wait for replies that the interface has not sent yet, and for the last frames at a stop.
 const SHORT_WAIT: Duration = Duration::from_millis(5);

@@ -6,13 +6,13 @@
 //!
 //! The length tells the families. All other bytes of a record are the same for each host, so they are not kept.
 
-use holdfast_core::answer::Kind;
-use holdfast_core::view::NameAnswers;
+use holdfast_failover::answer::Kind;
+use holdfast_failover::answers::NameAnswers;
 use smallvec::SmallVec;
 
 use super::{Plan, Records};
-use crate::limits::HEADER;
-use crate::record::seconds;
+use crate::base::limits::HEADER;
+use crate::base::record::seconds;
 
 /// The bytes of a host, as [`bytes_of`] makes them.
 #[derive(Debug, Clone, Copy)]
@@ -64,9 +64,9 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use holdfast_core::spec::RecordData;
-    use holdfast_core::steer::Client;
-    use holdfast_core::view::{NameTerms, Pick, RecordSet, RecordSets};
+    use holdfast_failover::answers::{NameTerms, Pick, RecordSet, RecordSets};
+    use holdfast_failover::steer::Client;
+    use holdfast_types::spec::RecordData;
 
     use super::super::Data;
     use super::*;

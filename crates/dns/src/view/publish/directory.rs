@@ -15,15 +15,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use holdfast_core::regions::ZoneOwner;
-use holdfast_core::view::Answers;
-use holdfast_core::{DnsName, GroupId};
+use holdfast_failover::answers::{Answers, ZoneOwner};
+use holdfast_types::{DnsName, GroupId};
 
 use super::Published;
 use super::joined::Views;
-use crate::limits::MAX_NAME;
-use crate::names::labels;
-use crate::table::lowered;
+use crate::base::limits::MAX_NAME;
+use crate::base::names::labels;
+use crate::view::table::lowered;
 
 /// Where the names of an apex are answered from.
 #[derive(Debug, Clone)]

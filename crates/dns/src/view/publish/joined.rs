@@ -9,13 +9,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_core::answer::Kind;
-use holdfast_core::view::{Answers, NameAnswers, RecordSets};
-use holdfast_core::{DnsName, GroupId, ServiceId, SharedMap};
+use holdfast_failover::answer::Kind;
+use holdfast_failover::answers::{Answers, NameAnswers, RecordSets};
+use holdfast_types::{DnsName, GroupId, ServiceId, SharedMap};
 
 use super::directory::{Directory, Route};
 use super::{Published, Services};
-use crate::names::names_within;
+use crate::base::names::names_within;
 
 /// The newest view of each lane that has one.
 pub(super) type Views = BTreeMap<GroupId, Arc<Published>>;

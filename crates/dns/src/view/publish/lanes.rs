@@ -20,12 +20,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwapOption;
-use holdfast_core::{DnsName, GroupId};
+use holdfast_types::{DnsName, GroupId};
 use tokio::sync::watch;
 
 use super::joined::{Joined, Views};
 use super::{AnswersSource, Compile, Position, Published, Publisher, Shared};
-use crate::attempt::attempt;
+use crate::base::catch_panic::attempt;
 use crate::dnssec::SigningContext;
 
 /// The lanes of a server.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_core::view::{Answers, NameAnswers};
+use holdfast_failover::answers::{Answers, NameAnswers};
 
 /// The most names that are compiled in a moment.
 const FEW: usize = 64;
@@ -23,8 +23,8 @@ pub(super) fn takes_long(before: &Answers, now: &Answers) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::view::NameTerms;
-    use holdfast_core::{DnsName, Epoch, ServiceId};
+    use holdfast_failover::answers::NameTerms;
+    use holdfast_types::{DnsName, Epoch, ServiceId};
 
     use super::*;
 

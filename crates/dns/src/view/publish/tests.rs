@@ -3,9 +3,10 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use holdfast_core::spec::{RecordData, Soa, Zone};
-use holdfast_core::view::{NameAnswers, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{DnsName, View};
+use holdfast_failover::answers::{NameAnswers, Pick, RecordSet, ZoneAnswers};
+use holdfast_state::View;
+use holdfast_types::DnsName;
+use holdfast_types::spec::{RecordData, Soa, Zone};
 
 use super::*;
 use crate::{Peer, ReplySettings, Responder, Transport};

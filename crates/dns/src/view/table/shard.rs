@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use hashbrown::HashTable;
 
-use crate::compiled::{Body, Data, Host, Node};
+use crate::view::compiled::{Body, Data, Host, Node};
 
 /// The bytes of an entry before its name.
 const HEAD: usize = 8;

@@ -1,14 +1,15 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
-use hickory_proto::op::ResponseCode::{self, NXDomain, NoError, Refused, ServFail};
-use holdfast_core::spec::{RecordData, Soa, Zone as Declared};
-use holdfast_core::view::{NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
+use hickory_proto::op::ResponseCode;
+use hickory_proto::op::ResponseCode::{NXDomain, NoError, Refused, ServFail};
+use holdfast_failover::answers::{NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
+use holdfast_types::spec::{RecordData, Soa, Zone as Declared};
 
 use super::*;
-use crate::peer::{Peer, Transport};
-use crate::plain;
-use crate::screen::{Screened, screen};
+use crate::base::peer::{Peer, Transport};
+use crate::reply::fast_path;
+use crate::reply::precheck::{Screened, screen};
 
 fn name(text: &str) -> DnsName {
     DnsName::new(text).expect("valid")
@@ -96,9 +97,10 @@ fn answered(table: &Table, owner: &str, kind: u16) -> Option<(ResponseCode, usiz
         Peer { address: (IpAddr::from([192, 0, 2, 1]), 4000).into(), transport: Transport::Udp };
     let Screened::Query(query) = screen(&wire, peer) else { panic!("{owner} is no query") };
     let mut out = Vec::new();
-    let geo = crate::geo::Geo::default();
-    let asker = crate::client::Asker { source: peer.address.ip(), subnet: None, geo: &geo };
-    let plain = plain::answer(table, |_| true, &wire, &query, 512, (&asker, || 0), &mut out)?;
+    let geo = crate::reply::geo::Geo::default();
+    let asker =
+        crate::reply::client::QueryOrigin { source: peer.address.ip(), subnet: None, geo: &geo };
+    let plain = fast_path::answer(table, |_| true, &wire, &query, 512, (&asker, || 0), &mut out)?;
     Some((plain.labels.code, usize::from(out[7])))
 }
 

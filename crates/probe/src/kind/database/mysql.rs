@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_core::sample::Phase;
-use holdfast_core::spec::DatabaseCheck;
+use holdfast_failover::sample::Phase;
+use holdfast_types::spec::DatabaseCheck;
 use sha1::Sha1;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -18,7 +18,7 @@ use super::{
     unhealthy,
 };
 use crate::connect::broken;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop};
 
 /// `CLIENT_LONG_PASSWORD`, `CLIENT_PROTOCOL_41`, `CLIENT_SECURE_CONNECTION` and `CLIENT_PLUGIN_AUTH`.
@@ -38,7 +38,7 @@ const CACHING_SHA2: &str = "caching_sha2_password";
 type Row = BTreeMap<String, String>;
 
 pub(super) async fn probe(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
 ) -> Step<Replication> {

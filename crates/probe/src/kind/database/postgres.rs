@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use holdfast_core::sample::{AbstentionKind, Phase};
-use holdfast_core::spec::DatabaseCheck;
+use holdfast_failover::sample::{AbstentionKind, Phase};
+use holdfast_types::spec::DatabaseCheck;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
 use postgres_protocol::message::frontend;
@@ -16,7 +16,7 @@ use super::{
     Connection, Replication, lacks_tls, malformed, misconfigured, number, printable, unhealthy,
 };
 use crate::connect::broken;
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop, abstained};
 
 const QUERY: &str = include_str!("postgres.sql");
@@ -27,7 +27,7 @@ const AUTH_MD5: u32 = 5;
 const AUTH_SASL: u32 = 10;
 
 pub(super) async fn probe(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
 ) -> Step<Replication> {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_core::spec::DatabaseCheck;
+use holdfast_types::spec::DatabaseCheck;
 use tokio::net::TcpStream;
 
 use super::{Connection, Replication, malformed, misconfigured, number, printable, unhealthy};
-use crate::prober::Course;
+use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop};
 
 /// Seconds for which an idle master is silent, by the default of `repl-ping-replica-period`.
@@ -16,7 +16,7 @@ const PING_PERIOD: u64 = 10;
 type Reply = Result<String, String>;
 
 pub(super) async fn probe(
-    course: &mut Course<'_>,
+    course: &mut ProbeContext<'_>,
     tcp: TcpStream,
     check: &DatabaseCheck,
 ) -> Step<Replication> {

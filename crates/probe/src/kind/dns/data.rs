@@ -4,10 +4,10 @@ use std::net::IpAddr;
 
 use hickory_proto::rr;
 use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
-use holdfast_core::DnsName;
-use holdfast_core::presentation::parse_data;
-use holdfast_core::rdata::{Reader, record_data};
-use holdfast_core::spec::{Kind, RecordData};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Kind, RecordData};
+use holdfast_types::zone::presentation::parse_data;
+use holdfast_types::zone::rdata::{Reader, record_data};
 
 use super::fields::Fields;
 

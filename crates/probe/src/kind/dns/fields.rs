@@ -3,10 +3,10 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use data_encoding::{BASE32HEX_NOPAD, BASE64, HEXUPPER};
-use holdfast_core::presentation::absolute;
-use holdfast_core::rdata::{Reader, Unread};
-use holdfast_core::spec::Kind;
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_types::spec::Kind;
+use holdfast_types::zone::presentation::absolute;
+use holdfast_types::zone::rdata::{Reader, Unread};
+use holdfast_types::{DnsName, Timestamp};
 
 use self::Field::{Base64, Name, Type, Word};
 

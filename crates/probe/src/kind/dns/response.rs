@@ -4,8 +4,8 @@
 
 use hickory_proto::op::{Header, MessageType, Query, ResponseCode};
 use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder};
-use holdfast_core::rdata::{Reader, Unread, record_data};
-use holdfast_core::spec::Kind;
+use holdfast_types::spec::Kind;
+use holdfast_types::zone::rdata::{Reader, Unread, record_data};
 
 use super::data::Record;
 

@@ -1,7 +1,7 @@
 //! Host headers, credentials after redirects, and character encodings of HTTP checks.
 
 use encoding_rs::{EUC_KR, GB18030, ISO_2022_JP, KOI8_R, SHIFT_JIS, UTF_8, WINDOWS_1252};
-use holdfast_core::spec::ProbeAddress;
+use holdfast_types::spec::ProbeAddress;
 
 use super::*;
 

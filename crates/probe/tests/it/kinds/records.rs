@@ -2,7 +2,7 @@
 
 use hickory_proto::rr::Name;
 use hickory_proto::rr::rdata::{MX, NULL, SOA, TXT};
-use holdfast_core::spec;
+use holdfast_types::spec;
 
 use super::*;
 

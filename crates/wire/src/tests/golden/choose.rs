@@ -8,14 +8,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::decision::Served;
-use holdfast_core::spec::*;
-use holdfast_core::state::{Snapshot, ZoneState};
-use holdfast_core::steer::{Latencies, Ring, Shares, Steering};
-use holdfast_core::view::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
-use holdfast_core::{
-    AgentId, EndpointName, Entry, Epoch, GroupId, PoolName, RegionName, ServiceId, State,
-    Timestamp, stored,
+use holdfast_failover::answers::{Answers, NameAnswers, NameTerms, Pick, RecordSet, ZoneAnswers};
+use holdfast_failover::decision::Served;
+use holdfast_failover::steer::{Latencies, Ring, Shares, Steering};
+use holdfast_state::{Entry, Snapshot, State, ZoneState};
+use holdfast_types::spec::*;
+use holdfast_types::{
+    AgentId, EndpointName, Epoch, GroupId, PoolName, RegionName, ServiceId, Timestamp, stored,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use holdfast_core::Timestamp;
-use holdfast_core::hash::Hash;
+use holdfast_types::Timestamp;
+use holdfast_types::hash::Hash;
 
 use super::*;
 use crate::pb::internal::v1::{JoinGrant, JoinRefusal};

@@ -1,6 +1,6 @@
 //! What an agent has seen outside the log.
 
-use holdfast_core::attestation::Attestation;
+use holdfast_state::audit::attestation::Attestation;
 
 use super::*;
 

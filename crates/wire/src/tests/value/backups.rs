@@ -1,6 +1,6 @@
 //! Arbitrary commands and events of scheduled backups.
 
-use holdfast_core::backups::{
+use holdfast_state::backup::ledger::{
     BackupEntry, BackupFailure, BackupNews, BackupRehearsal, BackupReport, BackupSchedule,
     BackupWork,
 };

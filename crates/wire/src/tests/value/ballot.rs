@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use holdfast_core::ballot::{Ballot, CastBallot, SignedVote, SignedVotes};
-use holdfast_core::octets::Octets;
+use holdfast_failover::vote_signature::{CastBallot, SignedVote, SignedVotes, VoteSignature};
+use holdfast_types::octets::Octets;
 
 use super::*;
 
@@ -15,9 +15,9 @@ prop_compose! {
     fn ballot()(
         (agent, boot, sequence, size, group) in any::<(u64, u64, u64, u64, u32)>(), cluster in text(),
         region in region(), signed_at in stamp(), signer in octets(), signature in octets(),
-    ) -> Ballot {
-        let (group, agent, boot) = (holdfast_core::GroupId(group), AgentId(agent), BootId(boot));
-        Ballot { cluster, group, agent, region, boot, sequence, size, signed_at, signer, signature }
+    ) -> VoteSignature {
+        let (group, agent, boot) = (holdfast_types::GroupId(group), AgentId(agent), BootId(boot));
+        VoteSignature { cluster, group, agent, region, boot, sequence, size, signed_at, signer, signature }
     }
 }
 

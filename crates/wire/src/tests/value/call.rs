@@ -1,7 +1,7 @@
 //! Arbitrary commands and events about calls of hooks.
 
-use holdfast_core::call::{CallChange, CallId, CallResult, CallStatus, HookTest};
-use holdfast_core::resource::HookNumber;
+use holdfast_ops::resource::HookNumber;
+use holdfast_state::recovery::hook_call::{CallChange, CallId, CallResult, CallStatus, HookTest};
 
 use super::*;
 

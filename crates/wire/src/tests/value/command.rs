@@ -313,8 +313,8 @@ prop_compose! {
 prop_compose! {
     pub(in crate::tests) fn letter()(
         number: u64, severity in severity(), firing in vec(alert_key(), 0..3), acknowledged: bool,
-    ) -> Letter {
-        Letter { number, severity, firing: firing.into_iter().collect(), acknowledged }
+    ) -> PendingNotification {
+        PendingNotification { number, severity, firing: firing.into_iter().collect(), acknowledged }
     }
 }
 
@@ -407,7 +407,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
             any::<(u64, bool, bool, bool)>().prop_map(|(agent, voter, prober, dns)| {
-                let roles = holdfast_core::roles::AgentRoles { voter, prober, dns };
+                let roles = holdfast_state::cluster::agent_roles::AgentRoles { voter, prober, dns };
                 Command::DeclareRoles { agent: AgentId(agent), roles }
             }),
             custody::custody_command().boxed(),
@@ -417,8 +417,11 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
             call::call_command().boxed(),
             (any::<u64>(), service_id(), dns_name(), vec(any::<IpAddr>(), 0..3))
                 .prop_map(|(agent, service, name, addresses)| {
-                    let lookups =
-                        vec![holdfast_core::hosts::HostLookup { service, name, addresses }];
+                    let lookups = vec![holdfast_failover::host_names::HostLookup {
+                        service,
+                        name,
+                        addresses,
+                    }];
                     Command::RecordAddresses { agent: AgentId(agent), lookups }
                 })
                 .boxed()

@@ -1,14 +1,14 @@
 //! Arbitrary revocations and join tokens.
 
-use holdfast_core::credentials::{
+use holdfast_state::access::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, Revocation,
 };
-use holdfast_core::membership::Member;
+use holdfast_state::cluster::membership::Member;
 
 use super::*;
 
-fn digest() -> impl Strategy<Value = holdfast_core::hash::Hash> {
-    any::<[u8; 32]>().prop_map(holdfast_core::hash::Hash)
+fn digest() -> impl Strategy<Value = holdfast_types::hash::Hash> {
+    any::<[u8; 32]>().prop_map(holdfast_types::hash::Hash)
 }
 
 prop_compose! {

@@ -1,8 +1,10 @@
 //! Arbitrary commands and events of sealing keys, and of rights for a limited time.
 
-use holdfast_core::elevation::{AccessChange, AccessDecision, AccessRequest, AccessWish, Lockdown};
-use holdfast_core::resource::{Resource, ResourceSpec, Role, Verb};
-use holdfast_core::sealing::{Resealed, SealingChange};
+use holdfast_ops::resource::{Resource, ResourceSpec, Role, Verb};
+use holdfast_state::access::elevation::{
+    AccessChange, AccessDecision, AccessRequest, AccessWish, Lockdown,
+};
+use holdfast_state::access::sealing::{Resealed, SealingChange};
 
 use super::*;
 
@@ -57,14 +59,17 @@ pub(super) fn heritage_command() -> impl Strategy<Value = Command> {
     let place = (any::<u64>(), any::<u64>(), any::<[u8; 32]>());
     (place, vec(role, 0..3), of(lockdown), settings(), of(key_id())).prop_map(
         |((generation, index, sum), resources, lockdown, settings, key)| {
-            Command::Inherit(Box::new(holdfast_core::heritage::Heritage {
+            Command::Inherit(Box::new(holdfast_state::regions::inherited_config::InheritedConfig {
                 generation,
                 index,
-                sum: holdfast_core::hash::Hash(sum),
+                sum: holdfast_types::hash::Hash(sum),
                 resources,
                 lockdown,
                 settings,
-                sealing: holdfast_core::sealing::SealingState { key, ..Default::default() },
+                sealing: holdfast_state::access::sealing::SealingState {
+                    key,
+                    ..Default::default()
+                },
             }))
         },
     )

@@ -1,10 +1,10 @@
 //! Arbitrary commands and events of drills.
 
-use holdfast_core::drill::{
+use holdfast_state::recovery::drill::{
     DrillChange, DrillOutcome, DrillRun, DrillSight, DrillSignOff, DrillStage, DrillTimes,
     DrilledService,
 };
-use holdfast_core::id::RunId;
+use holdfast_types::id::RunId;
 use serde_json::json;
 
 use super::*;

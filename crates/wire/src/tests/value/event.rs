@@ -28,7 +28,7 @@ prop_compose! {
             Served { pool, endpoint, address, port, weight }
         };
         let family = family.map(|(family, pool, endpoints)| {
-            Box::new(holdfast_core::decision::FamilyAnswer { family, pool, endpoints, basis })
+            Box::new(holdfast_failover::decision::FamilyAnswer { family, pool, endpoints, basis })
         });
         Selection { active, served: served.into_iter().map(one).collect(), refused, basis, family }
     }
@@ -252,7 +252,7 @@ fn generation_event() -> impl Strategy<Value = Event> {
     prop_oneof![
         (any::<(u64, u64, u64, u64)>(), text(), text(), text()).prop_map(
             |((generation, index, until, missing_records), state_hash, agent, reason)| {
-                Event::GroupRestored(holdfast_core::restoration::RestoredBackup {
+                Event::GroupRestored(holdfast_state::backup::restoration::RestoredBackup {
                     generation,
                     state_hash,
                     index,
@@ -270,7 +270,7 @@ fn generation_event() -> impl Strategy<Value = Event> {
 }
 
 fn incident_event() -> impl Strategy<Value = Event> {
-    use holdfast_core::authorization::AuthorizationStep as Step;
+    use holdfast_failover::writer_lease::AuthorizationStep as Step;
     let steps = vec![
         Step::Granted,
         Step::Withdrawn,

@@ -1,6 +1,6 @@
 //! Placements, faults, and what operators ask about them.
 
-use holdfast_core::guidance::{GuidanceChange, InjectedFault, PoolLayout, SteerRequest};
+use holdfast_failover::placement::{GuidanceChange, InjectedFault, PoolLayout, SteerRequest};
 use proptest::collection::btree_set;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! Generates lookups and their replies.
 
-use holdfast_core::propagation::Target as Asking;
+use holdfast_failover::propagation::Target as Asking;
 
 use super::*;
 use crate::lookup::{Lookup, LookupReply};

@@ -1,11 +1,11 @@
 //! Arbitrary objectives, and entries of their ledgers.
 
-use holdfast_core::objective::{
+use holdfast_ops::resource::{
+    BudgetMethod, ExclusionMode, ExclusionType, Indicator, Percent, Period, UnknownTime,
+};
+use holdfast_ops::slo::{
     BurnState, Burning, EventCount, Excluded, Fitness, Ledger, LedgerEntry, LevelStep, Objective,
     PartialWindow, PartialWindows, SliceCount, SloTerms, Trail, TrailTurn, Trails,
-};
-use holdfast_core::resource::{
-    BudgetMethod, ExclusionMode, ExclusionType, Indicator, Percent, Period, UnknownTime,
 };
 use proptest::array::uniform4;
 use proptest::collection::btree_map;

@@ -1,7 +1,7 @@
 //! Arbitrary replays of spools, and their events.
 
-use holdfast_core::offline::{OfflineOrder, StandingOrder};
-use holdfast_core::spool::{Deed, SpoolReplay, SpooledEvent};
+use holdfast_state::audit::spool::{Deed, SpoolReplay, SpooledEvent};
+use holdfast_state::failover::offline_override::{OfflineOrder, StandingOrder};
 
 use super::*;
 

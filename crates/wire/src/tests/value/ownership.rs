@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use holdfast_core::hash::Hash;
-use holdfast_core::regions::{
+use holdfast_failover::answers::ZoneOwner;
+use holdfast_state::regions::registry::{
     Ownership, OwnershipNews, OwnershipStep, Parcel, RegionChange, ReleaseProof, ZoneMove,
-    ZoneOwner, ZoneRelease,
+    ZoneRelease,
 };
-use holdfast_core::{GroupId, RegionName};
+use holdfast_types::hash::Hash;
+use holdfast_types::{GroupId, RegionName};
 
 use super::*;
 

@@ -1,6 +1,6 @@
 //! Arbitrary commands and events of retention.
 
-use holdfast_core::retention::{
+use holdfast_state::audit::retention::{
     HoldScope, KeepRule, LegalHold, Pruning, RetentionChange, RetentionClass, RetentionNews,
     RetentionReport, StreamCursor,
 };

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use holdfast_core::guidance::PoolLayout;
-use holdfast_core::id::{CallId, RunId};
-use holdfast_core::resource::{Direction, HookNumber, PlanStep, RecoveryPlan, StepType};
-use holdfast_core::run::{
+use holdfast_failover::placement::PoolLayout;
+use holdfast_ops::resource::{Direction, HookNumber, PlanStep, RecoveryPlan, StepType};
+use holdfast_state::recovery::run::{
     FormerPlace, PlanRun, RunChange, RunOf, RunPhases, RunRequest, RunState, RunTarget, StepRecord,
     StepState, StepTask,
 };
+use holdfast_types::id::{CallId, RunId};
 use proptest::collection::btree_map;
 
 use super::*;

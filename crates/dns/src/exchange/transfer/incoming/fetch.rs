@@ -14,10 +14,10 @@ use std::time::Duration;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use holdfast_core::DnsName;
-use holdfast_core::copied::{Copied, Fetched, LeftOut, is_newer};
-use holdfast_core::logic_version::PARTIAL_ZONE_COPIES;
-use holdfast_core::view::Answers;
+use holdfast_failover::answers::Answers;
+use holdfast_types::DnsName;
+use holdfast_types::logic_version::PARTIAL_ZONE_COPIES;
+use holdfast_types::zone::copied::{Copied, Fetched, LeftOut, is_newer};
 use ring::rand::{SecureRandom as _, SystemRandom};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
@@ -25,11 +25,11 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::row::{RowData, Rows, Start, TransferError};
 use super::stream::{Incoming, TransferProgress, Wanted};
-use crate::beside::beside_other_tasks;
-use crate::record::wire_name;
-use crate::transfer::messages::seconds;
-use crate::transfer::server::Transfers;
-use crate::tsig::Verifier;
+use crate::base::blocking::beside_other_tasks;
+use crate::base::record::wire_name;
+use crate::exchange::transfer::messages::seconds;
+use crate::exchange::transfer::server::Transfers;
+use crate::exchange::tsig::Verifier;
 
 /// The time limit for connecting, and for each message.
 const PATIENCE: Duration = Duration::from_secs(10);

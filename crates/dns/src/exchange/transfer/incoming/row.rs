@@ -6,13 +6,13 @@
 
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::copied::may_lack;
-use holdfast_core::rdata::{Reader, Unread};
-use holdfast_core::spec::{Kind, LONGEST_TTL, RecordData, Soa};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Kind, LONGEST_TTL, RecordData, Soa};
+use holdfast_types::zone::copied::may_lack;
+use holdfast_types::zone::rdata::{Reader, Unread};
 
-use crate::limits::HEADER;
-use crate::rdata::read_data;
+use crate::base::limits::HEADER;
+use crate::exchange::rdata::read_data;
 
 const CLASS_IN: u16 = 1;
 

@@ -18,9 +18,9 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use holdfast_core::DnsName;
-use holdfast_core::copied::{Copied, Fetched, LeftOut, Records, is_newer};
-use holdfast_core::spec::{Kind, Record, RecordData, Zone};
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Kind, Record, RecordData, Zone};
+use holdfast_types::zone::copied::{Copied, Fetched, LeftOut, Records, is_newer};
 
 use super::row::{Row, RowData, Rows, Start, TransferError, Unheld};
 

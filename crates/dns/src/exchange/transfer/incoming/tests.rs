@@ -5,9 +5,9 @@ use std::time::Duration;
 use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::{A, MX, NS, NULL, SOA, TXT};
 use hickory_proto::rr::{Name, RData, Record, RecordType};
-use holdfast_core::copied::Copied;
-use holdfast_core::spec::{NameServer, RecordData, Soa, Zone};
-use holdfast_core::{DnsName, Timestamp};
+use holdfast_types::spec::{NameServer, RecordData, Soa, Zone};
+use holdfast_types::zone::copied::Copied;
+use holdfast_types::{DnsName, Timestamp};
 
 use super::*;
 
@@ -63,7 +63,7 @@ fn known() -> Copied {
     let mut zone = Zone::new(name("example.test"), soa, vec![server], 60 * second);
     for (owner, last) in [("ns1.example.test", 53), ("www.example.test", 1)] {
         let data = RecordData::A([192, 0, 2, last].into());
-        zone.records.push(holdfast_core::spec::Record {
+        zone.records.push(holdfast_types::spec::Record {
             name: name(owner),
             ttl: 60 * second,
             data,
@@ -123,7 +123,7 @@ fn a_zone_comes_in_one_message_or_many() {
     assert_eq!((one.serial(), addresses(&one)), (11, vec![ip(2)]));
 
     let fetched = one.since(Some(&known()), from());
-    let text = |records: &[holdfast_core::spec::Record]| -> Vec<String> {
+    let text = |records: &[holdfast_types::spec::Record]| -> Vec<String> {
         records.iter().map(|r| format!("{} {}", r.name, r.data)).collect()
     };
     assert_eq!((fetched.since, fetched.serial), (9, 11));

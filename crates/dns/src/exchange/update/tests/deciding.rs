@@ -168,7 +168,7 @@ fn a_retransmission_is_done_once_and_told_the_same() {
 #[test]
 fn an_update_goes_to_the_group_that_owns_the_zone_and_is_refused_in_other_regions() {
     let (stage, eu) = (Stage::new(None), GroupId(2));
-    let owner = holdfast_core::regions::ZoneOwner { group: eu, epoch: 1, held: true };
+    let owner = holdfast_failover::answers::ZoneOwner { group: eu, epoch: 1, held: true };
     let mut answers = (**stage.source.current().expect("a view").agreed()).clone();
     (answers.group, answers.owners) = (eu, Arc::new([(name("example.test"), owner)].into()));
     let code_at = |is_foreign: bool| {

@@ -2,13 +2,13 @@
 
 use std::net::Ipv4Addr;
 
-use holdfast_core::rdata::{Reader, Unread};
-use holdfast_core::spec::{Kind, RecordData};
-use holdfast_core::update::{Action, Change, Condition, Prerequisite};
+use holdfast_types::spec::{Kind, RecordData};
+use holdfast_types::zone::rdata::{Reader, Unread};
+use holdfast_types::zone::update::{Action, Change, Condition, Prerequisite};
 use proptest::prelude::*;
 
 use super::*;
-use crate::rdata::read_data;
+use crate::exchange::rdata::read_data;
 
 fn asked(message: &[u8]) -> Result<UpdateSections, ResponseCode> {
     read(message, Transport::Tcp).1
@@ -73,7 +73,7 @@ fn what_is_wrong_is_told_by_its_code() {
         assert_eq!(asked(&wire), Err(code), "{what}");
     }
     let whole = update(record(WWW, 1, IN, 9, &A));
-    for length in crate::limits::HEADER..whole.len() {
+    for length in crate::base::limits::HEADER..whole.len() {
         assert_eq!(asked(&whole[..length]), Err(ResponseCode::FormErr), "cut at {length}");
     }
 }

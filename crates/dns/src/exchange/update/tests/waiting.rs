@@ -5,7 +5,7 @@ use std::net::{SocketAddr, UdpSocket};
 use tokio_util::sync::CancellationToken;
 
 use super::*;
-use crate::update::agreement::MAX_UNDER_WAY;
+use crate::exchange::update::proposal::MAX_UNDER_WAY;
 use crate::{DnsConfig, DnsServer};
 
 #[test]

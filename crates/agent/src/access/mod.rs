@@ -1,0 +1,7 @@
+//! Certificates, revocations, sealing keys and secrets.
+
+pub(crate) mod certificate;
+pub(crate) mod certificate_reload;
+pub(crate) mod keyring;
+mod revocations;
+pub(crate) mod secrets;

@@ -1,0 +1,68 @@
+//! Opens the secrets of checks and resources before they are used: state and views have them sealed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, FutureExt as _};
+use holdfast_failover::sample::{Abstention, AbstentionKind, Finding, Sample};
+use holdfast_notify::Delivery;
+use holdfast_ops::resource::secret_context::stored_contexts;
+use holdfast_ops::resource::{ResourceKey, ResourceSpec};
+use holdfast_probe::{ProbeSpec, Prober};
+use holdfast_seal::{SealingKeys, change_secrets, check_context, has_sealed};
+
+/// A prober that gets checks with their secrets in clear.
+pub(crate) struct UnsealingProber {
+    pub(crate) prober: Arc<dyn Prober>,
+    pub(crate) keys: SealingKeys,
+}
+
+impl Prober for UnsealingProber {
+    fn resolve<'a>(
+        &'a self,
+        name: &'a holdfast_types::DnsName,
+    ) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
+        self.prober.resolve(name)
+    }
+
+    fn probe(&self, mut spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
+        if !has_sealed(&spec.check.kind) {
+            return self.prober.probe(spec);
+        }
+        let ProbeSpec { target, check, .. } = Arc::make_mut(&mut spec);
+        let service = &target.service;
+        let opened = change_secrets(check, |field, value| {
+            let text = std::str::from_utf8(value).unwrap_or_default();
+            let opened = self.keys.open_text(text, &check_context(service)).transpose();
+            opened.map_err(|error| format!("{field}: {error}"))
+        });
+        match opened {
+            Ok(()) => self.prober.probe(spec),
+            Err(why) => {
+                let finding = Finding::Abstain(Abstention::new(AbstentionKind::Invalid, why));
+                std::future::ready(Sample { finding, latency: Duration::ZERO, role: None }).boxed()
+            }
+        }
+    }
+}
+
+/// Returns a declaration with its secrets opened.
+///
+/// Errors: the outcome of each request that needs them.
+pub(crate) fn unsealed(
+    key: &ResourceKey,
+    spec: &ResourceSpec,
+    keys: &SealingKeys,
+) -> Result<ResourceSpec, Delivery> {
+    let mut open = spec.clone();
+    for (field, secret) in open.secrets() {
+        let Some(opened) = keys.open_any(secret, &stored_contexts(key, spec, field)) else {
+            continue;
+        };
+        // Another agent may have the key, and may lead soon.
+        let opened = opened.map_err(|error| Delivery::later(format!("{field}: {error}")))?;
+        let opened = String::from_utf8(opened);
+        *secret = opened.map_err(|_| Delivery::Refused(format!("{field}: it is not text")))?;
+    }
+    Ok(open)
+}

@@ -1,0 +1,79 @@
+//! The sums of this replica's state, at log indexes that every replica sums up, to hold against those of the others.
+//!
+//! The state machine marks the state after the first entry of every 20 seconds of the group's time, so replicas mark
+//! the same ones without a word. The last few sums are kept, for others are not always as far.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, PoisonError};
+
+use holdfast_consensus::Group;
+use holdfast_dns::beside_other_tasks;
+use holdfast_state::Sum;
+use holdfast_wire::agent::StateSum;
+
+/// How many sums are kept: four minutes' worth.
+const KEPT: usize = 12;
+/// So many changes are counted at a time, before others get the thread: about a millisecond.
+const AT_A_TIME: usize = 100;
+
+/// The newest sums, the newest at the end.
+#[derive(Debug, Default)]
+pub(crate) struct StateChecksums(Mutex<VecDeque<StateSum>>);
+
+impl StateChecksums {
+    /// Brings `sum` to the state that was marked last, and keeps the result.
+    pub(crate) async fn follow(&self, group: &Group, sum: &mut Sum) {
+        let Some(marked) = group.marked_state() else { return };
+        if self.newest().is_some_and(|newest| newest.index >= marked.index) {
+            return;
+        }
+        // A large zone may be one change.
+        beside_other_tasks(|| sum.begin(marked.as_ref().clone()));
+        while beside_other_tasks(|| sum.count(AT_A_TIME)) {
+            tokio::task::yield_now().await;
+        }
+        if let Some((index, result)) = beside_other_tasks(|| sum.result()) {
+            self.keep(StateSum { format: Sum::FORMAT, index, sum: result });
+        }
+    }
+
+    fn keep(&self, sum: StateSum) {
+        let mut sums = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if sums.len() == KEPT {
+            sums.pop_front();
+        }
+        sums.push_back(sum);
+    }
+
+    /// The newest sum.
+    pub(crate) fn newest(&self) -> Option<StateSum> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).back().copied()
+    }
+
+    /// Whether another replica's sum contradicts this one's; `None` where they cannot be compared.
+    pub(crate) fn contradict(&self, other: StateSum) -> Option<bool> {
+        let sums = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let comparable = |own: &&StateSum| (own.format, own.index) == (other.format, other.index);
+        sums.iter().find(comparable).map(|own| own.sum != other.sum)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_state::audit::chain::Hash;
+
+    use super::*;
+
+    #[test]
+    fn only_sums_of_one_index_and_format_are_compared() {
+        let sums = StateChecksums::default();
+        let sum = |format, index, byte| StateSum { format, index, sum: Hash([byte; 32]) };
+        (1..=20).for_each(|index| sums.keep(sum(1, index, 7)));
+        assert_eq!(sums.newest(), Some(sum(1, 20, 7)));
+        assert_eq!(sums.contradict(sum(1, 19, 7)), Some(false));
+        assert_eq!(sums.contradict(sum(1, 19, 8)), Some(true));
+        for other in [sum(1, 8, 8), sum(1, 21, 8), sum(2, 19, 8)] {
+            assert_eq!(sums.contradict(other), None, "{other:?}");
+        }
+    }
+}

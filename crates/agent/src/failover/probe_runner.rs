@@ -1,0 +1,81 @@
+//! The prober of this agent: one digest for good, and a scheduler that can be begun again.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use holdfast_failover::observation::Target;
+use holdfast_probe::{ConfirmHandle, Digest, Prober, Scheduler, SchedulerConfig};
+use holdfast_types::AgentName;
+use holdfast_types::seam::Clock;
+use tokio_util::sync::CancellationToken;
+
+use crate::failover::isolation_check::IsolationCheck;
+
+/// The prober of one agent.
+pub(crate) struct ProbeRunner {
+    agent: AgentName,
+    config: SchedulerConfig,
+    prober: Arc<dyn Prober>,
+    clock: Arc<dyn Clock>,
+    outlook: Arc<IsolationCheck>,
+    digest: Arc<Digest>,
+    confirm: Mutex<Option<ConfirmHandle>>,
+}
+
+impl std::fmt::Debug for ProbeRunner {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Probing").field("agent", &self.agent).finish_non_exhaustive()
+    }
+}
+
+impl ProbeRunner {
+    /// A prober that does not run yet.
+    pub(crate) fn new(
+        agent: AgentName,
+        config: SchedulerConfig,
+        prober: Arc<dyn Prober>,
+        clock: Arc<dyn Clock>,
+        outlook: Arc<IsolationCheck>,
+    ) -> Self {
+        let (digest, confirm) = (Arc::default(), Mutex::default());
+        Self { agent, config, prober, clock, outlook, digest, confirm }
+    }
+
+    /// What it observes.
+    pub(crate) fn digest(&self) -> Arc<Digest> {
+        self.digest.clone()
+    }
+
+    /// Whether this agent doubts its own way to the world.
+    pub(crate) fn doubts_itself(&self) -> bool {
+        self.outlook.lacks_anchors() || self.digest.is_mostly_cut_off()
+    }
+
+    /// Looks at these targets at once.
+    pub(crate) fn confirm(&self, targets: &[Target]) {
+        let handle = self.confirm.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(handle) = handle {
+            handle.confirm(targets);
+        }
+    }
+
+    /// Probes what the view declares, until cancelled. An agent without the role only looks whether it is cut off.
+    pub(crate) async fn run(self: Arc<Self>, probes: bool, cancel: CancellationToken) {
+        if !probes {
+            return self.outlook.run(cancel).await;
+        }
+        let scheduler = Scheduler::new(
+            self.config,
+            self.agent.clone(),
+            self.prober.clone(),
+            self.clock.clone(),
+            self.digest.clone(),
+        )
+        .with_sentinels(self.outlook.clone());
+        let handle = scheduler.confirm_handle();
+        *self.confirm.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
+        tokio::join!(
+            scheduler.run(self.outlook.group.steady_view(), cancel.clone()),
+            self.outlook.run(cancel)
+        );
+    }
+}

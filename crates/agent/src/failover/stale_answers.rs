@@ -1,0 +1,87 @@
+//! The bound on staleness: after `dns.stale_after` without a quorum, answers say that they are stale.
+//!
+//! They are given all the same. An agent that starts does not know how old its state is, so its
+//! answers are stale until it has heard a quorum.
+
+use std::time::Duration;
+
+use holdfast_consensus::{Group, GroupStatus};
+use holdfast_dns::Publisher;
+use holdfast_types::time::spelled;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::AgentConfig;
+use crate::context::readiness::HealthPart;
+use crate::context::tasks::Tasks;
+
+/// Longest time between two confirmations, and so the most by which the mark comes early.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Keeps the answers of a group fresh while this agent hears its quorum, if they have a bound.
+pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig, publisher: &Publisher) {
+    let Some(bound) = config.dns.stale_after else { return };
+    publisher.keep_fresh(Duration::ZERO);
+    let (status, to, token) = (group.status(), publisher.clone(), tasks.cancel_token());
+    tasks.supervise("freshness", move || confirm(status.clone(), to.clone(), bound, token.clone()));
+}
+
+async fn confirm(
+    status: watch::Receiver<GroupStatus>,
+    publisher: Publisher,
+    bound: Duration,
+    cancel: CancellationToken,
+) {
+    loop {
+        if status.borrow().quorum_ok {
+            publisher.keep_fresh(bound);
+        }
+        if cancel.run_until_cancelled(tokio::time::sleep(PAUSE)).await.is_none() {
+            return;
+        }
+    }
+}
+
+/// Says whether answers are marked as stale.
+pub(crate) fn part(bound: Duration, is_overdue: bool) -> HealthPart {
+    let detail = match is_overdue {
+        true => format!(
+            "answers are marked as stale (EDE 3): no quorum for {}, or since the start",
+            spelled(bound)
+        ),
+        false => format!("a quorum was heard within {}", spelled(bound)),
+    };
+    HealthPart { part: "freshness", ready: !is_overdue, detail }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn answers_are_stale_from_the_bound_on_until_a_quorum_is_back() {
+        let (bound, day) = (Duration::from_secs(60), Duration::from_secs(86_400));
+        let (publisher, source) = holdfast_dns::channel();
+        let status = watch::Sender::new(GroupStatus { quorum_ok: true, ..GroupStatus::default() });
+        let cancel = CancellationToken::new();
+        let task = tokio::spawn(confirm(status.subscribe(), publisher, bound, cancel.clone()));
+        sleep(10 * bound).await;
+        assert!(!source.is_overdue(), "a quiet group is no stale one");
+        status.send_modify(|status| status.quorum_ok = false);
+        sleep(bound - 2 * PAUSE).await;
+        assert!(!source.is_overdue());
+        sleep(3 * PAUSE).await;
+        assert!(source.is_overdue());
+        sleep(day).await;
+        assert!(source.is_overdue());
+        status.send_modify(|status| status.quorum_ok = true);
+        sleep(2 * PAUSE).await;
+        assert!(!source.is_overdue());
+        cancel.cancel();
+        task.await.expect("it ends");
+        sleep(bound).await;
+        assert!(source.is_overdue(), "an agent that has stopped hears no quorum");
+    }
+}

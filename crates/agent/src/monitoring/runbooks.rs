@@ -1,0 +1,76 @@
+//! Serves the runbooks of alerts, so that a notification has a link without a published manual.
+
+use std::net::SocketAddr;
+
+use axum::extract::Path;
+use axum::http::StatusCode;
+
+/// Route of a runbook at `listen.http`.
+pub(crate) const ROUTE: &str = "/manual/runbooks/{name}";
+
+macro_rules! embed {
+    ($($name:literal)*) => {
+        &[$(($name, include_str!(concat!("../../../../docs/runbooks/", $name, ".md")))),*]
+    };
+}
+
+/// Name and text of each runbook.
+static RUNBOOKS: &[(&str, &str)] = embed! {
+    "alerts-dropped" "all-down" "audit-altered" "audit-store-fails" "automation-paused"
+    "backup-fails" "breakglass-used" "budget-burns" "certificate-ends" "clock-off" "disk-full"
+    "disk-hangs" "drill-failed" "drill-overdue" "drill-running" "endpoint-down" "failed-over"
+    "failover-blocked" "incident-late" "journey-fails" "objective-unmeasured" "observer-silent"
+    "override-ends" "panic-threshold" "pause-ends" "plan-not-ready" "pool-down" "quorum-at-risk"
+    "receiver-fails" "redundancy-lost" "region-down" "region-evacuated" "rehearsal-failed"
+    "run-stopped" "sealing-keys-fail" "service-degraded" "service-down" "service-undecided"
+    "silence-ends" "zone-not-copied"
+    "region-quorum-lost"
+};
+
+/// Answers with a runbook as plain text.
+pub(crate) async fn serve(Path(file): Path<String>) -> Result<&'static str, StatusCode> {
+    let found = RUNBOOKS.iter().find(|(name, _)| file.strip_suffix(".md") == Some(*name));
+    found.map(|(_, text)| *text).ok_or(StatusCode::NOT_FOUND)
+}
+
+/// Returns the URL of the served manual, if the listeners give an address that others can reach.
+pub(crate) fn manual_url(http: Option<SocketAddr>, peer: SocketAddr) -> Option<String> {
+    let mut address = http?;
+    if address.ip().is_unspecified() && address.is_ipv4() == peer.is_ipv4() {
+        address.set_ip(peer.ip());
+    }
+    let is_hidden = address.ip().is_loopback() && !peer.ip().is_loopback();
+    (!is_hidden && !address.ip().is_unspecified()).then(|| format!("http://{address}/manual"))
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_ops::alert::AlertFamily;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_runbook_of_every_alert_is_served() {
+        for family in AlertFamily::ALL {
+            let file = family.runbook().trim_start_matches("docs/runbooks/");
+            assert!(
+                serve(Path(file.to_owned())).await.is_ok_and(|it| it.starts_with("# ")),
+                "{file}"
+            );
+        }
+        assert_eq!(serve(Path("other.md".to_owned())).await, Err(StatusCode::NOT_FOUND));
+    }
+
+    #[test]
+    fn a_link_names_an_address_that_others_can_reach() {
+        for (http, peer, expected) in [
+            ("192.0.2.1:80", "0.0.0.0:1", Some("http://192.0.2.1:80/manual")),
+            ("0.0.0.0:80", "192.0.2.2:1", Some("http://192.0.2.2:80/manual")),
+            ("0.0.0.0:80", "0.0.0.0:1", None),
+            ("127.0.0.1:80", "192.0.2.2:1", None),
+        ] {
+            let url = manual_url(http.parse().ok(), peer.parse().expect("an address"));
+            assert_eq!(url.as_deref(), expected, "{http}");
+        }
+    }
+}

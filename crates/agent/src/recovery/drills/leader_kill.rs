@@ -1,0 +1,47 @@
+//! The kill: the leader that a drill names stops all but DNS, and starts again when its lease ends.
+//!
+//! ```text
+//! the others grant a lease ─▶ cut ─▶ API, tasks and group stop ─▶ the lease ends ─▶ start from disk
+//! ```
+//!
+//! The cut comes first, so the others get no hand-over and no last word. The process stays, so no
+//! supervisor is needed. It asks for the lease as an agent that is cut off does.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use super::DrillRunner;
+use super::partition::{begin, keep};
+
+/// A kill that has begun: this agent is cut off, and has to stop.
+pub(crate) struct Kill {
+    drilling: Arc<DrillRunner>,
+    run: u64,
+    end: Instant,
+}
+
+impl DrillRunner {
+    /// Waits until a drill kills this agent. `last` is the last run that has tried it.
+    ///
+    /// The caller keeps `last` across starts, so no run kills an agent twice.
+    pub(crate) async fn killed(self: &Arc<Self>, last: &mut u64) -> Kill {
+        while let Some((run, end)) = self.next_fault(*last, true).await {
+            *last = run;
+            if begin(&self.cut, end, || self.ask_for_lease(run)).await {
+                tracing::warn!(run, "a drill kills this agent; only DNS goes on");
+                return Kill { drilling: self.clone(), run, end };
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+impl Kill {
+    /// Waits until the drill is over, the others need this agent, or its lease has ended.
+    pub(crate) async fn lasts(self) {
+        let Self { drilling, run, end } = self;
+        keep(&drilling.cut, end, || drilling.ask_for_lease(run)).await;
+        tracing::info!(run, "the drill lets this agent start again");
+    }
+}

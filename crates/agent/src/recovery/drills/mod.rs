@@ -1,0 +1,78 @@
+//! Drills: what agents do for the one that runs. The group decides everything else.
+//!
+//! ```text
+//! the agent that it names ─▶ cut: no messages to or from other agents, as long as these renew a lease
+//! the leader that it names ─▶ kill: that cut, and then all but DNS stops until the lease ends
+//! the leader ─────────────▶ sight: DNS queries from every agent ─▶ RecordDrillSight
+//! ```
+
+mod dns_check;
+mod leader_kill;
+mod partition;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use holdfast_consensus::Group;
+use holdfast_types::AgentName;
+use holdfast_wire::peer::Wire;
+
+pub(crate) use self::leader_kill::Kill;
+use self::partition::{DrillPartition, PartitionedWire};
+use crate::config::AgentConfig;
+use crate::context::peers::Peers;
+use crate::context::tasks::Tasks;
+use crate::failover::convergence::PropagationSource;
+
+/// This agent's part in drills.
+pub(crate) struct DrillRunner {
+    /// Name of this agent.
+    name: AgentName,
+    /// An address at which this agent answers DNS.
+    listener: Option<SocketAddr>,
+    /// The group.
+    group: Group,
+    /// The other agents.
+    peers: Peers,
+    /// Queries name servers and resolvers.
+    outside: Arc<dyn PropagationSource>,
+    /// Whether this agent is cut off.
+    pub(crate) cut: Arc<DrillPartition>,
+}
+
+impl std::fmt::Debug for DrillRunner {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Drilling").field("cut", &self.cut).finish_non_exhaustive()
+    }
+}
+
+/// Lets a drill cut the wire of an agent.
+pub(crate) fn cuttable(wire: &mut Arc<dyn Wire>) -> Arc<DrillPartition> {
+    let cut = Arc::<DrillPartition>::default();
+    *wire = Arc::new(PartitionedWire { wire: wire.clone(), cut: cut.clone() });
+    cut
+}
+
+impl DrillRunner {
+    /// Begins to take part in drills.
+    pub(crate) fn begin(
+        config: &AgentConfig,
+        tasks: &Tasks,
+        group: &Group,
+        peers: &Peers,
+        outside: Arc<dyn PropagationSource>,
+        cut: Arc<DrillPartition>,
+    ) -> Arc<Self> {
+        let (name, listener) = (config.node.name.clone(), config.listen.dns.first().copied());
+        let (group, peers) = (group.clone(), peers.clone());
+        let drilling = Arc::new(Self { name, listener, group, peers, outside, cut });
+        tasks.run("drills", drilling.clone(), Self::run);
+        drilling
+    }
+
+    async fn run(self: Arc<Self>) {
+        tokio::join!(self.obey_cuts(), self.watch_answers());
+        // The group has ended on this agent, and the task soon ends too.
+        std::future::pending::<()>().await;
+    }
+}

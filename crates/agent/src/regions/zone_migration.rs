@@ -1,0 +1,116 @@
+//! Carries zones between the global group and a region's, while this agent leads the region's.
+//!
+//! [`holdfast_state::regions::zone_migration`] derives each step from the two views, which hold only committed
+//! entries. So this task remembers nothing, and the next leader goes on where it has stopped.
+
+use std::time::Duration;
+
+use holdfast_consensus::Group;
+use holdfast_state::regions::registry::ZoneMove;
+use holdfast_state::regions::zone_migration::{errands, voters_report};
+use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_types::{GroupId, Timestamp};
+use tokio::time::sleep;
+
+use crate::config::AgentConfig;
+use crate::context::{AgentContext, is_leader};
+
+/// Pause between two looks at the views, which change far more often than owners do.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// Longest pause after steps that failed.
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+/// Largest difference between the times of two groups that a move waits out.
+const LONGEST_SKEW: Duration = Duration::from_secs(15);
+
+/// Returns `true` if an acquisition has to wait, because it would not be stamped after its release.
+fn would_precede(now: Timestamp, released: Timestamp) -> bool {
+    now <= released && released.since(now) <= LONGEST_SKEW
+}
+
+/// Begins the task `courier`, if this is the region tier.
+pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
+    let Some(global) = &agent.global else { return };
+    let actor = Actor::new(ActorKind::Agent, config.node.name.as_str());
+    let courier = ZoneMigrator { global: global.clone(), region: agent.group.clone(), actor };
+    agent.tasks.run("courier", courier, ZoneMigrator::run);
+}
+
+#[derive(Debug, Clone)]
+struct ZoneMigrator {
+    global: Group,
+    region: Group,
+    actor: Actor,
+}
+
+impl ZoneMigrator {
+    async fn run(self) {
+        let mut pause = LOOK_EVERY;
+        loop {
+            sleep(pause).await;
+            let due = self.due();
+            // The region goes on even if the global group is out of reach.
+            let (own, global) =
+                tokio::join!(self.send(&self.region, &due), self.send(&self.global, &due));
+            pause = if own && global { LOOK_EVERY } else { (pause * 2).min(LONGEST_PAUSE) };
+        }
+    }
+
+    fn due(&self) -> Vec<(GroupId, Command)> {
+        if !is_leader(&self.region) {
+            return Vec::new();
+        }
+        let global = self.global.view().borrow().clone();
+        let region = self.region.view().borrow().clone();
+        let mut due = errands(&global, &region);
+        due.retain(|(_, command)| {
+            let Command::MoveZone(ZoneMove::Acquire { proof, .. }) = command else { return true };
+            let (from, to) = if proof.to.is_regional() {
+                (&global, &self.region)
+            } else {
+                (&region, &self.global)
+            };
+            let release = from.ownership.releases.get(&proof.apex);
+            !release.is_some_and(|release| would_precede(to.time(), release.since))
+        });
+        due.extend(voters_report(&global, &region).map(|report| (GroupId::GLOBAL, report)));
+        due
+    }
+
+    /// Proposes the steps of one group until one fails; returns `true` if none did.
+    async fn send(&self, group: &Group, due: &[(GroupId, Command)]) -> bool {
+        let mut steps = due.to_vec();
+        steps.retain(|(to, _)| *to == group.id());
+        if steps.is_empty() {
+            return true;
+        }
+        for (_, command) in steps {
+            let step = command.label();
+            let outcome = group.propose(None, self.actor.clone(), command).await;
+            match outcome.map(|outcome| outcome.result) {
+                Ok(Ok(_)) => tracing::debug!(step, "the courier's step is taken"),
+                Ok(Err(rejection)) => {
+                    tracing::warn!(step, %rejection, "the courier's step is refused");
+                    return false;
+                }
+                Err(error) => {
+                    tracing::debug!(step, %error, "the courier's step waits for its group");
+                    return false;
+                }
+            }
+        }
+        // A view without these steps would make them due again.
+        group.read_index().await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_group_that_is_behind_acquires_later_unless_its_time_is_far_off() {
+        let waits = |now| would_precede(Timestamp(now), Timestamp(100_000));
+        assert_eq!([100_001, 100_000, 90_000, 84_000].map(waits), [false, true, true, false]);
+    }
+}

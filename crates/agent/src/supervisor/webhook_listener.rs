@@ -1,0 +1,203 @@
+//! Calls from outside (`listen.calls`), with the certificate and the secrets that they need.
+//!
+//! What is wrong with these files is told, and the agent goes on. Without the certificate, it takes
+//! no calls. Without a secret, it takes none of the program that signs with it.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_api::{CallsConfig, CallsDeps, serve_calls};
+use holdfast_consensus::Group;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock;
+use holdfast_wire::tls::OpenTls;
+use tokio::net::TcpListener;
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+use crate::config::{AgentConfig, Calls, Tls};
+use crate::supervisor::error::AgentError;
+use crate::supervisor::lifecycle::listeners::listen;
+use crate::telemetry::node_status::AgentFacts;
+
+/// New certificate files are seen after this time at most.
+const LOOK_EVERY: Duration = Duration::from_secs(10);
+
+/// The listener for calls, if there is one.
+pub(crate) struct WebhookListener {
+    listener: Option<TcpListener>,
+    config: CallsConfig,
+    tls: Option<Arc<OpenTls>>,
+    clock: Arc<dyn Clock>,
+}
+
+impl WebhookListener {
+    /// Listens where the configuration says. Errors: the address is not free.
+    pub(crate) async fn open(
+        config: &AgentConfig,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, AgentError> {
+        let shut = Self { listener: None, config: CallsConfig::default(), tls: None, clock };
+        let Some(address) = config.listen.calls else { return Ok(shut) };
+        let tls = match certificate(config, shut.clock.now()) {
+            Ok(tls) => tls,
+            Err(problem) => {
+                tracing::error!(problem, "no calls from outside are taken until the next start");
+                return Ok(shut);
+            }
+        };
+        let [pagerduty, slack] = secrets(&config.calls).map(|secret| {
+            secret.unwrap_or_else(|problem| {
+                tracing::error!(problem, "no calls of this program are taken until the next start");
+                None
+            })
+        });
+        let listener = Some(listen("listen.calls", address).await?);
+        let config = CallsConfig {
+            tls: tls.as_ref().map(|tls| tls.server()),
+            callers: config.calls.tokens.clone(),
+            pagerduty,
+            slack,
+        };
+        Ok(Self { listener, config, tls, ..shut })
+    }
+
+    /// Serves calls until told to stop.
+    pub(crate) fn serve(
+        self,
+        group: &Group,
+        facts: &AgentFacts,
+        guests: holdfast_api::RegionRouter,
+        stop: CancellationToken,
+    ) -> impl Future<Output = Result<(), AgentError>> + Send + use<> {
+        let Self { listener, config, tls, clock } = self;
+        let deps = CallsDeps {
+            agreement: Arc::new(group.clone()),
+            facts: Arc::new(facts.clone()),
+            clock: clock.clone(),
+            guests,
+        };
+        async move {
+            if let Some(listener) = listener {
+                let served = serve_calls(listener, config, deps, stop.clone().cancelled_owned());
+                tokio::select! {
+                    ended = served => if let Err(error) = ended {
+                        tracing::error!(%error, "the listener for calls from outside failed");
+                    },
+                    () = follow(tls, clock) => {}
+                }
+            }
+            stop.cancelled().await;
+            Ok(())
+        }
+    }
+}
+
+/// Checks the files that calls from outside need, if the agent takes any.
+///
+/// Errors: the key, and what is wrong with its file.
+pub fn check_calls(config: &AgentConfig, now: Timestamp) -> Result<(), String> {
+    if config.listen.calls.is_none() {
+        return Ok(());
+    }
+    certificate(config, now)?;
+    secrets(&config.calls).into_iter().try_for_each(|secret| secret.map(drop))
+}
+
+/// Reads the certificate that callers see; `None` for clear text. Errors: see [`check_calls`].
+fn certificate(config: &AgentConfig, now: Timestamp) -> Result<Option<Arc<OpenTls>>, String> {
+    let files = match (&config.calls.cert, &config.tls) {
+        (Some([cert, key]), _) => Some(("tls.calls_cert", cert, key)),
+        (None, Tls::Mutual { cert, key, .. }) => Some(("tls.cert", cert, key)),
+        (None, Tls::Plaintext) => None,
+    };
+    let load = |(name, cert, key): (&str, &PathBuf, &PathBuf)| {
+        let loaded = OpenTls::load(cert, key, now);
+        loaded.map(Arc::new).map_err(|error| format!("{name}: {error}"))
+    };
+    files.map(load).transpose()
+}
+
+/// Reads the secrets of PagerDuty and Slack. Errors: see [`check_calls`].
+fn secrets(calls: &Calls) -> [Result<Option<String>, String>; 2] {
+    [
+        secret("secrets.pagerduty", calls.pagerduty.as_deref()),
+        secret("secrets.slack", calls.slack.as_deref()),
+    ]
+}
+
+fn secret(key: &str, file: Option<&Path>) -> Result<Option<String>, String> {
+    let Some(file) = file else { return Ok(None) };
+    let text = std::fs::read_to_string(file)
+        .map_err(|error| format!("{key}: cannot read {}: {error}", file.display()))?;
+    match text.trim() {
+        "" => Err(format!("{key}: {} is empty", file.display())),
+        secret => Ok(Some(secret.to_owned())),
+    }
+}
+
+/// Takes over new certificate files, for ever.
+async fn follow(tls: Option<Arc<OpenTls>>, clock: Arc<dyn Clock>) {
+    let Some(tls) = tls else { return std::future::pending().await };
+    let mut told = None;
+    loop {
+        sleep(LOOK_EVERY).await;
+        let (tls, now) = (tls.clone(), clock.now());
+        match tokio::task::spawn_blocking(move || tls.renew(now)).await {
+            Ok(Ok(true)) => {
+                told = None;
+                tracing::info!("callers from outside see a new certificate");
+            }
+            Ok(Err(error)) if told.as_ref() != Some(&error) => {
+                tracing::warn!(%error, "callers from outside go on to see the old certificate");
+                told = Some(error);
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::clock::SystemClock;
+
+    const CONFIG: &str = r#"
+[node]
+name = "a1"
+data_dir = "data"
+[listen]
+peer = "127.0.0.1:7443"
+api = "127.0.0.1:7444"
+dns = ["127.0.0.1:5353"]
+http = "127.0.0.1:7480"
+calls = "127.0.0.1:9093"
+[cluster]
+id = "prod-eu"
+members = [{ name = "a1", region = "eu", peer = "127.0.0.1:7443", api = "127.0.0.1:7444" }]
+[secrets]
+pagerduty = "file:pagerduty"
+slack = "file:nofile"
+[tls]
+insecure_plaintext = true
+"#;
+
+    #[tokio::test]
+    async fn a_missing_secret_shuts_out_only_the_program_that_signs_with_it() {
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::write(dir.path().join("pagerduty"), "hush\n").expect("written");
+        let mut config = AgentConfig::parse(CONFIG, &dir.path().join("a1.toml")).expect("valid");
+        let refused = check_calls(&config, Timestamp(0)).expect_err("a file is missing");
+        assert!(refused.starts_with("secrets.slack: cannot read "), "{refused}");
+
+        config.listen.calls = Some("127.0.0.1:0".parse().expect("an address"));
+        let door =
+            WebhookListener::open(&config, Arc::new(SystemClock)).await.expect("the port is free");
+        assert!(door.listener.is_some(), "the others can call");
+        assert_eq!((door.config.pagerduty.as_deref(), door.config.slack), (Some("hush"), None));
+
+        config.calls.slack = None;
+        assert_eq!(check_calls(&config, Timestamp(0)), Ok(()));
+    }
+}

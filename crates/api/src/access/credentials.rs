@@ -1,0 +1,109 @@
+//! CredentialService: revokes certificates, and opens and cancels join tokens.
+
+use holdfast_state::Command;
+use holdfast_state::access::credentials::{
+    CredentialChange, Invitation, JoinToken, Revocation, canonical_serial,
+};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::credential_service_server::CredentialService;
+use holdfast_wire::tls::{CertificateFacts, ServerTls};
+use tonic::{Code, Request, Response, Status};
+
+use crate::server::caller::Call;
+use crate::server::context::{Context, at};
+use crate::server::refusal::Refusal;
+
+/// CredentialService.
+#[derive(Debug)]
+pub(crate) struct Handler(pub(crate) Context);
+
+impl CredentialService for Handler {
+    async fn get_credentials(
+        &self,
+        _: Request<pb::GetCredentialsRequest>,
+    ) -> Result<Response<pb::GetCredentialsResponse>, Status> {
+        let view = self.0.latest();
+        let (known, index) = (&view.credentials, view.answers.index);
+        let page = pb::GetCredentialsResponse {
+            revoked: known.revoked.values().map(Revocation::to_proto).collect(),
+            revision: known.revision,
+            tokens: known.tokens.values().map(open).collect(),
+            clients: self.0.tls.as_ref().map(ServerTls::clients).unwrap_or_default(),
+            index,
+        };
+        Ok(at(index, page))
+    }
+
+    async fn revoke_certificates(
+        &self,
+        request: Request<pb::RevokeCertificatesRequest>,
+    ) -> Result<Response<pb::RevokeCertificatesResponse>, Status> {
+        let own = request.peer_certs().and_then(|chain| CertificateFacts::of(chain.first()?));
+        let call = Call::of(request)?;
+        let command = revocation(&call.body, own.as_ref());
+        let done = self.0.change(&call, &call.body.request_id, command).await?;
+        let (index, (_, changed)) = (done.index, done.stored());
+        Ok(at(index, pb::RevokeCertificatesResponse { index, changed }))
+    }
+
+    async fn create_join_token(
+        &self,
+        request: Request<pb::CreateJoinTokenRequest>,
+    ) -> Result<Response<pb::CreateJoinTokenResponse>, Status> {
+        let call = Call::of(request)?;
+        let invitation = Invitation::from_proto(call.body.invitation.clone().unwrap_or_default());
+        let command = invitation
+            .map(|invitation| Command::ChangeCredentials(CredentialChange::Invite(invitation)))
+            .map_err(|error| Refusal::field("invitation", error.to_string()));
+        let done = self.0.change(&call, &call.body.request_id, command).await?;
+        Ok(at(done.index, pb::CreateJoinTokenResponse { id: done.stored().0 }))
+    }
+
+    async fn cancel_join_token(
+        &self,
+        request: Request<pb::CancelJoinTokenRequest>,
+    ) -> Result<Response<pb::CancelJoinTokenResponse>, Status> {
+        let call = Call::of(request)?;
+        let name =
+            crate::server::services::named::<holdfast_types::AgentName>("name", &call.body.name);
+        let command = name.map(|name| {
+            Command::ChangeCredentials(CredentialChange::Cancel { name: name.to_string() })
+        });
+        let done = self.0.change(&call, &call.body.request_id, command).await?;
+        Ok(at(done.index, pb::CancelJoinTokenResponse {}))
+    }
+}
+
+fn open(token: &JoinToken) -> pb::OpenToken {
+    pb::OpenToken {
+        id: token.id.0,
+        name: token.invitation.member.name.clone(),
+        region: token.invitation.member.region.clone(),
+        expires_at_ms: token.expires_at.0,
+        claimed: token.claim.is_some(),
+    }
+}
+
+/// The command of a request. Errors: a serial is none, or is the caller's `own` without leave.
+fn revocation(
+    body: &pb::RevokeCertificatesRequest,
+    own: Option<&CertificateFacts>,
+) -> Result<Command, Refusal> {
+    let read = |one: &pb::Revocation| -> Result<Revocation, Refusal> {
+        let serial = canonical_serial(&one.serial)
+            .ok_or_else(|| Refusal::field("serial", "write 1 to 64 hexadecimal digits"))?;
+        if !body.own && own.is_some_and(|own| own.serial == serial) {
+            return Err(Refusal::new(
+                Code::FailedPrecondition,
+                "OWN_CERTIFICATE",
+                format!("this request is made with certificate {serial}, so it would be the last"),
+                "use a new certificate from `holdfast ca renew`, or say that you mean it with --own",
+            ));
+        }
+        Ok(Revocation::from_proto(pb::Revocation { serial, ..one.clone() })?)
+    };
+    let certificates = body.certificates.iter().map(read).collect::<Result<_, _>>()?;
+    let change = CredentialChange::Revoke { certificates, if_revision: body.if_revision };
+    Ok(Command::ChangeCredentials(change))
+}

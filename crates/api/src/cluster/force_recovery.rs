@@ -1,0 +1,64 @@
+//! Recovery by force, as a person orders it of the node that answers.
+//!
+//! The cluster's name has to be given in full: whoever is connected to another cluster than they think is stopped here.
+
+use holdfast_consensus::{RecoverError, RecoveryOrder};
+use holdfast_wire::convert::request_id;
+use holdfast_wire::pb::v1 as pb;
+use tonic::{Code, Response};
+
+use crate::server::caller::Call;
+use crate::server::context::{Context, at};
+use crate::server::refusal::Refusal;
+use crate::server::services::check_reason;
+
+/// Has this node go on as the whole group. Errors: why it must not; nothing is changed then.
+pub(super) async fn recover(
+    context: &Context,
+    call: Call<pb::RecoverClusterRequest>,
+) -> Result<Response<pb::RecoverClusterResponse>, Refusal> {
+    let pb::RecoverClusterRequest { request_id: id, confirm, reason, lose_more } = call.body;
+    let cluster = context.deps.facts.identity().cluster;
+    if confirm != cluster {
+        let problem = format!("this is cluster {cluster:?}; type its name in full to recover it");
+        return Err(Refusal::field("confirm", problem));
+    }
+    check_reason(&reason)?;
+    let (actor, request_id) = (call.caller.actor, Some(request_id(&id)?));
+    let order = RecoveryOrder { request_id, actor, reason, lose_more };
+    let generation = context.deps.agreement.recover_alone(order).await?;
+    let index = context.deps.agreement.overview().applied_index;
+    Ok(at(index, pb::RecoverClusterResponse { generation }))
+}
+
+impl From<RecoverError> for Refusal {
+    fn from(error: RecoverError) -> Self {
+        let (reason, next_step) = match &error {
+            RecoverError::Quorum(_) => (
+                "HAS_QUORUM",
+                "wait for a leader: `holdfast cluster status`; if none comes, look at what each of them says",
+            ),
+            RecoverError::More { .. } => (
+                "ANOTHER_HAS_MORE",
+                "recover that one instead: `holdfast cluster recover MEMBER`; or lose what only it has, with \
+                 --although-another-has-more",
+            ),
+            RecoverError::Recovered { .. } => (
+                "RECOVERED_ALREADY",
+                "stop this agent, move its data directory aside, and add it there under a new number",
+            ),
+            RecoverError::LeftBehind(_) => (
+                "RECOVERED_ALREADY",
+                "recover an agent of that group; if all of them are lost for good, add --although-another-has-more",
+            ),
+            RecoverError::NoMember => ("NO_MEMBER", "ask an agent that was a member"),
+            RecoverError::Stopped(_) => {
+                ("STOPPED", "mend what stopped it, or recover another survivor")
+            }
+            RecoverError::Storage(_) => {
+                ("NOT_STORED", "make room in its data directory, and repeat it")
+            }
+        };
+        Self::new(Code::FailedPrecondition, reason, error.to_string(), next_step)
+    }
+}

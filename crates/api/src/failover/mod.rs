@@ -1,0 +1,13 @@
+//! Services that register endpoints, report their health and override failover decisions.
+
+pub(crate) mod explain;
+pub(crate) mod heartbeat;
+mod name_loops;
+pub mod offline_backend;
+pub(crate) mod offline_overrides;
+pub(crate) mod overrides;
+pub(crate) mod registry;
+pub(crate) mod status;
+mod watch;
+pub(crate) mod watch_history;
+pub(crate) mod writer_lease;

@@ -1,0 +1,406 @@
+//! RegistryService: services and endpoints; zones, heartbeats and watches are in files of their own.
+
+use std::ops::Bound;
+
+use futures_util::stream::BoxStream;
+use holdfast_state::analysis::agent_placement;
+use holdfast_state::{Command, Declared, Rejection, View};
+use holdfast_types::ServiceId;
+use holdfast_types::spec::{Endpoint, Quorum, RegionRule, Service};
+use holdfast_types::time::millis;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::registry_service_server::RegistryService;
+use holdfast_wire::{Convert as _, DecodeError};
+use tonic::{Request, Response, Status, Streaming};
+
+use super::name_loops::loops_through;
+use super::writer_lease::check_lease;
+use crate::access::check_secrets;
+use crate::audit::attester::service_has_secret;
+use crate::recovery::recovery_time;
+use crate::server::caller::Call;
+use crate::server::context::{Context, at};
+use crate::server::refusal::Refusal;
+use crate::server::services::{entry, in_namespace, named, page_size, service_id};
+
+/// The losses that the usual rule bears and this one does not.
+fn blind_after(view: &View, rule: &Quorum) -> Vec<String> {
+    if rule.regions == RegionRule::Majority {
+        return Vec::new();
+    }
+    let agents = agent_placement::agents_of(view);
+    let usual =
+        agent_placement::blind_after(&Quorum::default(), &agents, view.answers.logic_version);
+    let losses =
+        agent_placement::blind_after(rule, &agents, view.answers.logic_version).into_iter();
+    losses.filter(|loss| !usual.contains(loss)).map(|loss| loss.to_string()).collect()
+}
+
+/// RegistryService.
+#[derive(Debug)]
+pub(crate) struct Registry(pub(crate) Context);
+
+impl Registry {
+    async fn apply(
+        &self,
+        call: Call<pb::ApplyServiceRequest>,
+    ) -> Result<pb::ApplyServiceResponse, Status> {
+        let service = declared(call.body.service.clone())
+            .and_then(|service| self.passable(&service).map(|()| service))
+            .and_then(|service| check_lease(&self.0, &service).map(|()| service))
+            .and_then(|service| recovery_time::check(&self.0, &service).map(|()| service))
+            .and_then(|service| self.with_sealed_secrets(service));
+        let arithmetic = |service: &Service| recovery_time::arithmetic(&self.0, service);
+        let recovery_shortfall = service.as_ref().map(arithmetic).unwrap_or_default();
+        let secrets_in_clear = service.as_ref().map(check_secrets::in_clear).unwrap_or_default();
+        let if_revision = call.body.if_revision;
+        // Before a change there is no knowing what it takes away.
+        let missing = |service: &Service, view: &View| {
+            let stored = view.services.get(&service.id).into_iter();
+            let stored = stored.flat_map(|status| status.spec.endpoints());
+            let gone = stored.filter(|(_, one)| service.endpoint(&one.name).is_none());
+            gone.map(|(_, one)| one.name.to_string()).collect::<Vec<_>>()
+        };
+        if call.body.validate_only {
+            let service = service?;
+            let view = self.0.agreed(call.within).await?;
+            let index = view.answers.index;
+            let command = Command::ApplyService { service: service.clone(), if_revision };
+            let command = command.noted(call.note.clone());
+            self.0.await_freezes(&command, call.within).await?;
+            let allowed = self.0.deps.agreement.may(&call.caller.actor, &command);
+            let (attester, actor) = (&self.0.attester, &call.caller.actor);
+            allowed.map_err(|why| attester.refusal(actor, "ApplyService (dry run)", why))?;
+            let came_to = self.0.deps.agreement.check_service(&service, if_revision);
+            let Declared { revision, changed } = came_to.map_err(Refusal::from)?;
+            let ttl_floor_ms = millis(view.settings.ttl_floor);
+            let endpoints_gone = missing(&service, &view);
+            return Ok(pb::ApplyServiceResponse {
+                index,
+                revision,
+                changed,
+                ttl_floor_ms,
+                endpoints_gone,
+                blind_after: blind_after(&view, &service.quorum),
+                secrets_in_clear,
+                recovery_shortfall,
+                loops_through: loops_through(&view, &service),
+            });
+        }
+        let rule = service.as_ref().map(|service| service.quorum).unwrap_or_default();
+        let endpoints_gone =
+            service.as_ref().map(|service| missing(service, &self.0.latest())).unwrap_or_default();
+        let named = service.as_ref().ok().filter(|it| it.host_names().next().is_some()).cloned();
+        let command = service.map(|service| Command::ApplyService { service, if_revision });
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        let view = self.0.latest();
+        let (ttl_floor_ms, blind_after) =
+            (millis(view.settings.ttl_floor), blind_after(&view, &rule));
+        let ((revision, changed), index) = (changed.stored(), changed.index);
+        Ok(pb::ApplyServiceResponse {
+            index,
+            revision,
+            changed,
+            ttl_floor_ms,
+            endpoints_gone,
+            blind_after,
+            secrets_in_clear,
+            recovery_shortfall,
+            loops_through: named.map(|service| loops_through(&view, &service)).unwrap_or_default(),
+        })
+    }
+
+    fn with_sealed_secrets(&self, service: Service) -> Result<Service, Refusal> {
+        let view = self.0.latest();
+        let stored = view.services.get(&service.id).map(|status| &*status.spec);
+        check_secrets::seal(service, stored, &self.0.deps.sealer, view.answers.logic_version)
+    }
+
+    /// Says whether the endpoints of a service could pass its checks, as far as one of both is new or changed. What is stored
+    /// is taken again as it is, since an earlier release accepted it; observers say why they cannot judge it.
+    fn passable(&self, service: &Service) -> Result<(), Refusal> {
+        let view = self.0.latest();
+        let stored = view.services.get(&service.id).map(|status| status.spec.clone());
+        let is_new = |endpoint: &&Endpoint| {
+            let known = stored.as_ref().and_then(|stored| stored.endpoint(&endpoint.name));
+            known.is_none_or(|(_, known)| {
+                known.address != endpoint.address || known.probe != endpoint.probe
+            })
+        };
+        let all: Vec<&Endpoint> = service.endpoints().map(|(_, endpoint)| endpoint).collect();
+        let new: Vec<&Endpoint> = all.iter().copied().filter(is_new).collect();
+        let (possible, sealer) = (self.0.deps.possible, &self.0.deps.sealer);
+        let stored = stored.as_deref();
+        let judged = service.checks.iter().try_for_each(|check| {
+            let is_stored = stored.is_some_and(|it| check_secrets::is_stored(it, check, sealer));
+            match is_stored {
+                false => possible(check, &all),
+                // No endpoint could pass it, and the new ones are not to blame.
+                true if possible(check, &[]).is_err() => Ok(()),
+                true => possible(check, &new),
+            }
+        });
+        judged.map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))
+    }
+
+    /// The command that registers an endpoint. Errors: it could not pass a check of its service.
+    fn registration(&self, body: &pb::RegisterEndpointRequest) -> Result<Command, Refusal> {
+        let proto =
+            body.endpoint.clone().ok_or_else(|| Refusal::field("endpoint", "it is missing"))?;
+        let (service, pool) = (service_id(&body.service)?, named("pool", &body.pool)?);
+        let endpoint = Endpoint::from_proto(proto).map_err(inside("endpoint"))?;
+        // Where there is no such service, the state says so.
+        if let Some(status) = self.0.latest().services.get(&service) {
+            let mut with_it = Service::clone(&status.spec);
+            for pool in &mut with_it.pools {
+                pool.endpoints.retain(|known| known.name != endpoint.name);
+            }
+            // In which pool it stands is nothing to the checks, and for the state to judge.
+            if let Some(pool) = with_it.pools.first_mut() {
+                pool.endpoints.push(endpoint.clone());
+            }
+            self.passable(&with_it)?;
+        }
+        Ok(Command::RegisterEndpoint { service, pool, endpoint })
+    }
+
+    async fn list(
+        &self,
+        call: Call<pb::ListServicesRequest>,
+    ) -> Result<pb::ListServicesResponse, Status> {
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        let after: Bound<ServiceId> = match call.body.page_token.as_str() {
+            "" => Bound::Unbounded,
+            token => Bound::Excluded(named("page_token", token)?),
+        };
+        let limit = page_size(call.body.page_size);
+        let mut found = view
+            .services
+            .iter_from(after.as_ref())
+            .filter(|(id, _)| in_namespace(id, &call.body.namespace) && call.caller.reads(id));
+        let services: Vec<_> = found.by_ref().take(limit).collect();
+        let more = found.next().is_some();
+        let last = services.last().filter(|_| more).map(|(id, _)| id.to_string());
+        if services.iter().any(|(_, status)| service_has_secret(&status.spec)) {
+            self.0.note_secret_read(&call.caller.actor, "service/*");
+        }
+        Ok(pb::ListServicesResponse {
+            services: services.into_iter().map(|(_, status)| entry(&self.0, status)).collect(),
+            next_page_token: last.unwrap_or_default(),
+            index: view.answers.index,
+        })
+    }
+}
+
+/// The service of a request, judged as `apply` will judge it, so that what is impossible never reaches the log.
+fn declared(proto: Option<pb::Service>) -> Result<Service, Refusal> {
+    let proto = proto.ok_or_else(|| Refusal::field("service", "it is missing"))?;
+    let service = Service::from_proto(proto).map_err(inside("service"))?;
+    service.validate().map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))?;
+    Ok(service)
+}
+
+/// Says in which field of the request a decoding failed.
+pub(crate) fn inside(outer: &'static str) -> impl Fn(DecodeError) -> Refusal {
+    move |error| match error.field() {
+        Some("") | None => Refusal::field(outer, error.to_string()),
+        Some(field) => {
+            let text = error.to_string();
+            let problem = text.strip_prefix(field).unwrap_or(&text).trim_start_matches(": ");
+            Refusal::field(&format!("{outer}.{field}"), problem)
+        }
+    }
+}
+
+impl RegistryService for Registry {
+    async fn apply_service(
+        &self,
+        request: Request<pb::ApplyServiceRequest>,
+    ) -> Result<Response<pb::ApplyServiceResponse>, Status> {
+        let response = self.apply(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn get_service(
+        &self,
+        request: Request<pb::GetServiceRequest>,
+    ) -> Result<Response<pb::GetServiceResponse>, Status> {
+        let call = Call::of(request)?;
+        let id = service_id(&call.body.service)?;
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        call.caller.check_service(&id)?;
+        let status = view.services.get(&id);
+        let status = status.ok_or_else(|| Refusal::not_found("service", &call.body.service))?;
+        let index = view.answers.index;
+        if service_has_secret(&status.spec) {
+            self.0.note_secret_read(&call.caller.actor, &format!("service/{id}"));
+        }
+        Ok(at(index, pb::GetServiceResponse { service: Some(entry(&self.0, status)), index }))
+    }
+
+    async fn list_services(
+        &self,
+        request: Request<pb::ListServicesRequest>,
+    ) -> Result<Response<pb::ListServicesResponse>, Status> {
+        let response = self.list(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn delete_service(
+        &self,
+        request: Request<pb::DeleteServiceRequest>,
+    ) -> Result<Response<pb::DeleteServiceResponse>, Status> {
+        let call = Call::of(request)?;
+        let if_revision = call.body.if_revision;
+        let command =
+            service_id(&call.body.service).map(|id| Command::DeleteService { id, if_revision });
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        Ok(at(changed.index, pb::DeleteServiceResponse { index: changed.index }))
+    }
+
+    async fn apply_zone(
+        &self,
+        request: Request<pb::ApplyZoneRequest>,
+    ) -> Result<Response<pb::ApplyZoneResponse>, Status> {
+        let response = self.write_zone(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn apply_large_zone(
+        &self,
+        request: Request<Streaming<pb::ApplyLargeZoneRequest>>,
+    ) -> Result<Response<pb::ApplyZoneResponse>, Status> {
+        let (call, _place) = self.gather_zone(Call::of(request)?).await?;
+        let response = self.write_zone(call).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn get_zone(
+        &self,
+        request: Request<pb::GetZoneRequest>,
+    ) -> Result<Response<pb::GetZoneResponse>, Status> {
+        let response = self.read_zone(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn list_zones(
+        &self,
+        request: Request<pb::ListZonesRequest>,
+    ) -> Result<Response<pb::ListZonesResponse>, Status> {
+        let response = self.read_zones(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn delete_zone(
+        &self,
+        request: Request<pb::DeleteZoneRequest>,
+    ) -> Result<Response<pb::DeleteZoneResponse>, Status> {
+        let call = Call::of(request)?;
+        let command = named("zone", &call.body.zone).map(|name| Command::DeleteZone { name });
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        Ok(at(changed.index, pb::DeleteZoneResponse { index: changed.index }))
+    }
+
+    async fn change_zone_signing(
+        &self,
+        request: Request<pb::ChangeZoneSigningRequest>,
+    ) -> Result<Response<pb::ChangeZoneSigningResponse>, Status> {
+        let response = self.write_signing(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn get_zone_signing(
+        &self,
+        request: Request<pb::GetZoneSigningRequest>,
+    ) -> Result<Response<pb::GetZoneSigningResponse>, Status> {
+        let response = self.read_signing(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn apply_tsig_key(
+        &self,
+        request: Request<pb::ApplyTsigKeyRequest>,
+    ) -> Result<Response<pb::ApplyTsigKeyResponse>, Status> {
+        let response = self.write_tsig_key(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn seal_secret(
+        &self,
+        request: Request<pb::SealSecretRequest>,
+    ) -> Result<Response<pb::SealSecretResponse>, Status> {
+        let call = Call::of(request)?;
+        let service = service_id(&call.body.service)?;
+        let answers = &self.0.latest().answers;
+        let sealed = check_secrets::seal_for(
+            &service,
+            &call.body.secret,
+            &self.0.deps.sealer,
+            answers.logic_version,
+        )?;
+        Ok(at(answers.index, pb::SealSecretResponse { sealed }))
+    }
+
+    async fn list_tsig_keys(
+        &self,
+        request: Request<pb::ListTsigKeysRequest>,
+    ) -> Result<Response<pb::ListTsigKeysResponse>, Status> {
+        let response = self.read_tsig_keys(Call::of(request)?).await?;
+        Ok(at(response.index, response))
+    }
+
+    async fn remove_tsig_key(
+        &self,
+        request: Request<pb::RemoveTsigKeyRequest>,
+    ) -> Result<Response<pb::RemoveTsigKeyResponse>, Status> {
+        let call = Call::of(request)?;
+        let command = named("name", &call.body.name).map(|name| Command::RemoveTsigKey { name });
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        Ok(at(changed.index, pb::RemoveTsigKeyResponse { index: changed.index }))
+    }
+
+    async fn register_endpoint(
+        &self,
+        request: Request<pb::RegisterEndpointRequest>,
+    ) -> Result<Response<pb::RegisterEndpointResponse>, Status> {
+        let call = Call::of(request)?;
+        let command = self.registration(&call.body);
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        let (index, (revision, new)) = (changed.index, changed.stored());
+        Ok(at(index, pb::RegisterEndpointResponse { index, revision, changed: new }))
+    }
+
+    async fn deregister_endpoint(
+        &self,
+        request: Request<pb::DeregisterEndpointRequest>,
+    ) -> Result<Response<pb::DeregisterEndpointResponse>, Status> {
+        let call = Call::of(request)?;
+        let command = service_id(&call.body.service).and_then(|service| {
+            let endpoint = named("endpoint", &call.body.endpoint)?;
+            Ok(Command::DeregisterEndpoint { service, endpoint })
+        });
+        let changed = self.0.change(&call, &call.body.request_id, command).await?;
+        let (index, (revision, _)) = (changed.index, changed.stored());
+        Ok(at(index, pb::DeregisterEndpointResponse { index, revision }))
+    }
+
+    type HeartbeatStream = BoxStream<'static, Result<pb::HeartbeatResponse, Status>>;
+
+    async fn heartbeat(
+        &self,
+        request: Request<Streaming<pb::HeartbeatRequest>>,
+    ) -> Result<Response<Self::HeartbeatStream>, Status> {
+        let call = Call::of(request)?;
+        Ok(Response::new(super::heartbeat::answer(&self.0, call.caller.actor, call.body)?))
+    }
+
+    type WatchServicesStream = BoxStream<'static, Result<pb::WatchServicesResponse, Status>>;
+
+    async fn watch_services(
+        &self,
+        request: Request<pb::WatchServicesRequest>,
+    ) -> Result<Response<Self::WatchServicesStream>, Status> {
+        let call = Call::of(request)?;
+        Ok(Response::new(super::watch::watch(&self.0, call.caller, call.body)))
+    }
+}

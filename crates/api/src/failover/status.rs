@@ -1,0 +1,243 @@
+//! StatusService: everything on one page.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_failover::overrides::Override;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::sample::EndpointRole;
+use holdfast_failover::status::{EndpointStatus, ServiceStatus};
+use holdfast_ops::alert::owner_of;
+use holdfast_state::View;
+use holdfast_state::analysis::explain::{
+    AbstainingObserver, Unjudged, forced_by, troubled, unjudged,
+};
+use holdfast_state::analysis::steering_windows::SteeringWindows;
+use holdfast_state::recovery::run::PlanRun;
+use holdfast_types::logic_version::CNAME_FLATTENING;
+use holdfast_types::spec::Tier;
+use holdfast_types::{AgentId, EndpointName, ServiceId};
+use holdfast_wire::Convert as _;
+use holdfast_wire::convert::part_pause;
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::status_service_server::StatusService;
+use tonic::{Request, Response, Status};
+
+use crate::consensus::GroupOverview;
+use crate::monitoring::alerts::{self, AlertSummary};
+use crate::monitoring::{incidents, journeys, status_pages};
+use crate::recovery::plans;
+use crate::server::caller::Call;
+use crate::server::context::{Context, at};
+use crate::server::services::{count, in_namespace};
+
+/// StatusService.
+#[derive(Debug)]
+pub(crate) struct Overview(pub(crate) Context);
+
+impl StatusService for Overview {
+    async fn get_status(
+        &self,
+        request: Request<pb::GetStatusRequest>,
+    ) -> Result<Response<pb::GetStatusResponse>, Status> {
+        let call = Call::of(request)?;
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(view).await;
+        let AlertSummary { unanswered, unheard, mut acknowledged } =
+            alerts::summary(&self.0, &view).await;
+        let overview = self.0.deps.agreement.overview();
+        let node = self.0.deps.facts.identity();
+        let windows = SteeringWindows::of(&view);
+        let mut orders: BTreeMap<&ServiceId, Vec<&Override>> = BTreeMap::new();
+        view.overrides.values().for_each(|one| orders.entry(&one.service).or_default().push(one));
+        let orders_on = |id: &ServiceId| orders.get(id).cloned().unwrap_or_default();
+        let lines = view
+            .services
+            .iter()
+            .filter(|(id, _)| in_namespace(id, &call.body.namespace))
+            .map(|(id, status)| pb::ServiceLine {
+                acknowledged: acknowledged.remove(id).unwrap_or_default(),
+                windows: windows.covering(&status.spec).iter().map(ToString::to_string).collect(),
+                details: call.body.details.then(|| details(&view, status, &orders_on(id))),
+                ..line(&view, status, &orders_on(id))
+            });
+        let index = view.answers.index;
+        let response = pb::GetStatusResponse {
+            lockdown: view.elevations.lockdown.as_ref().map(holdfast_wire::Convert::to_proto),
+            cluster: node.cluster,
+            node: node.name,
+            leader: overview.leader.map(|id| name_of(&view, &overview, id)).unwrap_or_default(),
+            term: overview.term,
+            index,
+            at_ms: view.answers.at.0,
+            quorum: overview.quorum,
+            pause: view.pause.as_ref().map(holdfast_wire::Convert::to_proto),
+            warm_up_until_ms: view.warm_up_until.0,
+            services: lines.collect(),
+            troubled: troubled(&view).into_iter().map(|one| observer(&view, one)).collect(),
+            alerts: unanswered,
+            pauses: view.pauses.iter().map(part_pause).collect(),
+            unled_incidents: incidents::unled(&view),
+            open_incidents: count(view.incidents.values().filter(|one| one.is_open()).count()),
+            changes_refused: self.0.deps.facts.changes_refused().unwrap_or_default(),
+            journeys: journeys::lines(&view, &call.body.namespace),
+            offline_orders: super::offline_overrides::orders(&self.0, |id| {
+                in_namespace(id, &call.body.namespace) && call.caller.reads(id)
+            }),
+            unheard_alerts: unheard,
+            monitoring_stopped: view.monitoring_stopped,
+            runs: plans::list(&view, self.0.deps.agreement.time(), PlanRun::is_open),
+        };
+        Ok(at(index, response))
+    }
+
+    async fn preview_status_page(
+        &self,
+        request: Request<pb::PreviewStatusPageRequest>,
+    ) -> Result<Response<pb::PreviewStatusPageResponse>, Status> {
+        let response = status_pages::preview(&self.0, self.0.call(request)?).await?;
+        Ok(at(response.index, response))
+    }
+}
+
+/// An agent's name, or its number where no name is known yet.
+fn name_of(view: &View, overview: &GroupOverview, id: AgentId) -> String {
+    let member = overview.members.iter().find(|member| member.id == id);
+    let known = member.map(|member| member.name.clone()).filter(|name| !name.is_empty());
+    known
+        .or_else(|| view.agents.get(&id).map(|agent| agent.name.to_string()))
+        .unwrap_or_else(|| id.to_string())
+}
+
+fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceLine {
+    let spec = &status.spec;
+    let with = |verdict| status.endpoints.iter().filter(|e| e.verdict == verdict).count();
+    let policy = spec.policy.label();
+    let grant = status.authorization.as_deref();
+    let blocked = status.blocked.as_ref().map(|blocked| blocked.reason.to_proto());
+    let forced = forced_by(orders.iter().copied(), status);
+    let standbys = || status.endpoints.iter().filter(|one| status.excludes_by_role(one));
+    let failing = status.selection.failing_family(spec, &status.hosts, |name| {
+        let judged =
+            || status.endpoints.iter().find(|one| one.endpoint == *name).map(|one| one.verdict);
+        forced.get(name).copied().or_else(judged) == Some(Verdict::Down)
+            || standbys().any(|one| one.endpoint == *name)
+    });
+    let primaries = status.endpoints.iter().filter(|one| one.role == Some(EndpointRole::Primary));
+    let lagging = standbys().filter(|one| one.role == Some(EndpointRole::Lagging));
+    let unresolved = spec.host_names().filter(|name| {
+        view.answers.logic_version >= CNAME_FLATTENING
+            && status.hosts.0.get(name).is_none_or(|host| host.agent.is_none())
+    });
+    pb::ServiceLine {
+        id: spec.id.to_string(),
+        dns_name: spec.dns.name.to_string(),
+        policy: policy.to_owned(),
+        active: status.selection.active.as_ref().map(ToString::to_string),
+        basis: status.selection.basis.to_proto(),
+        refused: status.selection.refused || grant.is_some_and(|grant| grant.active().is_none()),
+        writer: status.writer.as_deref().map(holdfast_wire::convert::writer_status),
+        authorization: grant.map(|grant| grant.to_proto()),
+        served: count(status.selection.served.len()),
+        up: count(with(Verdict::Up)),
+        down: count(with(Verdict::Down)),
+        unknown: count(with(Verdict::Unknown)),
+        stale: status.endpoints.iter().any(|endpoint| endpoint.stale),
+        partial: status.endpoints.iter().any(|endpoint| endpoint.partial),
+        epoch: status.epoch.0,
+        selected_at_ms: status.selected_at.0,
+        blocked: blocked.unwrap_or(pb::BlockReason::Unspecified as i32),
+        overrides: count(orders.len()),
+        unjudged: unjudged(status).into_iter().map(check).collect(),
+        served_down: count(
+            status
+                .endpoints
+                .iter()
+                .filter(|one| one.verdict == Verdict::Down && is_served(status, one))
+                .count(),
+        ),
+        several_primaries: primaries.count() > 1,
+        no_primary: status.lacks_primary(),
+        served_standbys: count(standbys().filter(|one| is_served(status, one)).count()),
+        lagging: lagging.map(|one| one.endpoint.to_string()).collect(),
+        counted: Some(counted(status, orders)),
+        placement: status.guidance.placement.as_ref().map(holdfast_wire::Convert::to_proto),
+        fault: status.guidance.fault.as_ref().map(holdfast_wire::Convert::to_proto),
+        rerouted: status.rerouting.routes.keys().map(ToString::to_string).collect(),
+        family: status.selection.family.as_deref().map(holdfast_wire::Convert::to_proto),
+        failing_family: failing.map(|family| family.to_proto()),
+        unresolved: unresolved.map(ToString::to_string).collect(),
+        ..Default::default()
+    }
+}
+
+fn is_served(status: &ServiceStatus, one: &EndpointStatus) -> bool {
+    status.selection.served.iter().any(|served| served.endpoint == one.endpoint)
+}
+
+/// Counts the endpoints by what an order forces, else by their verdicts.
+fn counted(status: &ServiceStatus, orders: &[&Override]) -> pb::EndpointCounts {
+    let forced = forced_by(orders.iter().copied(), status);
+    let mut counts = pb::EndpointCounts { forced: count(forced.len()), ..Default::default() };
+    for one in &status.endpoints {
+        match forced.get(&one.endpoint).copied().unwrap_or(one.verdict) {
+            Verdict::Up => counts.up += 1,
+            Verdict::Unknown => counts.unknown += 1,
+            Verdict::Down => {
+                counts.down += 1;
+                counts.served_down += u32::from(is_served(status, one));
+            }
+        }
+    }
+    counts
+}
+
+fn details(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::ServiceDetails {
+    let (spec, forced) = (&status.spec, forced_by(orders.iter().copied(), status));
+    let down = status
+        .endpoints
+        .iter()
+        .filter(|one| forced.get(&one.endpoint).copied().unwrap_or(one.verdict) == Verdict::Down);
+    let down: BTreeSet<&EndpointName> = down.map(|one| &one.endpoint).collect();
+    let (mut regions, mut down_in) = (BTreeSet::new(), BTreeSet::new());
+    for pool in &spec.pools {
+        let region = pool.region.as_ref().map(ToString::to_string);
+        if pool.endpoints.iter().any(|one| down.contains(&one.name)) {
+            down_in.insert(region.clone().unwrap_or_else(|| pool.name.to_string()));
+        }
+        regions.extend(region);
+    }
+    let (mut lost, mut all) = (0.0, 0.0);
+    for one in &status.selection.served {
+        all += f64::from(one.weight);
+        lost += if down.contains(&one.endpoint) { f64::from(one.weight) } else { 0.0 };
+    }
+    let set = view.owners.get(&format!("service/{}", spec.id));
+    pb::ServiceDetails {
+        tier: spec.dns.tier.map(Tier::number).map(u32::from),
+        owner: owner_of(spec, set).to_owned(),
+        regions: regions.into_iter().collect(),
+        down_in: down_in.into_iter().collect(),
+        lost_share: if status.selection.refused { 1.0 } else { lost / f64::max(all, 1.0) },
+        needs: spec.context.depends_on.iter().map(|one| one.service.to_string()).collect(),
+    }
+}
+
+fn check(one: Unjudged) -> pb::UnjudgedCheck {
+    pb::UnjudgedCheck {
+        check: one.check.to_string(),
+        endpoint: one.endpoint.to_string(),
+        endpoints: count(one.endpoints),
+        next_step: one.why.kind.next_step().to_owned(),
+        why: Some(one.why.to_proto()),
+    }
+}
+
+fn observer(view: &View, one: AbstainingObserver) -> pb::TroubledObserver {
+    let name = view.agents.get(&one.agent).map(|agent| agent.name.to_string());
+    pb::TroubledObserver {
+        agent: name.unwrap_or_else(|| one.agent.to_string()),
+        checks: count(one.checks),
+        next_step: one.why.kind.next_step().to_owned(),
+        why: Some(one.why.to_proto()),
+    }
+}

@@ -1,0 +1,329 @@
+//! Who asks, and whether they may ask once more: decided before any service sees the request.
+//!
+//! With TLS, the actor is the client's certificate. One of another cluster's authority is refused, and so are a revoked one and
+//! that of an agent that was removed. One that is no member yet may ask to be let in, with its own certificate. In clear text, which is served on
+//! loopback alone, the client names itself.
+//!
+//! A present member that passes a request on to a region group says whose it is. Nobody else is believed.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_state::resources::revision::Note;
+use holdfast_state::{Actor, ActorKind};
+use holdfast_types::hash::Hash;
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1::{self as pb, ChangeNote};
+use holdfast_wire::tls::{Identity, ServerTls};
+use prost::Message as _;
+use tokio::time::Instant;
+use tonic::codegen::http::HeaderMap;
+use tonic::service::Interceptor;
+use tonic::{Code, Request, Status};
+
+use crate::audit::attester::Attester;
+use crate::consensus::Consensus;
+use crate::server::rate_limit::Limiter;
+use crate::server::refusal::Refusal;
+
+/// In clear text, the metadata in which a client names itself.
+pub const ACTOR_METADATA: &str = "x-holdfast-actor";
+
+/// The metadata in which a client says why it changes a declaration: a `ChangeNote`.
+pub(crate) const NOTE_METADATA: &str = "holdfast-note-bin";
+/// Metadata that identifies a change instead of its message, for clients that rebuild the message for a retry.
+pub(crate) const INTENT_METADATA: &str = "holdfast-intent-bin";
+
+/// The metadata in which a member says whose request it passes on: an `Actor`.
+pub(crate) const CALLER_METADATA: &str = "holdfast-caller-bin";
+/// The metadata in which a client says how long it waits.
+pub(crate) const TIMEOUT_METADATA: &str = "grpc-timeout";
+
+/// The name of clients in clear text that give none.
+const ANONYMOUS: &str = "anonymous";
+/// The longest name that a client can give itself.
+const MAX_ACTOR: usize = 64;
+/// How long a request may take when the client does not say.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// What is kept of the client's own limit for the way back, so that it hears why rather than nothing.
+const RETURN_SHARE: u32 = 10;
+
+/// Who asks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Caller {
+    pub(crate) actor: Actor,
+    pub(crate) client: Client,
+    /// The limit on what the caller reads, which the access layer sets.
+    pub(crate) scope: Option<holdfast_state::access::rbac::ReadScope>,
+}
+
+/// Whose share it is that a request takes: whom the certificate names, or where a request in clear text comes from.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Client(Arc<str>);
+
+impl From<&str> for Client {
+    fn from(name: &str) -> Self {
+        Self(name.into())
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// A request with who asks and how long they wait.
+#[derive(Debug)]
+pub(crate) struct Call<T> {
+    pub(crate) caller: Caller,
+    pub(crate) within: Duration,
+    /// What they say of the change that they ask for.
+    pub(crate) note: Note,
+    /// Hash of [`INTENT_METADATA`].
+    pub(crate) intent: Option<Hash>,
+    pub(crate) body: T,
+}
+
+impl<T> Call<T> {
+    /// Takes a request apart. Errors: it did not pass the gate.
+    pub(crate) fn of(request: Request<T>) -> Result<Self, Status> {
+        let within = patience(&request);
+        let caller = request.extensions().get::<Caller>().cloned().ok_or_else(|| {
+            Refusal::new(
+                Code::Internal,
+                "INTERNAL",
+                "the request did not pass the gate, which is a defect of this node",
+                "report it with the version that `holdfast --version` prints",
+            )
+        })?;
+        let note = note_of(&request)?;
+        let intent = request
+            .metadata()
+            .get_bin(INTENT_METADATA)
+            .map(|value| Hash::of(value.as_encoded_bytes()));
+        Ok(Self { caller, within, note, intent, body: request.into_inner() })
+    }
+}
+
+/// Errors: the note cannot be read.
+fn note_of<T>(request: &Request<T>) -> Result<Note, Refusal> {
+    let Some(value) = request.metadata().get_bin(NOTE_METADATA) else { return Ok(Note::default()) };
+    let unusable = |why: String| Refusal::field(NOTE_METADATA, why);
+    let bytes = value.to_bytes().map_err(|error| unusable(error.to_string()))?;
+    let proto = ChangeNote::decode(bytes).map_err(|error| unusable(error.to_string()))?;
+    Note::from_proto(proto).map_err(|error| unusable(error.to_string()))
+}
+
+/// Identifies callers and holds them to their rate.
+#[derive(Clone)]
+pub(crate) struct CallerAdmission {
+    /// The cluster whose certificates are taken; `None` in clear text.
+    pub(crate) cluster: Option<String>,
+    /// Whether a certificate without our URI stands for the person of its common name.
+    pub(crate) common_names: bool,
+    /// Knows the revoked certificates.
+    pub(crate) tls: Option<ServerTls>,
+    pub(crate) limiter: Arc<Limiter>,
+    /// Knows the members.
+    pub(crate) agreement: Arc<dyn Consensus>,
+}
+
+impl Interceptor for CallerAdmission {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        let caller = match &self.cluster {
+            Some(cluster) => {
+                self.check_revocation(&request)?;
+                let caller = certified(&request, cluster, self.common_names)?;
+                self.check_member(&caller.actor)?;
+                self.passed_on(&request, caller)?
+            }
+            None => self_named(&request)?,
+        };
+        let key = format!("{:?}/{}", caller.actor.kind, caller.actor.name);
+        self.limiter.take(&key, Instant::now()).map_err(|wait| {
+            Refusal::new(
+                Code::ResourceExhausted,
+                "RATE_LIMITED",
+                format!("{} asks more often than one client may", caller.actor.name),
+                format!("ask again in {} ms", wait.as_millis().max(1)),
+            )
+            .after(wait)
+        })?;
+        request.extensions_mut().insert(caller);
+        Ok(request)
+    }
+}
+
+impl CallerAdmission {
+    /// Errors: the certificate is revoked.
+    fn check_revocation(&self, request: &Request<()>) -> Result<(), Refusal> {
+        let revoked = || self.tls.as_ref()?.revoked(request.peer_certs()?.first()?);
+        let Some(facts) = revoked() else { return Ok(()) };
+        Err(Refusal::new(
+            Code::Unauthenticated,
+            "CERTIFICATE_REVOKED",
+            format!("certificate {} of {} is revoked", facts.serial, facts.holder),
+            "ask for a new one, which `holdfast ca renew` makes",
+        ))
+    }
+
+    /// Returns a gate that has the group record whom it turns away for their certificate.
+    pub(crate) fn attested(mut self, attester: Attester) -> impl Interceptor + Clone {
+        move |request: Request<()>| {
+            self.call(request).inspect_err(|status| {
+                if matches!(status.code(), Code::Unauthenticated | Code::PermissionDenied) {
+                    attester.turned_away(status.message());
+                }
+            })
+        }
+    }
+
+    /// Whose request it is that `sender` sends. Errors: it names another, and is no present member.
+    fn passed_on(&self, request: &Request<()>, sender: Caller) -> Result<Caller, Refusal> {
+        let Some(told) = request.metadata().get_bin(CALLER_METADATA) else { return Ok(sender) };
+        let members = self.agreement.overview().members;
+        let is_member = sender.actor.kind == ActorKind::Agent
+            && members.iter().any(|member| member.name == sender.actor.name);
+        if !is_member {
+            return Err(Refusal::new(
+                Code::PermissionDenied,
+                "NOT_A_MEMBER",
+                format!("{} is no member, and cannot speak for another caller", sender.client),
+                format!("leave the metadata {CALLER_METADATA} out"),
+            ));
+        }
+        let actor = told.to_bytes().ok().and_then(|bytes| pb::Actor::decode(bytes).ok());
+        let actor = actor.and_then(|actor| Actor::from_proto(actor).ok());
+        let actor = actor.filter(|actor| actor.kind != ActorKind::System);
+        let actor = actor.ok_or_else(|| Refusal::field(CALLER_METADATA, "it names no caller"))?;
+        self.check_member(&actor)?;
+        let (name, groups) = (actor.name.clone(), actor.groups.clone());
+        let client = Identity { kind: actor.kind, name, groups, cluster: None }.to_string();
+        Ok(Caller { actor, client: client.as_str().into(), scope: None })
+    }
+
+    /// Errors: the certificate is of an agent that was a member.
+    fn check_member(&self, actor: &Actor) -> Result<(), Refusal> {
+        if actor.kind != ActorKind::Agent {
+            return Ok(());
+        }
+        let overview = self.agreement.overview();
+        let is_member = overview.members.iter().any(|member| member.name == actor.name);
+        if is_member || !overview.former.contains(&actor.name) {
+            return Ok(());
+        }
+        Err(Refusal::new(
+            Code::Unauthenticated,
+            "NO_IDENTITY",
+            format!(
+                "the certificate is of agent {}, which was removed from this cluster",
+                actor.name
+            ),
+            "use a person's certificate, such as `holdfast ca issue user NAME` makes",
+        ))
+    }
+}
+
+fn certified(request: &Request<()>, cluster: &str, common_names: bool) -> Result<Caller, Refusal> {
+    let unknown = |why: String| {
+        Refusal::new(
+            Code::Unauthenticated,
+            "NO_IDENTITY",
+            why,
+            "use a certificate of this cluster, such as `holdfast ca issue` makes",
+        )
+    };
+    let certificates = request.peer_certs();
+    let leaf = certificates
+        .as_deref()
+        .and_then(|chain| chain.first())
+        .ok_or_else(|| unknown("the connection shows no certificate".to_owned()))?;
+    let identity = Identity::of(leaf).map_err(|e| unknown(e.to_string()))?;
+    match &identity.cluster {
+        Some(other) if other != cluster => Err(unknown(format!(
+            "the certificate of {} is of cluster {other}, this is {cluster}",
+            identity.name
+        ))),
+        None if !common_names => Err(unknown(format!(
+            "the certificate has no URI spiffe://{cluster}/user/NAME, only the common name {}, which counts where the agent's \
+             configuration says tls.common_names = true",
+            identity.name
+        ))),
+        _ => {
+            let client = Identity { cluster: None, ..identity.clone() }.to_string();
+            Ok(Caller { actor: identity.actor(), client: client.as_str().into(), scope: None })
+        }
+    }
+}
+
+fn self_named(request: &Request<()>) -> Result<Caller, Refusal> {
+    let name = match request.metadata().get(ACTOR_METADATA) {
+        None => ANONYMOUS,
+        Some(value) => value
+            .to_str()
+            .ok()
+            .filter(|name| !name.is_empty() && name.len() <= MAX_ACTOR)
+            .ok_or_else(|| Refusal::field(ACTOR_METADATA, "it must be 1 to 64 ASCII characters"))?,
+    };
+    let from = request.remote_addr().map(|from| from.ip().to_canonical().to_string());
+    let client = from.as_deref().unwrap_or("this machine").into();
+    Ok(Caller { actor: Actor::new(ActorKind::Person, name.to_owned()), client, scope: None })
+}
+
+/// How long the request may take: nearly as long as the client waits.
+fn patience<T>(request: &Request<T>) -> Duration {
+    share_of(request.metadata().get(TIMEOUT_METADATA).and_then(|value| value.to_str().ok()))
+}
+
+/// The same, of a request with these headers.
+pub(crate) fn patience_in(headers: &HeaderMap) -> Duration {
+    share_of(headers.get(TIMEOUT_METADATA).and_then(|value| value.to_str().ok()))
+}
+
+fn share_of(given: Option<&str>) -> Duration {
+    match given.and_then(parse_timeout) {
+        Some(limit) => limit - limit / RETURN_SHARE,
+        None => PATIENCE,
+    }
+}
+
+/// Reads a gRPC timeout: up to eight digits and a unit.
+fn parse_timeout(text: &str) -> Option<Duration> {
+    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    if digits.len() > 8 {
+        return None;
+    }
+    let count: u64 = digits.parse().ok()?;
+    match unit {
+        "H" => Some(Duration::from_secs(count * 3600)),
+        "M" => Some(Duration::from_secs(count * 60)),
+        "S" => Some(Duration::from_secs(count)),
+        "m" => Some(Duration::from_millis(count)),
+        "u" => Some(Duration::from_micros(count)),
+        "n" => Some(Duration::from_nanos(count)),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeouts_are_read_as_grpc_writes_them() {
+        for (text, expected) in [
+            ("5S", Some(Duration::from_secs(5))),
+            ("250m", Some(Duration::from_millis(250))),
+            ("1H", Some(Duration::from_secs(3600))),
+            ("999999999S", None),
+            ("S", None),
+            ("", None),
+            ("5x", None),
+            ("5ü", None),
+        ] {
+            assert_eq!(parse_timeout(text), expected, "{text:?}");
+        }
+    }
+}

@@ -1,0 +1,438 @@
+//! From a reason to a `Status`: one place that decides codes, stable reasons and next steps.
+//!
+//! A refusal says what, why and what next in its message, and again for programs in `google.rpc.ErrorInfo` (AIP-193):
+//! `reason`, domain [`DOMAIN`], and metadata with `next_step`, `request_id` and `leader` where there are any.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use holdfast_ops::resource::ResourceKind;
+use holdfast_state::Rejection;
+use holdfast_state::access::rbac::shown_step;
+use holdfast_wire::DecodeError;
+use tonic::{Code, Status};
+use tonic_types::{ErrorDetails, StatusExt as _};
+
+use crate::consensus::{AgreementError, AgreementErrorKind};
+use crate::metrics::REFUSALS;
+
+/// The domain of our reasons.
+pub const DOMAIN: &str = "holdfast";
+
+/// How long a client should wait while there is no leader: about one election.
+const ELECTION: Duration = Duration::from_millis(500);
+/// How long a client should wait while too much is asked.
+const BREATH: Duration = Duration::from_millis(200);
+/// The next step for a namespace that has reached its quota.
+const OVER_QUOTA: &str =
+    "reduce the usage that `holdfast list quotas` shows, or ask an admin to raise the quota";
+
+/// Why a request is refused; small, because it travels in every result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Refusal(Box<Parts>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Parts {
+    code: Code,
+    reason: &'static str,
+    message: String,
+    next_step: String,
+    facts: Vec<(&'static str, String)>,
+    field: Option<(String, String)>,
+    retry_after: Option<Duration>,
+}
+
+impl Refusal {
+    pub(crate) fn new(
+        code: Code,
+        reason: &'static str,
+        message: impl Into<String>,
+        next_step: impl Into<String>,
+    ) -> Self {
+        Self(Box::new(Parts {
+            code,
+            reason,
+            message: message.into(),
+            next_step: next_step.into(),
+            facts: Vec::new(),
+            field: None,
+            retry_after: None,
+        }))
+    }
+
+    /// A field of the request is not as it should be.
+    pub(crate) fn field(field: &str, problem: impl Into<String>) -> Self {
+        let problem = problem.into();
+        let message = format!("{field}: {problem}");
+        let mut refusal = Self::new(
+            Code::InvalidArgument,
+            "INVALID_ARGUMENT",
+            message,
+            "correct the request and send it again",
+        );
+        refusal.0.field = Some((field.to_owned(), problem));
+        refusal
+    }
+
+    pub(crate) fn not_found(kind: &str, name: &str) -> Self {
+        Rejection::NotFound { kind: kind.to_owned(), name: name.to_owned() }.into()
+    }
+
+    /// Adds a fact for programs; an empty one is left out.
+    pub(crate) fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
+        let value = value.into();
+        if !value.is_empty() {
+            self.0.facts.push((name, value));
+        }
+        self
+    }
+
+    /// The stable code.
+    pub(crate) fn reason(&self) -> &'static str {
+        self.0.reason
+    }
+
+    /// Whether the state was another one than the command was made for.
+    pub(crate) fn is_superseded(&self) -> bool {
+        self.0.reason == "SUPERSEDED"
+    }
+
+    /// Whether the rules of membership stand against the request.
+    pub(crate) fn is_about_membership(&self) -> bool {
+        self.0.reason == "MEMBERSHIP"
+    }
+
+    /// Whether something does not exist.
+    pub(crate) fn is_about_missing(&self) -> bool {
+        self.0.code == Code::NotFound
+    }
+
+    /// Replaces the next step.
+    pub(crate) fn instead(mut self, next_step: String) -> Self {
+        self.0.next_step = next_step;
+        self
+    }
+
+    /// Adds another next step.
+    pub(crate) fn or(mut self, next_step: &str) -> Self {
+        self.0.next_step = format!("{}; or {next_step}", self.0.next_step);
+        self
+    }
+
+    /// What, why and what next, in one line.
+    pub(crate) fn text(&self) -> String {
+        format!("{}; {}", self.0.message, self.0.next_step)
+    }
+
+    pub(crate) fn after(mut self, delay: Duration) -> Self {
+        self.0.retry_after = Some(delay);
+        self
+    }
+}
+
+impl From<Refusal> for Status {
+    fn from(refusal: Refusal) -> Self {
+        let message = refusal.text();
+        let refusal = *refusal.0;
+        metrics::counter!(REFUSALS, "reason" => refusal.reason).increment(1);
+        let mut facts: std::collections::HashMap<String, String> =
+            refusal.facts.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        facts.insert("next_step".to_owned(), refusal.next_step.clone());
+        let mut details = ErrorDetails::with_error_info(refusal.reason, DOMAIN, facts);
+        if let Some((field, problem)) = refusal.field {
+            details.add_bad_request_violation(field, problem);
+        }
+        if let Some(delay) = refusal.retry_after {
+            details.set_retry_info(Some(delay));
+        }
+        Self::with_error_details(refusal.code, message, details)
+    }
+}
+
+impl From<DecodeError> for Refusal {
+    fn from(error: DecodeError) -> Self {
+        match error.field() {
+            Some("request_id") => Self::field(
+                "request_id",
+                format!(
+                    "{error}; every change needs a UUID that you choose, the same one when you repeat it"
+                ),
+            ),
+            Some(field) => {
+                let text = error.to_string();
+                let problem = text.strip_prefix(&format!("{field}: ")).unwrap_or(&text).to_owned();
+                Self::field(field, problem)
+            }
+            None => Self::field("request", error.to_string()),
+        }
+    }
+}
+
+impl From<Rejection> for Refusal {
+    fn from(rejection: Rejection) -> Self {
+        let look: Cow<'static, str>;
+        let (code, next_step): (_, &str) = match &rejection {
+            Rejection::InvalidSpec(_) => {
+                (Code::InvalidArgument, "correct the field and apply it again")
+            }
+            Rejection::InvalidOrder(problem) => (Code::InvalidArgument, correction(problem)),
+            Rejection::NotFound { kind, name } => {
+                look = where_to_look(kind, name);
+                (Code::NotFound, &look)
+            }
+            Rejection::StaleRevision { expected: 0, .. } => {
+                (Code::AlreadyExists, "leave out if_revision to replace what exists")
+            }
+            Rejection::StaleRevision { .. } => {
+                (Code::Aborted, "read it again and apply your change to the stored revision")
+            }
+            Rejection::NameInUse { next_step, .. } => (Code::AlreadyExists, next_step),
+            Rejection::RequestIdReused(_) => (
+                Code::AlreadyExists,
+                "this request changed nothing; unless it repeats the earlier one, send it with a new request id",
+            ),
+            Rejection::OutsideZones { .. } => (
+                Code::FailedPrecondition,
+                "apply a zone that holds the name first, or correct the name",
+            ),
+            Rejection::InUse { next_step, .. } => (Code::FailedPrecondition, next_step),
+            Rejection::Superseded(_) => (Code::Aborted, "read the state again and decide anew"),
+            Rejection::LimitReached { what, .. } => (Code::ResourceExhausted, room_for(what)),
+            Rejection::MonitoringStopped(_) => {
+                (Code::FailedPrecondition, "see docs/runbooks/monitoring-stopped.md")
+            }
+            Rejection::QuotaExceeded(_) => (Code::ResourceExhausted, OVER_QUOTA),
+            Rejection::Update(_) => {
+                (Code::FailedPrecondition, "look at the rules under `updates` of the zone")
+            }
+            Rejection::Denied { next_step, .. } => (Code::PermissionDenied, shown_step(next_step)),
+            Rejection::Signing { next_step, .. }
+            | Rejection::Frozen { next_step, .. }
+            | Rejection::Run { next_step, .. }
+            | Rejection::Ownership { next_step, .. }
+            | Rejection::Unsafe { next_step, .. }
+            | Rejection::Membership { next_step, .. } => (Code::FailedPrecondition, next_step),
+        };
+        let message = match &rejection {
+            Rejection::StaleRevision { name, expected: 0, stored } => {
+                format!("{name} exists already, at revision {stored}")
+            }
+            Rejection::StaleRevision { name, expected, stored: 0 } => {
+                format!("{name} does not exist, so it has no revision {expected}")
+            }
+            Rejection::NotFound { kind, name } if kind == "pause" => not_paused(name),
+            _ => rejection.to_string(),
+        };
+        let mut refusal = Self::new(code, rejection.reason(), message, next_step);
+        match rejection {
+            Rejection::InvalidSpec(error) => {
+                refusal.0.field = Some((error.field, error.problem));
+                refusal
+            }
+            Rejection::StaleRevision { stored, .. } => refusal.with("revision", stored.to_string()),
+            _ => refusal,
+        }
+    }
+}
+
+/// What to correct in an order.
+fn correction(problem: &str) -> &'static str {
+    match problem {
+        _ if problem.contains("needs a reason") => "give a reason",
+        _ if problem.contains("must last") => "give a duration of 1s to 30d",
+        _ if problem.contains("is longer than") => "shorten it",
+        _ if problem.starts_with("no pool is in region") => {
+            "name a region that a pool has in `pools[].region`, or pause a single service"
+        }
+        _ if problem.contains("TTL") => "give a TTL within these limits, or change them first",
+        _ => "correct the request and send it again",
+    }
+}
+
+/// Says that a pause does not exist; one of a part is `of region eu`.
+fn not_paused(name: &str) -> String {
+    match name.strip_prefix("of ") {
+        Some(part) => format!("{part} is not paused by itself"),
+        None => "the cluster as a whole is not paused".to_owned(),
+    }
+}
+
+/// What makes room for more of what has reached its limit.
+fn room_for(what: &str) -> &'static str {
+    match what {
+        "open incidents" => "close those that are over with `holdfast incident close`",
+        "overrides" => "end those that are not needed any more with `holdfast override clear`",
+        "pauses of regions and services" => "end those that are over with `holdfast resume`",
+        "alerts of one report" => "report them in smaller parts",
+        "open tests of hooks" => "wait until one has ended",
+        "notices that wait" => "send it again once receivers have taken what waits for them",
+        _ if what.starts_with("deleted zones") => "wait until caches have forgotten them",
+        _ => "delete what is not needed any more",
+    }
+}
+
+/// The command that shows what there is of a kind. A declaration has its kind in its name, such as `service/shop`.
+fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
+    let kind = match name.split_once('/') {
+        Some((of, _)) if kind == "declaration" => of,
+        _ => kind,
+    };
+    if ResourceKind::ALL.iter().any(|known| known.noun() == kind) {
+        return format!("check the name with `holdfast list {kind}`").into();
+    }
+    let step = match kind {
+        "zone" => "check the name with `holdfast zone list`",
+        "zone of the name" => {
+            "check the name: it lies in no zone of this cluster; `holdfast zone list` shows them"
+        }
+        "name" => "check the name with `holdfast dns dump`, which shows every name with data",
+        "TSIG key" => "check the name with `holdfast tsig list`",
+        "service" => "check the name with `holdfast service list`",
+        "pool" | "endpoint" => {
+            "check the name with `holdfast service get SERVICE`, which shows pools and endpoints"
+        }
+        "override" => "check the number with `holdfast override list`",
+        "alert" => "check the key with `holdfast alert list --all`",
+        "incident" => "check the number with `holdfast incident list --all`",
+        "run" => "`holdfast plan history` lists the runs that the group keeps",
+        "change" => "check the number with `holdfast change list`",
+        "pause" => "nothing is to be resumed; `holdfast status` shows a pause that is in force",
+        "placement" => {
+            "nothing is to be ended; `holdfast explain SERVICE` shows what leads its answer"
+        }
+        "waiting change" => "see the changes that wait with `holdfast confirm`",
+        "legal hold" => "check the id with `holdfast audit hold list`",
+        "audit stream" => "check the name with `holdfast audit stream list`",
+        _ => "look at the members with `holdfast cluster members`",
+    };
+    step.into()
+}
+
+impl From<AgreementError> for Refusal {
+    fn from(error: AgreementError) -> Self {
+        let (code, reason, next_step) = match error.kind {
+            AgreementErrorKind::NoLeader => {
+                (Code::Unavailable, "NO_LEADER", "ask again; an election takes about half a second")
+            }
+            AgreementErrorKind::NoQuorum => (
+                Code::Unavailable,
+                "NO_QUORUM",
+                "see which members are missing with `holdfast cluster status`; DNS goes on meanwhile",
+            ),
+            AgreementErrorKind::Overloaded => {
+                (Code::ResourceExhausted, "OVERLOADED", "ask again a little later")
+            }
+            AgreementErrorKind::AuditUnavailable => (
+                Code::Unavailable,
+                "AUDIT_UNAVAILABLE",
+                "`holdfast doctor` says what halts the audit store; ask again 30 s after that is mended",
+            ),
+            AgreementErrorKind::Unknown => (
+                Code::Unavailable,
+                "OUTCOME_UNKNOWN",
+                "ask again with the same request id: it is then done once, whatever has happened",
+            ),
+            AgreementErrorKind::Older => (
+                Code::FailedPrecondition,
+                "AGENT_TOO_OLD",
+                "start the program on it that the others run",
+            ),
+            AgreementErrorKind::Gated => (
+                Code::FailedPrecondition,
+                "NEEDS_UPGRADE",
+                "repeat it once newer rules are in force; `holdfast cluster status` says when, and who holds them back",
+            ),
+            AgreementErrorKind::Invalid => (
+                Code::InvalidArgument,
+                "CANNOT_BE_STORED",
+                "make the request smaller, or correct it",
+            ),
+            AgreementErrorKind::Behind => {
+                (Code::Unavailable, "BEHIND", "ask again, or ask the leader")
+            }
+            AgreementErrorKind::Stopped => (
+                Code::Unavailable,
+                "STOPPED",
+                "ask another node; this one needs attention, see `holdfast cluster status`",
+            ),
+            AgreementErrorKind::Unreachable => (
+                Code::FailedPrecondition,
+                "UNREACHABLE",
+                "start the agent with `holdfast agent`, then add it again",
+            ),
+        };
+        let refusal = Self::new(code, reason, error.message, next_step);
+        match error.kind {
+            AgreementErrorKind::NoLeader | AgreementErrorKind::Unknown => refusal.after(ELECTION),
+            AgreementErrorKind::Overloaded | AgreementErrorKind::Behind => refusal.after(BREATH),
+            AgreementErrorKind::NoQuorum
+            | AgreementErrorKind::AuditUnavailable
+            | AgreementErrorKind::Gated
+            | AgreementErrorKind::Older
+            | AgreementErrorKind::Invalid
+            | AgreementErrorKind::Stopped
+            | AgreementErrorKind::Unreachable => refusal,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stale_revision_says_whether_the_object_is_new_deleted_or_changed() {
+        for (expected, stored, said) in [
+            (0, 128, "tonight exists already, at revision 128; leave out if_revision"),
+            (7, 0, "tonight does not exist, so it has no revision 7; "),
+            (7, 9, "tonight is at revision 9, not 7: somebody changed it since it was read; "),
+        ] {
+            let stale = Rejection::StaleRevision { name: "tonight".into(), expected, stored };
+            let text = Refusal::from(stale).text();
+            assert!(text.starts_with(said), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_does_not_exist_is_told_with_the_command_that_lists_its_kind() {
+        for (kind, name, command) in [
+            ("service", "shop", "`holdfast service list`"),
+            ("declaration", "service/shop", "`holdfast service list`"),
+            ("declaration", "zone/example.test", "`holdfast zone list`"),
+            ("declaration", "role/night", "`holdfast list role`"),
+            ("binding", "night", "`holdfast list binding`"),
+            ("waiting change", "7", "`holdfast confirm`"),
+            ("alert", "ServiceDown/shop", "`holdfast alert list --all`"),
+            ("incident", "812", "`holdfast incident list --all`"),
+            ("member", "4", "`holdfast cluster members`"),
+        ] {
+            let text = Refusal::not_found(kind, name).text();
+            assert!(text.contains(command), "{kind} {name}: {text}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_order_is_told_with_what_to_correct() {
+        for (problem, step) in [
+            ("no pool is in region eu; regions of pools: none", "`pools[].region`"),
+            ("an order must last 1s to 30d; what lasts longer belongs in …", "a duration of 1s"),
+            ("an order needs a reason: whoever is on call next must know why", "give a reason"),
+            ("the comment is longer than 500 bytes", "shorten it"),
+        ] {
+            let refusal = Refusal::from(Rejection::InvalidOrder(problem.into()));
+            assert!(refusal.text().contains(step), "{}", refusal.text());
+        }
+    }
+
+    #[test]
+    fn a_limit_is_told_with_what_makes_room() {
+        for (what, step) in [
+            ("open incidents", "`holdfast incident close`"),
+            ("overrides", "`holdfast override clear`"),
+            ("services", "delete what is not needed any more"),
+        ] {
+            let refusal = Refusal::from(Rejection::LimitReached { what: what.into(), limit: 7 });
+            assert!(refusal.text().contains(step), "{what}: {}", refusal.text());
+        }
+    }
+}

@@ -1,0 +1,3 @@
+//! Released names of public items that have since been moved or renamed.
+
+pub use crate::VoteVerifier as Voucher;

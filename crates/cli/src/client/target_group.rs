@@ -1,0 +1,194 @@
+//! Which group a client asks, and what the agents have said of the groups.
+//!
+//! The agent finds the owner of an object, and names the region groups with every answer. So a
+//! cluster without any costs no further request, and an older agent ignores all of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_types::ServiceId;
+use holdfast_wire::pb::v1 as pb;
+use tokio::sync::watch;
+use tonic::Status;
+use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
+
+use super::{Client, cluster};
+use crate::failure::Failure;
+use crate::groups::GroupHints;
+use crate::output::note;
+
+/// The header that names the group that is to answer.
+const GROUP_HEADER: &str = "holdfast-group";
+/// The header that names the object whose owner is to answer.
+const ABOUT_HEADER: &str = "holdfast-about";
+/// The header that names a service which no other group may have.
+const DECLARES_HEADER: &str = "holdfast-declares";
+/// The header in which agents name the region groups.
+const GROUPS_HEADER: &str = "holdfast-groups";
+/// The header in which agents that are far apart ask for more time.
+const LEEWAY_HEADER: &str = "holdfast-leeway-ms";
+
+/// What a client's requests are about, and what it has heard.
+#[derive(Debug, Clone, Default)]
+pub(super) struct GroupTarget {
+    /// Such as `service/shop`. It counts where no group is named.
+    about: Option<String>,
+    declares: Option<String>,
+    /// Whether the other groups are asked the same.
+    is_one_of_all: bool,
+    /// The region groups, as the last answer that named any has them.
+    heard: Arc<watch::Sender<Vec<String>>>,
+    told: Arc<GroupHints>,
+    /// The largest leeway that an answer has named, in milliseconds.
+    leeway_ms: Arc<AtomicU16>,
+}
+
+impl Client {
+    /// A client of the group of this name, with time of its own.
+    pub(crate) fn in_group(&self, name: &str) -> Self {
+        let mut client = self.apart();
+        client.connection.group = Some(name.to_owned());
+        client.aim.told = Arc::default();
+        // Each group has its own members that answer well.
+        client.preferred = Arc::new(AtomicUsize::new(self.preferred.load(Ordering::Relaxed)));
+        client.answered = Arc::new(AtomicBool::new(self.answered.load(Ordering::Relaxed)));
+        client
+    }
+
+    /// Forgets the group that is named, for what is only right if all groups take part.
+    #[must_use]
+    pub(crate) fn of_all_groups(mut self) -> Self {
+        self.connection.group = None;
+        self
+    }
+
+    /// Knows that the other groups are asked the same.
+    #[must_use]
+    pub(crate) fn one_of_all(mut self) -> Self {
+        self.aim.is_one_of_all = true;
+        self
+    }
+
+    /// Returns `true` if it asks a region group, and the global group is asked the same.
+    pub(crate) fn is_beside_global(&self) -> bool {
+        self.aim.is_one_of_all && self.group().is_some_and(|group| group != GLOBAL_NAME)
+    }
+
+    /// Asks the owner of an object, such as `service/shop`, unless a group is named.
+    #[must_use]
+    pub(crate) fn about(mut self, object: Option<String>) -> Self {
+        self.aim.about = object;
+        self.aim.told = Arc::default();
+        self
+    }
+
+    /// Notes there what its answers say of the groups.
+    #[must_use]
+    pub(crate) fn telling(mut self, told: Arc<GroupHints>) -> Self {
+        self.aim.told = told;
+        self
+    }
+
+    /// What its answers have said of the groups, since it was last aimed.
+    pub(crate) fn told(&self) -> &GroupHints {
+        &self.aim.told
+    }
+
+    /// Is refused where another group than the asked one has this service.
+    #[must_use]
+    pub(crate) fn declaring(mut self, service: &ServiceId) -> Self {
+        self.aim.declares = Some(service.to_string());
+        self
+    }
+
+    /// The group that is named, if one is.
+    pub(crate) fn group(&self) -> Option<&str> {
+        self.connection.group.as_deref()
+    }
+
+    /// The region groups that its answers so far have named; none where a group is named.
+    pub(crate) fn other_groups(&self) -> Vec<String> {
+        if self.group().is_some() { Vec::new() } else { self.aim.heard.borrow().clone() }
+    }
+
+    /// The group that has answered, if its answers say that the cluster has several.
+    pub(crate) fn sole_group(&self) -> Option<String> {
+        let answered = self.aim.told.group.get().map(String::as_str).or(self.group());
+        let has_several = !self.aim.heard.borrow().is_empty();
+        has_several.then(|| answered.unwrap_or(GLOBAL_NAME).to_owned())
+    }
+
+    /// What short time limits get on top, because the agents are far apart.
+    pub(crate) fn leeway(&self) -> Duration {
+        Duration::from_millis(self.aim.leeway_ms.load(Ordering::Relaxed).into())
+    }
+
+    /// Waits until an answer names region groups.
+    pub(crate) async fn groups_heard(&self) {
+        // The sender is a part of `self`, so this cannot fail.
+        let _ = self.aim.heard.subscribe().wait_for(|groups| !groups.is_empty()).await;
+    }
+
+    /// Says where else to look for what only the global group was asked for.
+    pub(super) fn with_other_groups(&self, failure: Failure) -> Failure {
+        let others = self.other_groups();
+        let has_looked = self.aim.about.is_some() || self.aim.is_one_of_all;
+        if !failure.is_about_absence() || others.is_empty() || has_looked {
+            return failure;
+        }
+        failure.also(format!("if a region group has it ({}), add --in GROUP", others.join(", ")))
+    }
+
+    pub(super) fn address(&self, metadata: &mut MetadataMap) {
+        let GroupTarget { about, declares, .. } = &self.aim;
+        let group = &self.connection.group;
+        for (header, value) in
+            [(GROUP_HEADER, group), (ABOUT_HEADER, about), (DECLARES_HEADER, declares)]
+        {
+            if let Some(value) = value.as_deref().and_then(|value| value.parse().ok()) {
+                metadata.insert(header, value);
+            }
+        }
+    }
+
+    pub(super) fn hear(&self, metadata: &MetadataMap) {
+        let text = |header: &str| metadata.get(header).and_then(|value| value.to_str().ok());
+        if let Some(leeway) = text(LEEWAY_HEADER).and_then(|text| text.parse().ok()) {
+            self.aim.leeway_ms.fetch_max(leeway, Ordering::Relaxed);
+        }
+        if let Some(groups) = text(GROUPS_HEADER) {
+            let groups: Vec<String> = groups.split(',').map(str::to_owned).collect();
+            if self.group().is_none() {
+                self.aim.told.others.get_or_init(|| groups.clone());
+            }
+            self.aim.told.several.get_or_init(|| ());
+            self.aim.heard.send_replace(groups);
+        }
+        if let Some(group) = text(GROUP_HEADER) {
+            self.aim.told.group.get_or_init(|| group.to_owned());
+        }
+        if let Some(warning) = self.aim.told.left_out() {
+            note(&warning);
+        }
+    }
+
+    /// Makes sure that a member knows of groups: an older one would act in the global group instead.
+    pub(super) async fn check_group(&self, channel: Channel) -> Result<(), Status> {
+        let Some(group) = self.group().filter(|group| *group != GLOBAL_NAME) else { return Ok(()) };
+        if !self.aim.heard.borrow().is_empty() {
+            return Ok(());
+        }
+        let request = self.request(pb::GetClusterRequest::default());
+        let answer = cluster(channel).get_cluster(request).await?;
+        self.hear(answer.metadata());
+        if answer.metadata().contains_key(GROUP_HEADER) {
+            return Ok(());
+        }
+        Err(Status::unimplemented(format!(
+            "there is no group {group}: the agent runs an older program, which has only the global one"
+        )))
+    }
+}

@@ -1,0 +1,113 @@
+//! `holdfast ca list`: the certificates of a directory, and those that the cluster uses or refuses.
+
+use std::path::PathBuf;
+
+use holdfast_types::Timestamp;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::{Value, json};
+
+use super::store::{Store, read};
+use super::usage::Usage;
+use crate::failure::Failure;
+use crate::output::{Page, Table, json as told};
+use crate::session::Session;
+use crate::{clock, humanize};
+
+/// Arguments of `ca list`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Directory of the authority.
+    #[arg(long, default_value = ".", value_name = "DIR")]
+    dir: PathBuf,
+    /// Ask no agent.
+    #[arg(long)]
+    offline: bool,
+}
+
+/// A certificate, with its file if the directory has it.
+struct Row {
+    info: pb::CertificateInfo,
+    file: String,
+    is_marked: bool,
+}
+
+pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
+    let (store, now) = (Store(&args.dir), clock::now());
+    let mut rows = filed(store);
+    let asked = match args.offline {
+        true => Ok(Usage::default()),
+        false => async { Usage::ask(&session.client()?).await }.await,
+    };
+    let (usage, warning) = match asked {
+        Ok(usage) => (usage, None),
+        Err(failure) if rows.is_empty() => {
+            return Err(failure.also("or name the authority's directory with --dir"));
+        }
+        Err(failure) => {
+            (Usage::default(), Some(format!("this is the directory alone: {}", failure.message())))
+        }
+    };
+    let revoked = usage.known.revoked.iter().map(|one| pb::CertificateInfo {
+        serial: one.serial.clone(),
+        holder: one.holder.clone(),
+        expires_at_ms: one.until_ms,
+        ..pb::CertificateInfo::default()
+    });
+    for info in usage.certificates().cloned().chain(revoked) {
+        if rows.iter().all(|row| row.info.serial != info.serial) {
+            rows.push(Row { info, file: String::new(), is_marked: false });
+        }
+    }
+    Ok(page(&rows, &usage, now).warnings(warning))
+}
+
+/// The authorities and certificates of a directory, without the replaced ones that count no more.
+fn filed(store: Store<'_>) -> Vec<Row> {
+    let bundle = store.0.join("ca.pem");
+    let trusted = read(&bundle).unwrap_or_default();
+    let mut holders = store.all();
+    holders.retain(|one| {
+        one.file.parent() == Some(store.0) || trusted.iter().any(|by| one.facts.is_signed_by(by))
+    });
+    let holders = holders.into_iter().map(|one| (one.file, one.facts));
+    let authorities = trusted.into_iter().map(|facts| (bundle.clone(), facts));
+    let rows = authorities.chain(holders).map(|(file, facts)| Row {
+        info: facts.info(None),
+        file: file.display().to_string(),
+        is_marked: store.is_revoked(&facts),
+    });
+    rows.collect()
+}
+
+fn page(rows: &[Row], usage: &Usage, now: Timestamp) -> Page {
+    let mut table = Table::new(["HOLDER", "STATE", "UNTIL", "SERIAL", "FILE"]);
+    let mut data: Vec<Value> = Vec::new();
+    for Row { info, file, is_marked } in rows {
+        let revoked = usage.known.revoked.iter().find(|one| one.serial == info.serial);
+        let state = match () {
+            () if revoked.is_some() || *is_marked => "revoked",
+            () if info.expires_at_ms <= now.0 => "expired",
+            () if usage.certificates().any(|one| one.serial == info.serial) => "in use",
+            () => "valid",
+        };
+        let until = humanize::moment(info.expires_at_ms);
+        let cells =
+            [humanize::dash(&info.holder), state, &until, &info.serial, humanize::dash(file)];
+        table.row(cells.map(|cell| cell.to_owned().into()));
+        data.push(json!({
+            "holder": info.holder,
+            "state": state,
+            "expires_at_ms": info.expires_at_ms,
+            "serial": info.serial,
+            "file": Some(file).filter(|file| !file.is_empty()),
+            "reason": revoked.map(|one| &one.reason),
+        }));
+    }
+    let tokens: Vec<Value> = usage.known.tokens.iter().map(told::of).collect();
+    let page = Page::new(json!({ "certificates": data, "tokens": tokens })).table(table);
+    usage.known.tokens.iter().fold(page, |page, token| {
+        let state = if token.claimed { "is used, and waits for its agent" } else { "is open" };
+        let until = humanize::moment(token.expires_at_ms);
+        page.text(format!("the join token of {} {state} until {until}", token.name))
+    })
+}

@@ -1,0 +1,66 @@
+//! What stands against the next step of a rotation. A member that says nothing is an obstacle.
+
+use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
+
+use super::rotate::Step;
+use super::usage::{AgentUse, Usage};
+use crate::humanize;
+
+/// The two authorities of a rotation.
+#[derive(Debug)]
+pub(super) struct Authorities {
+    pub(super) old: CertificateFacts,
+    pub(super) new: CertificateFacts,
+}
+
+/// Who would be locked out by a step; `own` is the caller's certificate.
+pub(super) fn obstacles(
+    step: Step,
+    authorities: &Authorities,
+    usage: &Usage,
+    own: Option<&TlsMaterial>,
+) -> Vec<String> {
+    let [old, new] = [&authorities.old, &authorities.new].map(|one| one.fingerprint.to_string());
+    let of_agent = |agent: &AgentUse| {
+        let is_old = agent.certificate.as_ref().is_some_and(|one| one.signer == old);
+        let what = match step {
+            _ if !agent.silence.is_empty() => agent.silence.as_str(),
+            _ if !agent.trusts.contains(&new) => "does not trust the new authority",
+            Step::Drop if is_old => "shows a certificate of the old authority",
+            Step::Finish if agent.trusts.contains(&old) => "trusts the old authority",
+            _ => return None,
+        };
+        let why = Some(&agent.problem).filter(|problem| !problem.is_empty());
+        Some(format!(
+            "{} {what}{}",
+            agent.name,
+            why.map_or(String::new(), |why| format!(" ({why})"))
+        ))
+    };
+    let mut found: Vec<String> = usage.agents.iter().filter_map(of_agent).collect();
+    if usage.agents.is_empty() {
+        found.push("the agent that answers knows no members".to_owned());
+    }
+    if own.is_some_and(|own| !own.authorities().contains(&authorities.new)) {
+        found.push("your own ca.pem lacks the new authority".to_owned());
+    }
+    if step == Step::Reissue {
+        found.extend(usage.known.tokens.iter().map(|token| {
+            let name = &token.name;
+            format!("{name} has an open join token (holdfast cluster token --cancel --name {name})")
+        }));
+    }
+    if step == Step::Drop {
+        if own.is_some_and(|own| *own.signer() == authorities.old) {
+            found.push("your own certificate is of the old authority".to_owned());
+        }
+        found.extend(usage.known.clients.iter().filter_map(|client| {
+            let one = client.certificate.as_ref()?;
+            let (holder, when) = (&one.holder, humanize::moment(client.connected_at_ms));
+            (one.signer == old && !usage.is_revoked(&one.serial)).then(|| {
+                format!("{holder} last connected with an old certificate, at {when} (or add --lock-out-clients)")
+            })
+        }));
+    }
+    found
+}

@@ -1,0 +1,110 @@
+//! Which certificates are in use, in the words of all members.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use holdfast_types::logic_version::MANAGED_CREDENTIALS;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, rpc};
+use crate::failure::Failure;
+use crate::survey::{Member, survey};
+
+/// A member, and what it says of its certificates.
+#[derive(Debug, Clone, Default)]
+pub(super) struct AgentUse {
+    pub(super) name: String,
+    pub(super) voter: bool,
+    /// Why it says nothing; empty if it has answered.
+    pub(super) silence: String,
+    pub(super) certificate: Option<pb::CertificateInfo>,
+    /// Fingerprints of the authorities that it trusts.
+    pub(super) trusts: Vec<String>,
+    /// What is wrong with its files; may be empty.
+    pub(super) problem: String,
+}
+
+/// The certificates in use.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Usage {
+    pub(super) agents: Vec<AgentUse>,
+    /// Revocations and tokens of the member that knows most, and the last connection of each client.
+    pub(super) known: pb::GetCredentialsResponse,
+}
+
+impl Usage {
+    /// Asks every member. Errors: none answers, or the caller may not read.
+    pub(super) async fn ask(client: &Client) -> Result<Self, Failure> {
+        let survey = survey(client, false).await?;
+        let is_able =
+            |member: &&Member| node(member).is_some_and(|node| node.certificate.is_some());
+        let asked = survey.members.iter().filter(is_able).map(async |member| {
+            let client = client.only(&member.listed.api_address, client.timeout())?;
+            let message = pb::GetCredentialsRequest {};
+            let what = "look at the certificates";
+            rpc!(client.call(what), credentials.get_credentials(message)).await
+        });
+        let answers: Vec<_> = join_all(asked).await;
+        if let Some(Err(failure)) = answers.first().filter(|_| answers.iter().all(Result::is_err)) {
+            return Err(failure.clone());
+        }
+        let answers: Vec<pb::GetCredentialsResponse> = answers.into_iter().flatten().collect();
+        let mut known = answers.iter().max_by_key(|one| one.index).cloned().unwrap_or_default();
+        known.clients = latest(answers.into_iter().flat_map(|one| one.clients).collect());
+        let unasked = survey.cluster.members.iter().skip(survey.members.len()).map(|member| {
+            let silence = "is not asked, as there are too many members".to_owned();
+            AgentUse {
+                name: member.name.clone(),
+                voter: member.voter,
+                silence,
+                ..AgentUse::default()
+            }
+        });
+        Ok(Self { agents: survey.members.iter().map(agent).chain(unasked).collect(), known })
+    }
+
+    /// Whether the certificate with this serial is revoked.
+    pub(super) fn is_revoked(&self, serial: &str) -> bool {
+        self.known.revoked.iter().any(|one| one.serial == serial)
+    }
+
+    /// The certificates that agents show, and with which clients last connected.
+    pub(super) fn certificates(&self) -> impl Iterator<Item = &pb::CertificateInfo> {
+        let clients = self.known.clients.iter().filter_map(|client| client.certificate.as_ref());
+        self.agents.iter().filter_map(|agent| agent.certificate.as_ref()).chain(clients)
+    }
+}
+
+fn node(member: &Member) -> Option<&pb::Node> {
+    member.answer.as_ref().ok()?.node.as_ref()
+}
+
+fn agent(member: &Member) -> AgentUse {
+    let node = node(member).cloned().unwrap_or_default();
+    let silence = match &member.answer {
+        Err(failure) => {
+            format!("does not answer ({})", failure.first_problem().unwrap_or(failure.message()))
+        }
+        Ok(_) if node.logic_version < MANAGED_CREDENTIALS => "runs an older program".to_owned(),
+        Ok(_) if node.certificate.is_none() => "uses no certificate".to_owned(),
+        Ok(_) => String::new(),
+    };
+    AgentUse {
+        name: member.listed.name.clone(),
+        voter: member.listed.voter,
+        silence,
+        certificate: node.certificate,
+        trusts: node.authorities.into_iter().map(|one| one.fingerprint).collect(),
+        problem: node.certificate_problem,
+    }
+}
+
+/// The last connection of each holder, whichever agent it was made to.
+fn latest(mut clients: Vec<pb::SeenClient>) -> Vec<pb::SeenClient> {
+    let ends = |client: &pb::SeenClient| client.certificate.as_ref().map(|one| one.expires_at_ms);
+    clients.sort_by_key(|client| (client.connected_at_ms, ends(client)));
+    let named = |client: pb::SeenClient| {
+        (client.certificate.as_ref().map(|one| one.holder.clone()), client)
+    };
+    clients.into_iter().map(named).collect::<BTreeMap<_, _>>().into_values().collect()
+}

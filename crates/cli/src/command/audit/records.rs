@@ -1,0 +1,80 @@
+//! Audit records one by one, from a member or from an exported file, for commands that recompute.
+//!
+//! No more than a page of them is in memory at once.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader, Read as _};
+use std::path::Path;
+
+use holdfast_audit::record_from_json;
+use holdfast_state::audit::chain::Record;
+use holdfast_wire::pb::v1 as pb;
+use tokio_stream::StreamExt as _;
+
+use crate::client::{Client, rpc};
+use crate::failure::Failure;
+use crate::text_input;
+
+/// Longest line of an export that is read, in bytes.
+const LINE_BYTES: u64 = 16 << 20;
+
+/// Gives each record that a member exports to `take`. Errors: the member's, or the first of `take`.
+pub(crate) async fn from_member(
+    client: &mut Client,
+    filter: pb::AuditFilter,
+    mut take: impl FnMut(&Record) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    const WHAT: &str = "read the audit log";
+    client.renew();
+    let (client, message) = (&*client, pb::ExportLogRequest { filter: Some(filter) });
+    let mut stream = rpc!(client.call(WHAT), audit.export_log(message)).await?;
+    while let Some(part) = stream.next().await {
+        for line in part.map_err(|status| Failure::refused(WHAT, &status))?.lines.lines() {
+            let record = record_from_json(line).map_err(|problem| {
+                Failure::error(format!("cannot {WHAT}: {problem}"))
+                    .next("compare the versions: holdfast version, holdfast cluster status")
+            });
+            take(&record?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives each record of an export to `take`. Errors: a line is none, or the first of `take`.
+pub(crate) fn from_file(
+    path: &Path,
+    mut take: impl FnMut(&Record) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    let wrong = |problem: &dyn std::fmt::Display| {
+        Failure::error(format!("cannot read {}: {problem}", path.display()))
+            .next("name a file that `holdfast audit export --out FILE` wrote")
+    };
+    let mut input = opened(path).map_err(|error| wrong(&error))?;
+    let mut line = String::new();
+    for number in 1_u64.. {
+        line.clear();
+        let size = (&mut input).take(LINE_BYTES).read_line(&mut line);
+        if size.map_err(|error| wrong(&format_args!("line {number}: {error}")))? == 0 {
+            break;
+        }
+        let text = line.trim_start_matches('\u{feff}').trim_end();
+        if !text.is_empty() {
+            let is_none = |problem| {
+                wrong(&format_args!("line {number} was edited, or is no record: {problem}"))
+            };
+            take(&record_from_json(text).map_err(is_none)?)?;
+        }
+    }
+    Ok(())
+}
+
+/// Opens a file as UTF-8. Only one that was saved otherwise is read whole.
+pub(crate) fn opened(path: &Path) -> io::Result<Box<dyn io::BufRead>> {
+    let mut file = BufReader::new(File::open(path)?);
+    if !matches!(file.fill_buf()?, [0xff | 0xfe | 0, ..]) {
+        return Ok(Box::new(file));
+    }
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    Ok(Box::new(io::Cursor::new(text_input::text(bytes).map_err(io::Error::other)?)))
+}

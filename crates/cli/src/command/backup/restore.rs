@@ -1,0 +1,243 @@
+//! `holdfast cluster restore`: continues a lost cluster from its backup, on empty agents.
+//!
+//! ```text
+//! read every file to its end ─▶ the first member checks it ─▶ confirm ─▶ every member stages it ─▶ commit ─▶ wait
+//! ```
+//!
+//! Nothing changes before the commit, and the members need no client after it. So the command may
+//! end at any point. A repetition begins anew, or finds that the backup is restored.
+
+mod one;
+mod report;
+mod stage;
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join_all, try_join_all};
+use holdfast_backup::Series;
+use holdfast_state::{Snapshot, State};
+use holdfast_types::logic_version::BACKUP_RESTORE;
+use holdfast_wire::pb::v1 as pb;
+use tokio::time::Instant;
+
+use self::report::Ending;
+use self::stage::Offer;
+use crate::client::{Client, restores};
+use crate::command::backup::{Keys, refused};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::humanize;
+use crate::session::{Outcome, Session};
+use crate::survey::{PATIENCE, Survey, cluster_of, survey};
+
+/// The time in which the members have to start again and to elect a leader.
+const RESTART: Duration = Duration::from_secs(60);
+/// The pause between two looks at them.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Arguments of `cluster restore`.
+#[derive(Debug, clap::Args)]
+#[group(skip)]
+pub(crate) struct Args {
+    /// A backup, or the files of a series in any order.
+    #[arg(required = true, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    keys: Keys,
+    /// Declare only this as in the backup, such as service/shop; the cluster need not be empty.
+    #[arg(long, value_name = "KIND/NAME")]
+    only: Option<one::Wanted>,
+    /// Show what would happen, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Reason for the restore, recorded in the audit log.
+    #[arg(long, default_value = "", value_name = "TEXT", hide_default_value = true)]
+    reason: String,
+    /// Pause automatic moves for this time from the restore on.
+    #[arg(long, value_name = "DURATION", value_parser = humanize::parse_duration, conflicts_with = "only")]
+    pause: Option<Duration>,
+    /// Restore although the files lack the first records of the audit log, which then begins later.
+    #[arg(long, conflicts_with = "only")]
+    without_older_audit: bool,
+}
+
+/// Restores a whole cluster, or one declaration.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let series = Series::open(&args.files, &args.keys.openers()?, None).map_err(refused)?;
+    let state = series.read(&mut |_| Ok(())).map_err(refused)?.state;
+    match &args.only {
+        Some(wanted) => one::run(args, wanted, series.newest(), &state, session).await,
+        None => whole(args, series, &state, session).await,
+    }
+}
+
+async fn whole(args: &Args, series: Series, state: &State, session: &Session) -> Outcome {
+    if let Some(lacked) = series.lacks().filter(|_| !args.without_older_audit) {
+        let (first, last) = lacked.into_inner();
+        let message = format!("audit records {first} to {last} are in none of these files");
+        let next = "name the earlier backups too; if they are lost, add --without-older-audit";
+        return Err(Failure::error(message).next(next));
+    }
+    let offer = Offer::new(Arc::new(series), state, args);
+    let client = session.client()?;
+    let mut members = await_members(&client, 0, client.timeout()).await?;
+    members.sort_by_key(|member| member.id);
+    let checked = offer.check(&client, &members[0]).await?;
+    let page = |ending, answer: &pb::StageRestoreResponse| {
+        report::page(&offer, state.snapshot(), ending, answer, &members)
+    };
+    if checked.restored_already {
+        return session.finish(&page(Ending::Already, &checked));
+    }
+    try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
+    check_certificates(&client, state).await?;
+    check_regions(&client, state, &members).await?;
+    if args.dry_run {
+        return session.finish(&page(Ending::Checked, &checked));
+    }
+    if !session.options.yes {
+        session.out.aside(&page(Ending::Checked, &checked));
+    }
+    session.confirm(&format!("restore cluster {} from this backup", offer.header().cluster))?;
+    let staged = stage_all(&offer, &client, &members).await?;
+    let generation = staged.place.unwrap_or_default().generation;
+    commit(&client, &members[0], generation).await?;
+    await_members(&client, generation, RESTART).await.map_err(|failure| {
+        failure.instead(
+            "the restore is ordered, and each agent completes it when it runs; look at their logs",
+        )
+    })?;
+    session.finish(&page(Ending::Restored, &staged))
+}
+
+/// Errors: the backup has revoked a certificate that a member or this command shows.
+///
+/// The empty cluster knows no revocation, so it would shut them out only after the restore.
+async fn check_certificates(client: &Client, state: &State) -> Result<(), Failure> {
+    let survey = survey(client, false).await?;
+    let nodes = survey.members.into_iter().filter_map(|member| member.answer.ok()?.node);
+    let own = client.connection().security.material().map(|own| own.certificate().info(None));
+    let shown = nodes.filter_map(|node| node.certificate).chain(own);
+    let revoked = &state.snapshot().credentials.revoked;
+    let holders: Vec<String> =
+        shown.filter(|one| revoked.contains_key(&one.serial)).map(|one| one.holder).collect();
+    if holders.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the backup has revoked the certificate of {}, which the restored cluster would refuse",
+        holders.join(", ")
+    );
+    let next =
+        "make new ones with `holdfast ca renew NAME --new-key`, hand them out, and repeat it";
+    Err(Failure::error(message).next(next))
+}
+
+/// Errors: a member of the backup still runs its region's group, and the restored cluster would shut it out.
+async fn check_regions(client: &Client, state: &State, new: &[pb::Member]) -> Result<(), Failure> {
+    let Snapshot { membership, ownership, .. } = state.snapshot();
+    let old = membership.members.values().filter(|old| {
+        ownership.groups.keys().any(|region| region.as_str() == old.region)
+            && new.iter().all(|new| new.api_address != old.api_address)
+    });
+    let asked = old.map(|old| async move {
+        let there = client.only(&old.api_address, PATIENCE).ok()?.in_group(&old.region);
+        let seen = cluster_of(&there, false).await.ok()?.value;
+        seen.members.iter().any(|one| one.name == old.name).then_some(old)
+    });
+    let Some(living) = join_all(asked).await.into_iter().flatten().next() else { return Ok(()) };
+    let (name, region, address) = (&living.name, &living.region, &living.api_address);
+    let message =
+        format!("{name} still runs the group of region {region}, which a restore would end");
+    Err(Failure::new(Exit::Blocked, message).next(format!(
+        "go on from its newer data: holdfast cluster recover --endpoint {address}; or back up that group, and stop its agents"
+    )))
+}
+
+/// Stages the backup on the first member, and at its place on all others. Errors: one differs.
+async fn stage_all(
+    offer: &Offer,
+    client: &Client,
+    members: &[pb::Member],
+) -> Result<pb::StageRestoreResponse, Failure> {
+    let first = offer.stage(client, &members[0], None).await?;
+    if first.restored_already {
+        return Ok(first);
+    }
+    let others = members[1..].iter().map(|member| offer.stage(client, member, first.place));
+    let others = try_join_all(others).await?;
+    let mut others = members[1..].iter().zip(&others);
+    if let Some((other, _)) = others.find(|(_, other)| other.state_hash != first.state_hash) {
+        let message = format!(
+            "{} and {} would continue with different states; nothing was restored",
+            members[0].name, other.name
+        );
+        return Err(Failure::error(message).next("run one version on all agents, and repeat it"));
+    }
+    Ok(first)
+}
+
+/// Gives the order. An answer that is lost as the member starts again is no failure.
+async fn commit(client: &Client, first: &pb::Member, generation: u64) -> Result<(), Failure> {
+    let member = client.only(&first.api_address, client.timeout())?;
+    let answer = member.call(format!("order the restore on {}", first.name), async |channel| {
+        let request = member.request(pb::CommitRestoreRequest { generation });
+        restores(channel).commit_restore(request).await
+    });
+    match answer.await {
+        Err(failure) if failure.is_open() => {
+            let next = "repeat the command: it completes the restore, and never makes it twice";
+            let done = await_members(client, generation, RESTART).await;
+            done.map(drop).map_err(|_| failure.instead(next))
+        }
+        answer => answer.map(drop),
+    }
+}
+
+/// Waits until all members have a quorum in one generation, at least this one, and returns them.
+async fn await_members(
+    client: &Client,
+    generation: u64,
+    patience: Duration,
+) -> Result<Vec<pb::Member>, Failure> {
+    let until = Instant::now() + patience;
+    loop {
+        client.begin_again();
+        let ready = survey(client, false).await.and_then(|survey| members(survey, generation));
+        if ready.is_ok() || Instant::now() >= until {
+            return ready;
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
+}
+
+/// The members of a survey. Errors: the first that cannot take part in a restore yet.
+fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
+    let generation = survey.cluster.generation.max(least);
+    let waits = |problem: String| {
+        let next = "start every agent of the cluster, and look at holdfast cluster status";
+        Err(Failure::new(Exit::Unavailable, format!("cannot restore: {problem}")).next(next))
+    };
+    if survey.members.is_empty() {
+        return waits("the agents have not formed a cluster".to_owned());
+    }
+    for member in &survey.members {
+        let name = &member.listed.name;
+        match &member.answer {
+            Err(_) => return waits(format!("{name} does not answer")),
+            Ok(seen) if seen.generation != generation => {
+                return waits(format!("{name} is not of the cluster's generation"));
+            }
+            Ok(seen) if !seen.quorum || seen.leader == 0 => {
+                return waits(format!("{name} has no quorum"));
+            }
+            Ok(seen) if seen.logic_version < BACKUP_RESTORE => {
+                return waits(format!("{name} decides by rules that know no restore"));
+            }
+            Ok(_) => {}
+        }
+    }
+    Ok(survey.members.into_iter().map(|member| member.listed).collect())
+}

@@ -1,0 +1,129 @@
+//! What a restore has brought back, what it cannot know, and what waits for a person.
+
+use holdfast_state::Snapshot;
+use holdfast_types::Generation;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
+
+use super::stage::Offer;
+use crate::humanize;
+use crate::output::{Page, json as told};
+
+/// Names that one warning lists.
+const MOST_NAMED: usize = 10;
+/// A backup that is further ahead of the agents' clocks is worth a warning.
+const AHEAD_MS: u64 = 60_000;
+
+/// How far the command has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The members would take the backup.
+    Checked,
+    /// They continue from it.
+    Restored,
+    /// They did so before.
+    Already,
+}
+
+pub(super) fn page(
+    offer: &Offer,
+    state: &Snapshot,
+    ending: Ending,
+    answer: &pb::StageRestoreResponse,
+    members: &[pb::Member],
+) -> Page {
+    let (header, place) = (offer.header(), answer.place.unwrap_or_default());
+    let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+    let (cluster, names, until) = (&header.cluster, names.join(", "), header.known_until.0);
+    // A generation is the moment of its restore.
+    let (generation, age_ms) =
+        (Generation(place.generation), place.generation.saturating_sub(until));
+    let backup =
+        format!("the backup of {} ({} old)", humanize::moment(until), humanize::duration(age_ms));
+    let declared = state.declared_summary().unwrap_or_else(|| "no declarations".to_owned());
+    let text = match ending {
+        Ending::Checked => {
+            format!("{names} would continue as cluster {cluster} from {backup}\n{declared}")
+        }
+        Ending::Restored => format!(
+            "cluster {cluster} is restored on {names} from {backup}, generation {generation}\n{declared}"
+        ),
+        Ending::Already => format!(
+            "cluster {cluster} was restored from this backup before, generation {generation}; nothing changed"
+        ),
+    };
+    let warnings =
+        if ending == Ending::Already { Vec::new() } else { warnings(offer, state, answer) };
+    let data = json!({
+        "restored": ending != Ending::Checked,
+        "changed": ending == Ending::Restored,
+        "backup": header,
+        "age_ms": age_ms,
+        "answer": told::of(answer),
+        "warnings": warnings,
+    });
+    Page::line(data, text).warnings(warnings)
+}
+
+fn warnings(offer: &Offer, state: &Snapshot, answer: &pb::StageRestoreResponse) -> Vec<String> {
+    let until = offer.header().known_until.0;
+    let mut all = vec![format!(
+        "all that happened after {} is lost: declarations, orders, failovers, audit records, and rights, keys and \
+         certificates that were taken back; repeat those that you know of",
+        humanize::moment(until)
+    )];
+    if !answer.denial.is_empty() {
+        all.push(format!("the backup's bindings lock you out afterwards: {}", answer.denial));
+    }
+    if until > answer.place.unwrap_or_default().generation + AHEAD_MS {
+        all.push(
+            "the backup is from later than the agents' clocks show; set them first".to_owned(),
+        );
+    }
+    if offer.missing_records() > 0 {
+        let last = offer.missing_records();
+        all.push(format!(
+            "the audit log begins after record {last} for good, and gives no checkpoints or proofs"
+        ));
+    }
+    let signed = state.zones.iter().filter(|(_, zone)| !zone.signing.keys.is_empty());
+    let signed: Vec<String> = signed.map(|(apex, _)| apex.to_string()).collect();
+    if !signed.is_empty() {
+        all.push(format!(
+            "{}: signed by the backup's keys; after a later rollover the parent names others: holdfast doctor",
+            humanize::first(&signed, MOST_NAMED)
+        ));
+    }
+    all.extend(answer.writers.iter().map(|pb::DoubtedWriter { service, endpoint }| {
+        format!(
+            "exclusive service {service} has no writer until you say so: find the endpoint with the newest data, stop \
+             all other writers, then: holdfast switchover {service} --to POOL --force --reason TEXT; only if that endpoint is \
+             {endpoint}, this does the same: holdfast endpoint release {service} {endpoint}"
+        )
+    }));
+    let runs: Vec<String> = answer.aborted_runs.iter().map(u64::to_string).collect();
+    if !runs.is_empty() {
+        let runs = humanize::first(&runs, MOST_NAMED);
+        all.push(format!(
+            "open runs are aborted, and nothing is undone: {runs}; holdfast plan status RUN"
+        ));
+    }
+    if answer.held_notifications > 0 {
+        let held = answer.held_notifications;
+        all.push(format!(
+            "notifications that waited are held ({held}): holdfast alert notifications"
+        ));
+    }
+    let now = answer.place.unwrap_or_default().at_ms;
+    if let Some(lockdown) = state.elevations.lockdown.as_ref().filter(|one| one.expires_at.0 > now)
+    {
+        let end = humanize::moment(lockdown.expires_at.0);
+        all.push(format!("the lockdown of incident {} is in force until {end}", lockdown.incident));
+    }
+    if !state.pending.is_empty() {
+        all.push(
+            "changes that the backup has as unconfirmed are undone when their time is over".into(),
+        );
+    }
+    all
+}

@@ -1,0 +1,77 @@
+//! Can the observers judge what they are asked to? A check that nobody can judge leaves its service on what it serves,
+//! dead or not, and an observer in trouble is missing where verdicts are counted.
+
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use crate::humanize;
+
+const CHECK: &str = "observers";
+/// One trouble can concern thousands of services.
+const MOST: usize = 20;
+
+/// What the observers cannot judge, and why.
+pub(super) fn judge(answer: &pb::GetStatusResponse) -> Vec<Finding> {
+    let unjudged = answer.services.iter().flat_map(|line| {
+        let told = |one| Finding::bad(CHECK, humanize::unjudged(&line.id, one), &one.next_step);
+        line.unjudged.iter().map(told)
+    });
+    let troubled = answer.troubled.iter();
+    let troubled =
+        troubled.map(|one| Finding::warning(CHECK, humanize::troubled(one), &one.next_step));
+    let mut findings: Vec<Finding> = unjudged.chain(troubled).collect();
+    if findings.len() > MOST {
+        let more = format!("{} more findings of this kind", findings.len() - MOST);
+        findings.truncate(MOST);
+        findings.push(Finding::bad(CHECK, more, "holdfast status -o json names all of them"));
+    }
+    Finding::or_ok(findings, CHECK, "no observer says that it cannot judge a check")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Level;
+    use super::*;
+
+    #[test]
+    fn a_check_that_nobody_can_judge_is_bad_and_an_observer_in_trouble_a_warning() {
+        let mut answer = pb::GetStatusResponse::default();
+        assert_eq!(judge(&answer)[0].level, Level::Ok);
+        let why = |kind: pb::AbstentionKind, detail: &str| {
+            Some(pb::Abstention { kind: kind as i32, detail: detail.to_owned() })
+        };
+        answer.services.push(pb::ServiceLine {
+            id: "shop".to_owned(),
+            unjudged: vec![pb::UnjudgedCheck {
+                check: "web".to_owned(),
+                endpoint: "eu-1".to_owned(),
+                endpoints: 3,
+                why: why(pb::AbstentionKind::Denied, "127.0.0.1 is not probed"),
+                next_step: "permit it".to_owned(),
+            }],
+            ..pb::ServiceLine::default()
+        });
+        answer.troubled.push(pb::TroubledObserver {
+            agent: "a2".to_owned(),
+            why: why(pb::AbstentionKind::NoRoute, ""),
+            checks: 1,
+            next_step: "give it a route".to_owned(),
+        });
+        let told: Vec<_> =
+            judge(&answer).into_iter().map(|one| (one.level, one.text, one.next)).collect();
+        let expected = [
+            (
+                Level::Bad,
+                "shop: no observer can judge check web of eu-1 and 2 more: denied: 127.0.0.1 is not probed"
+                    .to_owned(),
+                Some("permit it".to_owned()),
+            ),
+            (
+                Level::Warning,
+                "a2 cannot judge 1 check: no_route".to_owned(),
+                Some("give it a route".to_owned()),
+            ),
+        ];
+        assert_eq!(told, expected);
+    }
+}

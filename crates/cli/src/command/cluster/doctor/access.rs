@@ -1,0 +1,119 @@
+//! Who may do more than they need: by rights from before there were roles, or by rights of everybody beside named admins. And
+//! bindings that do not limit their subjects.
+
+use std::collections::BTreeMap;
+
+use holdfast_ops::resource::{Resource, ResourceSpec, Role, RoleBinding, Verb};
+
+use super::Finding;
+use crate::client::Client;
+use crate::command::resources;
+use crate::command::resources::apply::{RedundantBinding, outdone};
+use crate::humanize;
+
+/// So many bindings are named that another one outdoes.
+const MOST_NAMED: usize = 5;
+const GUIDE: &str = "docs/guides/say-who-may-do-what.md";
+
+/// Looks at the roles and bindings, as the member asked has them.
+pub(super) async fn judge(client: &mut Client) -> Vec<Finding> {
+    match resources::all(client, None, true).await {
+        Ok(entries) => {
+            let readable = entries.iter().filter_map(|entry| resources::resource(entry).ok());
+            let declared: Vec<Resource> = readable.collect();
+            [wide(&declared), without_effect(&declared)].concat()
+        }
+        Err(failure) if failure.is_denied() => vec![Finding::unchecked("access", Verb::Read)],
+        // An agent of an older program has no bindings.
+        Err(_) => Vec::new(),
+    }
+}
+
+fn wide(declared: &[Resource]) -> Vec<Finding> {
+    let bindings = declared.iter().filter_map(|one| match &one.spec {
+        ResourceSpec::Binding(binding) => Some((&one.name, binding)),
+        _ => None,
+    });
+    let bindings: Vec<_> = bindings.collect();
+    let is_for = |binding: &RoleBinding, all: &str| binding.subjects.iter().any(|one| one == all);
+    let named_admin = bindings
+        .iter()
+        .any(|(_, binding)| binding.is_lasting_admin() && !is_for(binding, "user:*"));
+    let mut findings = Vec::new();
+    for (name, binding) in bindings {
+        let role = binding.role.as_str();
+        if is_for(binding, "workload:*") && matches!(role, Role::PROGRAM | Role::ADMIN) {
+            let text = format!(
+                "binding {name} lets every program override and pause, as before there were roles"
+            );
+            findings.push(Finding::warning("access", text, GUIDE));
+        }
+        if named_admin && is_for(binding, "user:*") && role == Role::ADMIN {
+            let text =
+                format!("binding {name} makes everybody an admin, beside those that are named");
+            findings.push(Finding::warning(
+                "access",
+                text,
+                format!("holdfast delete binding {name}"),
+            ));
+        }
+    }
+    findings
+}
+
+/// The bindings that do not limit their subjects, by the one that allows more.
+fn without_effect(declared: &[Resource]) -> Vec<Finding> {
+    let mut outdone_by: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for RedundantBinding { binding, by, .. } in outdone(declared) {
+        outdone_by.entry(by).or_default().push(binding);
+    }
+    let finding = |(by, names): (String, Vec<String>)| {
+        let text = format!(
+            "binding {by} allows more than others do for the same subjects, which these do not limit: {}",
+            humanize::first(&names, MOST_NAMED)
+        );
+        Finding::warning("access", text, format!("narrow or delete binding {by}: {GUIDE}"))
+    };
+    outdone_by.into_iter().map(finding).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_ops::resource::ResourceKind;
+    use serde_json::json;
+
+    use super::*;
+    use crate::manifest::sample;
+
+    fn binding(name: &str, role: &str, subject: &str) -> Resource {
+        let spec = json!({ "role": role, "subjects": [subject] });
+        resources::resource(&sample::entry(ResourceKind::Binding, name, spec)).expect("readable")
+    }
+
+    #[test]
+    fn wide_rights_are_named_once_they_are_not_needed() {
+        let people = binding("people", "admin", "user:*");
+        let new = [people.clone(), binding("programs", "deployer", "workload:*")];
+        assert_eq!(wide(&new).len(), 0, "a new cluster");
+        let old = [people.clone(), binding("programs", "program", "workload:*")];
+        assert_eq!(wide(&old).len(), 1, "an older one");
+        let named = [people, binding("admins", "admin", "user:anna")];
+        let found = wide(&named);
+        assert!(
+            found.len() == 1 && found[0].text.contains("binding people"),
+            "everybody is still an admin"
+        );
+    }
+
+    #[test]
+    fn a_binding_that_limits_nobody_is_named_with_the_one_that_allows_more() {
+        let people = binding("people", "admin", "user:*");
+        let ben = binding("ben", "operator", "user:ben");
+        let all = [people, binding("ada", "viewer", "user:ada"), ben];
+        let found = without_effect(&all);
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert!(found[0].text.starts_with("binding people allows more"), "{found:?}");
+        assert!(found[0].text.ends_with("do not limit: ada, ben"), "{found:?}");
+        assert_eq!(without_effect(&all[1..]), []);
+    }
+}

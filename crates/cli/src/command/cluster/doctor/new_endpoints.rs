@@ -1,0 +1,113 @@
+//! Services with endpoints that are so new that nobody can have judged them yet: that is no fault.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::join_all;
+use holdfast_wire::pb::v1 as pb;
+
+use super::{Finding, services};
+use crate::client::Client;
+use crate::command::failover::service;
+
+/// So many services are looked at; the others count as old.
+const MOST_ASKED: usize = 20;
+/// How long an opinion takes to reach the group: agents report once a second unless told otherwise.
+const REPORTED_WITHIN_MS: u64 = 2_000;
+
+/// The names of the services whose unjudged endpoints are all new, and the lines of the other services.
+pub(super) async fn apart(
+    client: &Client,
+    overview: &pb::GetStatusResponse,
+    now: u64,
+) -> (BTreeSet<String>, Vec<pb::ServiceLine>) {
+    let now = now.max(overview.at_ms);
+    let unjudged = overview.services.iter().filter(|line| services::is_unjudged(line));
+    let asked = unjudged.take(MOST_ASKED).map(|line| async move {
+        let stored = service::get(client, &line.id.parse().ok()?, true).await.ok()?.service?;
+        awaits_judgement(&stored, now).then(|| line.id.clone())
+    });
+    let new: BTreeSet<String> = join_all(asked).await.into_iter().flatten().collect();
+    let others = overview.services.iter().filter(|line| !new.contains(&line.id));
+    let others = others.cloned().collect();
+    (new, others)
+}
+
+/// Says for which services doctor has to wait.
+pub(super) fn finding(new: &BTreeSet<String>) -> Option<Finding> {
+    let names: Vec<&str> = new.iter().map(String::as_str).collect();
+    let text =
+        format!("new endpoints wait for their first probe or heartbeat: {}", names.join(", "));
+    (!new.is_empty()).then(|| Finding::ok("services", text))
+}
+
+/// Whether every endpoint without a verdict is younger than its first judgement takes.
+fn awaits_judgement(stored: &pb::ServiceEntry, now: u64) -> bool {
+    let checks = stored.spec.iter().flat_map(|spec| &spec.checks);
+    let patience = checks.map(judged_within).max().unwrap_or(0);
+    let endpoints = stored.status.iter().flat_map(|status| &status.endpoints);
+    let mut unjudged = endpoints.filter(|one| one.verdict() == pb::Verdict::Unknown);
+    unjudged.all(|one| now.saturating_sub(one.since_ms) <= patience)
+}
+
+/// How long the first judgement by a check may take, in milliseconds.
+fn judged_within(check: &pb::Check) -> u64 {
+    let first = if let Some(pb::check::Kind::Heartbeat(heartbeat)) = &check.kind {
+        heartbeat.ttl_ms
+    } else {
+        let probes = u64::from(check.rise.max(check.fall));
+        let each = check.confirm_ms.max(check.timeout_ms);
+        check.interval_ms.saturating_add(probes.saturating_mul(each))
+    };
+    first.saturating_add(REPORTED_WITHIN_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn stored(kind: pb::check::Kind, since: &[u64]) -> pb::ServiceEntry {
+        let check = pb::Check {
+            interval_ms: 5_000,
+            timeout_ms: 1_000,
+            confirm_ms: 500,
+            rise: 2,
+            fall: 3,
+            kind: Some(kind),
+            ..pb::Check::default()
+        };
+        let endpoint = |since_ms: &u64| pb::EndpointStatus {
+            verdict: pb::Verdict::Unknown.into(),
+            since_ms: *since_ms,
+            ..pb::EndpointStatus::default()
+        };
+        let endpoints = since.iter().map(endpoint).collect();
+        pb::ServiceEntry {
+            spec: Some(pb::Service { checks: vec![check], ..pb::Service::default() }),
+            status: Some(pb::ServiceStatus { endpoints, ..pb::ServiceStatus::default() }),
+            ..pb::ServiceEntry::default()
+        }
+    }
+
+    #[test]
+    fn an_endpoint_is_new_until_its_first_probes_or_its_heartbeat_are_due() {
+        let tcp = || pb::check::Kind::Tcp(pb::TcpCheck::default());
+        let beats = || pb::check::Kind::Heartbeat(pb::HeartbeatCheck { ttl_ms: 3_000 });
+        let at = 100_000;
+        for (kind, due) in [(tcp(), 5_000 + 3 * 1_000), (beats(), 3_000)] {
+            let stored = stored(kind, &[at]);
+            let due = at + due + REPORTED_WITHIN_MS;
+            assert!(awaits_judgement(&stored, at + 1_000) && awaits_judgement(&stored, due));
+            assert!(!awaits_judgement(&stored, due + 1));
+        }
+        let mixed = stored(beats(), &[at, at - 60_000]);
+        assert!(!awaits_judgement(&mixed, at), "one of them is old");
+    }
+
+    #[test]
+    fn services_that_are_waited_for_are_no_fault() {
+        assert_eq!(finding(&BTreeSet::new()), None);
+        let told = finding(&BTreeSet::from(["shop".to_owned()]));
+        let text = "new endpoints wait for their first probe or heartbeat: shop";
+        assert_eq!(told, Some(Finding::ok("services", text)));
+    }
+}

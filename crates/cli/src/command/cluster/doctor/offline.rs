@@ -1,0 +1,90 @@
+//! What agents follow and keep by themselves, and whether all of them would take the same order.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use crate::client::Client;
+use crate::command::failover::overrides::offline_status::{state_of, warnings};
+use crate::humanize;
+use crate::survey::Survey;
+
+const CHECK: &str = "offline";
+/// Time in which an agent has to answer.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Asks the members that answered the survey. Older programs hold nothing.
+pub(super) async fn ask(client: &Client, survey: &Survey) -> Vec<pb::GetOfflineStateResponse> {
+    let reached = survey.members.iter().filter(|member| member.answer.is_ok());
+    let asked = reached.map(|member| async move {
+        state_of(&client.only(&member.listed.api_address, PATIENCE).ok()?).await.ok()
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Finds orders in force, spools that wait or fail, and keys that only some agents trust.
+pub(super) fn judge(states: &[pb::GetOfflineStateResponse]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for pb::GetOfflineStateResponse { agent, orders, spooled, problem, .. } in states {
+        let next = "bring the quorum back, or end it: holdfast override clear --service NAME --offline-key FILE";
+        findings.extend(
+            warnings(agent, orders).into_iter().map(|text| Finding::bad(CHECK, text, next)),
+        );
+        if !problem.is_empty() {
+            let text = format!("{agent} can take no offline order and spool no event: {problem}");
+            findings.push(Finding::bad(CHECK, text, "make room on its disk, or mend it"));
+        }
+        if *spooled > 0 {
+            let events = humanize::count(*spooled as usize, "audit event");
+            let text = format!("{agent} keeps {events} that the group has not recorded");
+            findings.push(Finding::warning(
+                CHECK,
+                text,
+                "keep its data directory until it has a quorum again",
+            ));
+        }
+    }
+    let keys: BTreeSet<&String> = states.iter().flat_map(|state| &state.keys).collect();
+    for key in &keys {
+        let lacking = states.iter().filter(|state| !state.keys.contains(key));
+        let lacking: Vec<&str> = lacking.map(|state| state.agent.as_str()).collect();
+        if !lacking.is_empty() {
+            let text = format!("{} would refuse orders of the key {key}", lacking.join(", "));
+            findings.push(Finding::warning(
+                CHECK,
+                text,
+                "give every agent the same offline.keys, and replace or restart it",
+            ));
+        }
+    }
+    if findings.is_empty() && !keys.is_empty() {
+        let text =
+            format!("the agents trust the same {}", humanize::count(keys.len(), "offline key"));
+        findings.push(Finding::ok(CHECK, text));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Level;
+    use super::*;
+
+    fn agent(name: &str, keys: &[&str]) -> pb::GetOfflineStateResponse {
+        let keys = keys.iter().map(ToString::to_string).collect();
+        pb::GetOfflineStateResponse { agent: name.into(), keys, ..Default::default() }
+    }
+
+    #[test]
+    fn an_agent_that_would_refuse_what_others_take_is_named() {
+        assert_eq!(judge(&[agent("a1", &[]), agent("a2", &[])]), []);
+        let alike = judge(&[agent("a1", &["k", "l"]), agent("a2", &["l", "k"])]);
+        assert_eq!(alike, [Finding::ok(CHECK, "the agents trust the same 2 offline keys")]);
+        let differing = judge(&[agent("a1", &["k"]), agent("a2", &[]), agent("a3", &["k"])]);
+        let found: Vec<_> = differing.iter().map(|one| (one.level, one.text.as_str())).collect();
+        assert_eq!(found, [(Level::Warning, "a2 would refuse orders of the key k")]);
+    }
+}

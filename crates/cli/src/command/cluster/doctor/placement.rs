@@ -1,0 +1,111 @@
+//! What the group can lose and still decide, and whether its agents would notice that they are cut off.
+
+use holdfast_state::State;
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use super::checks::answered;
+use crate::placement::{blind_after, warning};
+use crate::survey::Survey;
+
+pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
+    let members = &survey.cluster.members;
+    let losses = blind_after(members, survey.cluster.logic_version);
+    let newer = blind_after(members, State::LOGIC_VERSION);
+    let silent = survey.members.iter().filter(|member| member.answer.is_err());
+    let silent: Vec<&str> = silent.map(|member| member.listed.name.as_str()).collect();
+    let mut findings = vec![if losses.is_empty() && silent.is_empty() {
+        Finding::ok("placement", "failures are decided after the loss of any agent")
+    } else if losses.is_empty() {
+        let text = "the placement bears the loss of any one agent; this one is lost now: ";
+        Finding::ok("placement", format!("{text}{}", silent.join(", ")))
+    } else if losses != newer {
+        let next =
+            "bring the newer rules into force, which need fewer: holdfast cluster finalize-upgrade";
+        Finding::warning("placement", warning(&losses), next)
+    } else {
+        let next = "let agents vote in three regions: holdfast cluster add, then promote";
+        Finding::warning("placement", warning(&losses), next)
+    }];
+    let told: Vec<&pb::Node> =
+        answered(survey).filter_map(|(_, answer)| answer.node.as_ref()).collect();
+    findings.extend(anchors(members, &told));
+    findings.extend(told.iter().filter_map(|node| silent_anchors(node)));
+    findings.extend(
+        answered(survey)
+            .filter_map(|(member, answer)| region(&member.listed, &answer.node.as_ref()?.region)),
+    );
+    findings
+}
+
+/// A member whose own configuration names another region than the one it was added for.
+fn region(member: &pb::Member, configured: &str) -> Option<Finding> {
+    let pb::Member { name, region, .. } = member;
+    let text = format!("{name} votes for region {region}, and its configuration says {configured}");
+    let next = format!(
+        "where {region} is right, correct node.region; else remove {name} and add it with --region {configured}"
+    );
+    (region != configured).then(|| Finding::warning("placement", text, next))
+}
+
+/// Anchors that are dead or mistyped tell nothing when it matters.
+fn silent_anchors(node: &pb::Node) -> Option<Finding> {
+    let pb::Node { name, anchor_problem, .. } = node;
+    let text = format!("{name} asks its anchors whether it is cut off: {anchor_problem}");
+    let next = format!("correct probe.anchors in the configuration of {name}, or mend these hosts");
+    (!anchor_problem.is_empty()).then(|| Finding::warning("placement", text, next))
+}
+
+/// In a region that decides alone, only an anchor tells an agent whose way out is cut from endpoints that fail. Agents that
+/// do not say how many they have are older ones.
+fn anchors(members: &[pb::Member], told: &[&pb::Node]) -> Option<Finding> {
+    let voters: Vec<&str> =
+        members.iter().filter(|member| member.voter).map(|member| member.region.as_str()).collect();
+    let votes = |region: &str| voters.iter().filter(|other| **other == region).count();
+    let alone = voters.iter().find(|region| votes(region) * 2 > voters.len())?;
+    let without: Vec<&str> =
+        told.iter().filter(|node| node.anchors == Some(0)).map(|node| node.name.as_str()).collect();
+    if without.is_empty() {
+        return None;
+    }
+    let text = format!(
+        "{} cannot tell a cut network from endpoints that fail: most votes are in region {alone}",
+        without.join(", ")
+    );
+    let next = "name addresses that always answer in the agent's configuration: probe.anchors = [\"IP:PORT\"]";
+    Some(Finding::warning("placement", text, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_region_that_the_agent_does_not_know_itself_in_is_told() {
+        let member =
+            pb::Member { name: "a4".to_owned(), region: "us".to_owned(), ..Default::default() };
+        assert_eq!(region(&member, "us"), None);
+        let found = region(&member, "eu").expect("they differ");
+        assert!(found.text.contains("a4 votes for region us"), "{found:?}");
+    }
+
+    #[test]
+    fn agents_of_one_region_are_asked_for_anchors() {
+        let member = |region: &str| pb::Member {
+            region: region.to_owned(),
+            voter: true,
+            ..Default::default()
+        };
+        let node =
+            |name: &str, anchors| pb::Node { name: name.to_owned(), anchors, ..Default::default() };
+        let (bare, held, old) = (node("a1", Some(0)), node("a2", Some(1)), node("a3", None));
+        let told = [&bare, &held, &old];
+        let found = anchors(&[member("eu"), member("eu")], &told).expect("a1 has none");
+        assert!(found.text.starts_with("a1 cannot tell"), "{found:?}");
+        let of = |regions: &[&str]| regions.iter().map(|region| member(region)).collect::<Vec<_>>();
+        assert!(anchors(&of(&["eu", "eu", "us"]), &told).is_some());
+        assert!(anchors(&of(&["eu", "eu", "eu", "us", "ap"]), &told).is_some(), "eu decides alone");
+        assert_eq!(anchors(&of(&["eu", "us", "ap"]), &told), None);
+        assert_eq!(anchors(&[member("eu")], &told[1..]), None);
+    }
+}

@@ -1,0 +1,62 @@
+//! Plans that are not ready. A cluster without plans gets no line.
+
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use crate::client::Client;
+use crate::command::recovery::plan::check::fetch;
+use crate::humanize;
+
+const CHECK: &str = "plans";
+/// Most plans that get a line.
+const MOST_NAMED: usize = 5;
+
+/// Would the plans work now? Other checks say why the cluster cannot be read.
+pub(super) async fn judge(client: &Client) -> Vec<Finding> {
+    findings(fetch(client, true).await.unwrap_or_default())
+}
+
+fn findings(mut checks: Vec<pb::PlanCheck>) -> Vec<Finding> {
+    checks.sort_by_key(|check| check.tier.unwrap_or(1));
+    let mut wrong = checks.iter().filter_map(|check| Some((check, check.findings.first()?)));
+    let line = |(check, first): (&pb::PlanCheck, &pb::PlanFinding)| {
+        let more = match check.findings.len() - 1 + check.omitted as usize {
+            0 => String::new(),
+            more => format!("; and {more} more"),
+        };
+        let text = format!("plan {} is not ready: {}{more}", check.plan, first.problem);
+        Finding::warning(CHECK, text, &first.next_step)
+    };
+    let mut found: Vec<Finding> = wrong.by_ref().take(MOST_NAMED).map(line).collect();
+    if let more @ 1.. = wrong.count() {
+        let text = format!("not ready either: {}", humanize::count(more, "plan"));
+        found.push(Finding::warning(CHECK, text, "holdfast plan check"));
+    }
+    if found.is_empty() && !checks.is_empty() {
+        let ready = checks.iter().filter(|check| check.state == "ready").count();
+        let text = format!("{ready} of {} ready", humanize::count(checks.len(), "plan"));
+        let next = (ready < checks.len()).then(|| "holdfast plan check".to_owned());
+        found.push(Finding { next, ..Finding::ok(CHECK, text) });
+    }
+    found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::command::recovery::plan::check::tests::not_ready;
+    use crate::exit::Exit;
+
+    #[test]
+    fn the_most_important_plans_are_named_and_a_cluster_without_plans_has_no_line() {
+        assert_eq!(findings(Vec::new()), []);
+        let ready = findings(vec![pb::PlanCheck { state: "ready".into(), ..Default::default() }]);
+        assert_eq!(ready, [Finding::ok(CHECK, "1 of 1 plan ready")]);
+        let mut checks = vec![not_ready("other"); 6];
+        checks.push(pb::PlanCheck { tier: Some(0), ..not_ready("pay") });
+        let found = findings(checks);
+        assert_eq!(found[0].text, "plan pay is not ready: pool us of shop is down");
+        assert_eq!(found[MOST_NAMED].text, "not ready either: 2 plans");
+        assert_eq!(super::super::exit(&found), Exit::Differs);
+    }
+}

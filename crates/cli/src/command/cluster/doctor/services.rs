@@ -1,0 +1,263 @@
+//! What is wrong with services: what they are answered with, and whether a failure could be decided.
+
+use std::collections::BTreeMap;
+
+use futures_util::future::join_all;
+use holdfast_failover::sample::Failure;
+use holdfast_ops::resource::Verb;
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use crate::client::{Client, rpc};
+use crate::command::failover::service;
+use crate::humanize;
+
+/// So many services are named for each thing that is wrong.
+const MOST_NAMED: usize = 5;
+
+/// What is wrong with a service, the worst first.
+const FAULTS: [(ServiceFault, bool, &str); 11] = [
+    (ServiceFault::NoWriter, true, "no endpoint accepts writes"),
+    (ServiceFault::NoPrimary, true, "clients reach no primary"),
+    (ServiceFault::NothingUp, true, "nothing is up"),
+    (
+        ServiceFault::ServesDead,
+        true,
+        "clients are sent to an endpoint that is down, though another is up",
+    ),
+    (
+        ServiceFault::Undecidable,
+        true,
+        "too few observers have an opinion, so that a failure could not be decided",
+    ),
+    (
+        ServiceFault::SeveralPrimaries,
+        false,
+        "several endpoints are primaries, whose data may diverge",
+    ),
+    (ServiceFault::HeldBack, false, "a move that the verdicts ask for is held back"),
+    (ServiceFault::Partial, false, "observers disagree"),
+    (ServiceFault::Down, false, "endpoints are down"),
+    (
+        ServiceFault::Unknown,
+        false,
+        "endpoints were never judged, such as those that send no heartbeat",
+    ),
+    (ServiceFault::Behind, false, "standbys lag, or have not rejoined"),
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ServiceFault {
+    NoWriter,
+    NoPrimary,
+    NothingUp,
+    ServesDead,
+    Undecidable,
+    SeveralPrimaries,
+    HeldBack,
+    Partial,
+    Down,
+    Unknown,
+    Behind,
+}
+
+/// How the services stand, as the member that answers has them. Errors: the finding that nobody tells.
+pub(super) async fn overview(client: &Client) -> Result<pb::GetStatusResponse, Finding> {
+    let message = pb::GetStatusRequest {
+        consistency: pb::Consistency::Stale.into(),
+        ..pb::GetStatusRequest::default()
+    };
+    let asked = rpc!(client.call("show the services"), status.get_status(message));
+    asked.await.map_err(|failure| {
+        if failure.is_denied() {
+            return Finding::unchecked("services", Verb::Read);
+        }
+        let text = format!("the services could not be listed: {}", failure.message());
+        Finding::bad("services", text, "holdfast status --stale")
+    })
+}
+
+/// Pauses that hold failovers up, of all services or of a part.
+pub(super) fn pauses(overview: &pb::GetStatusResponse) -> Vec<Finding> {
+    let all = overview.pause.iter().map(|pause| {
+        let until = humanize::moment(pause.expires_at_ms);
+        let text =
+            format!("automation is PAUSED by {} until {until}: nothing fails over", pause.actor);
+        Finding::warning("services", text, "holdfast resume")
+    });
+    let parts = overview.pauses.iter().take(MOST_NAMED).map(|one| {
+        let (text, resume) = humanize::part_pause(one);
+        Finding::warning("services", text, resume)
+    });
+    all.chain(parts).collect()
+}
+
+/// Why an endpoint of a service is down, by service.
+pub(super) type Causes = BTreeMap<String, String>;
+
+/// The first endpoint that is down, why, and how many others are, for the first services where that is so.
+pub(super) async fn causes(client: &Client, services: &[pb::ServiceLine]) -> Causes {
+    let down = services.iter().filter(|line| line.down > 0).take(MOST_NAMED);
+    let asked = down.map(|line| async move {
+        let stored = service::get(client, &line.id.parse().ok()?, true).await.ok()?;
+        Some((line.id.clone(), cause(&stored.service?.status?)?))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+fn cause(status: &pb::ServiceStatus) -> Option<String> {
+    let mut down = status.endpoints.iter().filter(|one| one.verdict() == pb::Verdict::Down);
+    let endpoint = down.next()?;
+    let mut opinions = endpoint.checks.iter().flat_map(|check| &check.opinions);
+    let why = opinions.find_map(|opinion| Failure::from_proto(opinion.failure.clone()?).ok());
+    let is_silent =
+        |check: &pb::CheckStatus| check.verdict() == pb::Verdict::Down && check.opinions.is_empty();
+    let why = match why {
+        Some(why) => format!(": {why}"),
+        None if endpoint.checks.iter().any(is_silent) => ": its heartbeats do not come".to_owned(),
+        None => String::new(),
+    };
+    let more = match down.count() {
+        0 => String::new(),
+        more => format!("; {more} more down"),
+    };
+    Some(format!("{}{why}{more}", endpoint.endpoint))
+}
+
+/// What is wrong with services.
+pub(super) fn judge(services: &[pb::ServiceLine], causes: &Causes) -> Vec<Finding> {
+    let findings: Vec<Finding> =
+        FAULTS.iter().filter_map(|fault| finding(services, *fault, causes)).collect();
+    if findings.is_empty() {
+        let text = format!("{}, all endpoints up", humanize::count(services.len(), "service"));
+        return vec![Finding::ok("services", text)];
+    }
+    findings
+}
+
+/// The services that have this fault and no worse one.
+fn finding(
+    services: &[pb::ServiceLine],
+    (fault, bad, what): (ServiceFault, bool, &str),
+    causes: &Causes,
+) -> Option<Finding> {
+    let with = services.iter().filter(|line| worst(line) == Some(fault)).map(|line| &line.id);
+    let first = with.clone().next()?;
+    let with: Vec<String> = with
+        .map(|id| causes.get(id).map_or_else(|| id.clone(), |cause| format!("{id} ({cause})")))
+        .collect();
+    let text = format!("{what}: {}", humanize::first(&with, MOST_NAMED));
+    let next = format!("holdfast service explain {first}");
+    Some(if bad {
+        Finding::bad("services", text, next)
+    } else {
+        Finding::warning("services", text, next)
+    })
+}
+
+/// Whether a move does not come by itself, or not soon. A pause is told of all services at once.
+fn waits_for_people(blocked: pb::BlockReason) -> bool {
+    use pb::BlockReason::{
+        Approval, AwaitsPlan, Cooldown, CrossRegion, GroupBudget, HoldDown, Maintenance,
+        ManualFailback, ManualMode, ObserveMode, Panic, Paused, RemovalBudget, SafetyRule,
+        ServiceBudget, Switchover, Unspecified, WarmUp,
+    };
+    match blocked {
+        Cooldown | GroupBudget | ManualFailback | ObserveMode | ServiceBudget => true,
+        Approval | AwaitsPlan | ManualMode | SafetyRule | Switchover => true,
+        CrossRegion | Panic | RemovalBudget => true,
+        HoldDown | Maintenance | Paused | Unspecified | WarmUp => false,
+    }
+}
+
+/// Whether nothing is wrong with a service but endpoints without a verdict.
+pub(super) fn is_unjudged(line: &pb::ServiceLine) -> bool {
+    worst(line) == Some(ServiceFault::Unknown)
+}
+
+fn worst(line: &pb::ServiceLine) -> Option<ServiceFault> {
+    if line.writer.as_ref().is_some_and(|writer| !writer.outage.is_empty()) {
+        return Some(ServiceFault::NoWriter);
+    }
+    if line.no_primary || line.served > 0 && line.served_standbys == line.served {
+        return Some(ServiceFault::NoPrimary);
+    }
+    // A brake keeps the answer of an outage after something is up again.
+    if line.basis() == pb::Basis::AllDown && (line.up == 0 || line.refused) {
+        Some(ServiceFault::NothingUp)
+    } else if line.served_down > 0 && line.up > 0 {
+        Some(ServiceFault::ServesDead)
+    } else if line.stale {
+        Some(ServiceFault::Undecidable)
+    } else if line.several_primaries {
+        Some(ServiceFault::SeveralPrimaries)
+    } else if waits_for_people(line.blocked()) {
+        Some(ServiceFault::HeldBack)
+    } else if line.partial {
+        Some(ServiceFault::Partial)
+    } else if line.down > 0 {
+        Some(ServiceFault::Down)
+    } else if line.unknown > 0 {
+        Some(ServiceFault::Unknown)
+    } else {
+        let is_behind = line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty());
+        (is_behind || !line.lagging.is_empty()).then_some(ServiceFault::Behind)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Level;
+    use super::*;
+
+    #[test]
+    fn the_cause_of_silence_is_told_and_who_else_is_down() {
+        let down = i32::from(pb::Verdict::Down);
+        let silent = pb::CheckStatus { verdict: down, ..Default::default() };
+        let endpoint = |name: &str| pb::EndpointStatus {
+            endpoint: name.to_owned(),
+            verdict: down,
+            checks: vec![silent.clone()],
+            ..Default::default()
+        };
+        let endpoints = vec![endpoint("e1"), endpoint("e2")];
+        let status = pb::ServiceStatus { endpoints, ..Default::default() };
+        assert_eq!(cause(&status).as_deref(), Some("e1: its heartbeats do not come; 1 more down"));
+    }
+
+    #[test]
+    fn services_are_named_by_their_worst_fault() {
+        let line = |id: &str| pb::ServiceLine { id: id.to_owned(), up: 2, ..Default::default() };
+        let told = |services: Vec<pb::ServiceLine>| {
+            let findings = judge(&services, &Causes::new()).into_iter();
+            findings.map(|one| (one.level, one.text)).collect::<Vec<_>>()
+        };
+        assert_eq!(told(vec![line("a")]), [(Level::Ok, "1 service, all endpoints up".to_owned())]);
+        let mut services: Vec<_> =
+            ["a", "b", "c", "d", "e", "f"].map(|id| pb::ServiceLine { down: 1, ..line(id) }).into();
+        services.push(pb::ServiceLine { stale: true, down: 1, ..line("g") });
+        let all_down = pb::ServiceLine { basis: pb::Basis::AllDown.into(), ..line("h") };
+        let observed = pb::BlockReason::ObserveMode.into();
+        let recovered = told(vec![pb::ServiceLine { blocked: observed, ..all_down.clone() }]);
+        assert!(recovered[0].1.ends_with("held back: h"), "{recovered:?}");
+        services.push(pb::ServiceLine { up: 0, ..all_down });
+        let found = told(services);
+        let dead = pb::ServiceLine { served_down: 1, down: 1, ..line("pinned") };
+        assert!(told(vec![dead])[0].1.starts_with("clients are sent to an endpoint that is down"));
+        let blocked = pb::BlockReason::ManualFailback.into();
+        let held = told(vec![pb::ServiceLine { blocked, ..line("held") }]);
+        assert!(held[0].1.ends_with("held back: held"), "{held:?}");
+        let silent = pb::ServiceLine { unknown: 1, ..line("silent") };
+        assert_eq!(told(vec![silent])[0].0, Level::Warning);
+        let split = pb::ServiceLine { several_primaries: true, ..line("split") };
+        assert_eq!(worst(&split), Some(ServiceFault::SeveralPrimaries));
+        let slow = pb::ServiceLine { lagging: vec!["e2".to_owned()], ..line("slow") };
+        assert_eq!(told(vec![slow])[0].1, "standbys lag, or have not rejoined: slow");
+        assert_eq!(found.len(), 3);
+        assert_eq!(found[0], (Level::Bad, "nothing is up: h".to_owned()));
+        assert!(found[1].1.ends_with("could not be decided: g"), "{found:?}");
+        let down = "endpoints are down: a, b, c, d, e and 1 more";
+        assert_eq!(found[2], (Level::Warning, down.to_owned()));
+    }
+}

@@ -1,0 +1,110 @@
+//! Are there the TSIG keys that zones name, and do copies of zones follow their primaries? A key may be added after the zone
+//! that names it, so a declaration is taken without it; until then transfers, updates and notices that should be signed with
+//! it are refused.
+
+use holdfast_ops::resource::Verb;
+use holdfast_types::zone::copied::Problem;
+use holdfast_wire::pb::v1 as pb;
+
+use super::Finding;
+use crate::command::resources::apply::missing_key;
+use crate::failure::Failure;
+use crate::humanize;
+
+/// What is wrong with the zones.
+pub(super) fn judge(listed: Result<pb::ListZonesResponse, Failure>) -> Vec<Finding> {
+    match listed {
+        Ok(answer) => [keys(&answer.zones), copies(&answer.zones)].concat(),
+        Err(failure) if failure.is_denied() => vec![Finding::unchecked("keys", Verb::Read)],
+        Err(failure) => {
+            let text = format!("the zones could not be listed: {}", failure.message());
+            vec![Finding::bad("keys", text, "holdfast zone list --stale")]
+        }
+    }
+}
+
+/// Copies that are not there, or too old.
+fn copies(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
+    let copies = zones.iter().filter_map(|zone| Some((&zone.name, zone.copy.as_ref()?)));
+    let faults = copies.filter_map(|(name, copy)| {
+        let why = copy.stale.as_str();
+        let next = "check the primaries, their access lists and the key: holdfast zone get ";
+        let next = format!("{next}{name}");
+        match (copy.present, why) {
+            (true, "") => None,
+            (false, "") => {
+                let text = format!("{name} is not answered: it was not copied yet");
+                Some(Finding::warning("copies", text, next))
+            }
+            (false, _) => {
+                let text = format!("{name} is not answered, as it cannot be copied: {why}");
+                Some(Finding::bad("copies", text, next))
+            }
+            (true, _) if Problem::of(Some(why)).failure.is_none() => {
+                let text = format!("{name} lacks records of its primary: {why}");
+                Some(Finding::warning("copies", text, "correct these at the primary"))
+            }
+            (true, _) => {
+                let text = format!("{name} is answered from an old copy: {why}");
+                Some(Finding::warning("copies", text, next))
+            }
+        }
+    });
+    faults.collect()
+}
+
+/// The keys that zones name and nobody added.
+fn keys(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
+    let missing = zones.iter().flat_map(|zone| {
+        zone.missing_keys.iter().map(|one| {
+            let next = format!("holdfast tsig add {}, or take it out of the manifest", one.key);
+            Finding::warning("keys", missing_key(&zone.name, one), next)
+        })
+    });
+    let findings: Vec<Finding> = missing.collect();
+    let zones = humanize::count(zones.len(), "zone");
+    Finding::or_ok(findings, "keys", format!("no TSIG key is missing in {zones}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Level;
+    use super::*;
+    use crate::failure::tests::denied;
+
+    #[test]
+    fn a_key_that_a_zone_names_and_nobody_added_is_to_be_looked_at() {
+        let zone = |missing_keys| pb::ZoneEntry {
+            name: "example.test".to_owned(),
+            missing_keys,
+            ..pb::ZoneEntry::default()
+        };
+        let listed = |missing| {
+            let zones = vec![zone(missing)];
+            judge(Ok(pb::ListZonesResponse { zones, index: 3 }))
+        };
+        assert_eq!(listed(vec![])[0].level, Level::Ok);
+        let (field, key) = ("transfer.keys".to_owned(), "xfr.test".to_owned());
+        let found = listed(vec![pb::MissingKey { field, key }]);
+        assert_eq!((found.len(), found[0].level), (1, Level::Warning));
+        assert!(found[0].text.contains("transfer.keys names TSIG key xfr.test"), "{found:?}");
+        let next = found[0].next.as_deref().unwrap_or_default();
+        assert!(next.contains("holdfast tsig add xfr.test"), "{next}");
+        assert_eq!(judge(Err(Failure::error("nobody answers")))[0].level, Level::Bad);
+        assert_eq!(judge(Err(denied())), [Finding::unchecked("keys", Verb::Read)]);
+    }
+
+    #[test]
+    fn a_zone_that_cannot_be_copied_is_told_with_the_reason() {
+        let told = |present, stale: &str| {
+            let copy = pb::ZoneCopy { present, stale: stale.to_owned(), ..pb::ZoneCopy::default() };
+            let name = "example.test".to_owned();
+            let found = copies(&[pb::ZoneEntry { name, copy: Some(copy), ..Default::default() }]);
+            found.first().map(|found| (found.level, found.text.contains(stale)))
+        };
+        assert_eq!(told(true, ""), None);
+        assert_eq!(told(false, ""), Some((Level::Warning, true)));
+        assert_eq!(told(true, "192.0.2.9:53: REFUSED"), Some((Level::Warning, true)));
+        assert_eq!(told(false, "192.0.2.9:53: REFUSED"), Some((Level::Bad, true)));
+    }
+}

@@ -1,0 +1,143 @@
+//! `holdfast upgrade`: says whether agents may be replaced, and replaces them one by one.
+//!
+//! ```text
+//! cluster ─▶ facts ─▶ checks ─▶ preflight: findings, and the order
+//!                        └────▶ run: check, replace one agent, wait for it, check again
+//! ```
+//!
+//! The leader goes last, so leadership moves once. It works with agents of older programs too.
+
+mod checks;
+mod facts;
+mod rolling;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde_json::json;
+
+use self::checks::{Check, Finding, Level};
+use self::facts::{Facts, Saved};
+use crate::command::backup::Keys;
+use crate::exit::Exit;
+use crate::humanize::parse_duration;
+use crate::output::{Cell, Page, Table};
+use crate::session::{Outcome, Session};
+use crate::survey::{Member, Survey};
+
+/// Commands of `upgrade`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Check that agents may be replaced now, and show the order. Exits with 3 if not.
+    Preflight(Conditions),
+    /// Replace all agents in that order with your command, and wait for each.
+    Run(rolling::Args),
+}
+
+/// What an upgrade needs.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Conditions {
+    /// Verify this backup, and count it in place of its group's scheduled ones; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    backup: Vec<PathBuf>,
+    #[command(flatten)]
+    keys: Keys,
+    /// The greatest age of the newest backup.
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = parse_duration)]
+    backup_within: Duration,
+    /// Let this check only warn, as for an urgent patch; may be repeated.
+    #[arg(long, value_enum, value_name = "CHECK", value_delimiter = ',')]
+    waive: Vec<Check>,
+}
+
+/// Runs the command.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    match args {
+        Args::Preflight(conditions) => preflight(&conditions, session).await,
+        Args::Run(args) => rolling::run(&args, session).await,
+    }
+}
+
+async fn preflight(conditions: &Conditions, session: &Session) -> Outcome {
+    let given = Saved::given(conditions)?;
+    let facts = Facts::gather(&session.client()?, &given).await?;
+    let findings = checks::all(&facts, conditions);
+    session.out.page(&page(&facts.survey, &findings))?;
+    Ok(exit(&findings))
+}
+
+fn exit(findings: &[Finding]) -> Exit {
+    match findings.iter().find(|finding| finding.level == Level::Stop) {
+        Some(finding) if finding.check == Check::Quorum => Exit::Unavailable,
+        Some(_) => Exit::Blocked,
+        None => Exit::Success,
+    }
+}
+
+/// The members in the order of their replacement: learners, followers, the leader.
+fn order(survey: &Survey) -> Vec<&Member> {
+    let mut members: Vec<&Member> = survey.members.iter().collect();
+    members.sort_by_key(|member| (leads(survey, member), member.listed.voter, member.listed.id));
+    members
+}
+
+fn leads(survey: &Survey, member: &Member) -> bool {
+    member.listed.id == survey.cluster.leader
+}
+
+/// The version of a member's program, if it answers.
+fn version(member: &Member) -> Option<&str> {
+    Some(member.answer.as_ref().ok()?.node.as_ref()?.version.as_str())
+}
+
+/// The host in a member's address.
+fn host(member: &Member) -> &str {
+    let address = member.listed.api_address.as_str();
+    address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+fn page(survey: &Survey, findings: &[Finding]) -> Page {
+    let mut table = Table::new(["CHECK", "RESULT", "DETAIL"]);
+    for finding in findings {
+        let (check, level) = (finding.check.name(), finding.level.cell());
+        table.row([Cell::new(check), level, Cell::new(&finding.text)]);
+    }
+    let members = order(survey);
+    let agents = members.iter().map(|member| {
+        json!({
+            "name": member.listed.name,
+            "host": host(member),
+            "voter": member.listed.voter,
+            "leader": leads(survey, member),
+            "version": version(member),
+        })
+    });
+    let may_begin = exit(findings) == Exit::Success;
+    let data = json!({
+        "may_begin": may_begin,
+        "checks": findings.iter().map(Finding::data).collect::<Vec<_>>(),
+        "order": agents.collect::<Vec<_>>(),
+    });
+    let steps = findings.iter().filter(|finding| finding.level != Level::Ok).map(Finding::told);
+    let page = Page::new(data).table(table).warnings(steps);
+    if !may_begin {
+        return page
+            .text("do not upgrade now; for an urgent patch, pass over a check with --waive CHECK");
+    }
+    let mut lines = vec![
+        "install the new program and reload each agent in this order; repeat this preflight after each:"
+            .to_owned(),
+    ];
+    for member in &members {
+        if leads(survey, member) && survey.members.iter().filter(|one| one.listed.voter).count() > 1
+        {
+            lines.push("  holdfast cluster transfer-leader".to_owned());
+        }
+        let name = &member.listed.name;
+        lines.push(format!("  ssh {} systemctl reload holdfast    # {name}", host(member)));
+    }
+    lines.push(
+        "or all in one: holdfast upgrade run --exec 'ssh \"$AGENT_HOST\" COMMAND'".to_owned(),
+    );
+    page.text(lines.join("\n"))
+}

@@ -1,0 +1,326 @@
+//! `holdfast check run`: asks an endpoint what an observer would ask it, from this machine, and shows what was seen.
+//!
+//! Nothing is reported to anybody: it helps to understand a check, or to try one before it is applied.
+
+mod probe_once;
+
+use std::path::PathBuf;
+
+use holdfast_failover::sample::{AbstentionKind, Finding};
+use holdfast_probe::{AddressPolicy, ProbeReport};
+use holdfast_seal::{change_secrets, is_sealed};
+use holdfast_types::spec::{Check, Endpoint, Service};
+use holdfast_types::time::millis;
+use holdfast_types::{CheckName, EndpointName, ServiceId};
+use serde_json::{Value, json};
+
+use self::probe_once::probe_once;
+use crate::command::failover::service;
+use crate::command::resources::export;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::humanize;
+use crate::manifest::{self, Manifest};
+use crate::output::Page;
+use crate::session::{Outcome, Session};
+
+/// Commands of `check`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Probe the endpoints of a service once from this machine.
+    Run(RunArgs),
+}
+
+/// Arguments of `check run`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RunArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Name of the check.
+    check: CheckName,
+    /// Name of the endpoint [default: every one].
+    name: Option<EndpointName>,
+    /// Show the time of each phase, and the details of the probe.
+    #[arg(long)]
+    debug: bool,
+    /// Read the service from this manifest instead of the cluster.
+    #[arg(long, short, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// Allow probes of loopback addresses.
+    #[arg(long)]
+    allow_loopback: bool,
+    /// Probe only this network, such as 10.0.0.0/8; may be given again.
+    #[arg(long, value_name = "NETWORK")]
+    allow: Vec<String>,
+    /// Do not probe this network; may be given again.
+    #[arg(long, value_name = "NETWORK")]
+    deny: Vec<String>,
+    /// Exit with code 2 if an endpoint does not pass.
+    #[arg(long)]
+    exit_code: bool,
+}
+
+/// Runs a command about checks.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    let Args::Run(args) = args;
+    let policy = policy(&args)?;
+    let service = declared(&args, session).await?;
+    let (check, endpoints) = chosen(&service, &args)?;
+    refuse_sealed(&service.id, check)?;
+    let mut reports = Vec::new();
+    for endpoint in endpoints {
+        let report = probe_once(&service, check, endpoint, policy.clone()).await;
+        reports.push((endpoint.clone(), report));
+    }
+    session.out.page(&page(&service.id, check, &reports, args.debug))?;
+    let passed = reports.iter().all(|(_, report)| report.sample.finding == Finding::Pass);
+    Ok(if args.exit_code && !passed { Exit::Differs } else { Exit::Success })
+}
+
+fn policy(args: &RunArgs) -> Result<AddressPolicy, Failure> {
+    let mut policy =
+        AddressPolicy { allow_loopback: args.allow_loopback, ..AddressPolicy::default() };
+    for (flag, texts, list) in
+        [("--allow", &args.allow, &mut policy.allow), ("--deny", &args.deny, &mut policy.deny)]
+    {
+        for text in texts {
+            list.push(text.parse().map_err(|error| Failure::usage(format!("{flag}: {error}")))?);
+        }
+    }
+    Ok(policy)
+}
+
+async fn declared(args: &RunArgs, session: &Session) -> Result<Service, Failure> {
+    let Some(file) = &args.file else {
+        let answer = service::get(&session.client()?, &args.service, true).await?;
+        return export::decode("service", answer.service.and_then(|entry| entry.spec));
+    };
+    let manifests = manifest::read(file)
+        .map_err(|error| Failure::error(error.to_string()).next(error.next_step()))?;
+    let found = manifests.into_iter().find_map(|manifest| match manifest {
+        Manifest::Service(service) if service.id == args.service => Some(service),
+        Manifest::Service(_) | Manifest::Zone(_) | Manifest::Resource(_) => None,
+    });
+    found.ok_or_else(|| {
+        Failure::error(format!("{} declares no service {}", file.display(), args.service))
+    })
+}
+
+/// Errors: the check has secrets that only agents can open. A server would take the sealed text for a wrong password.
+fn refuse_sealed(service: &ServiceId, check: &Check) -> Result<(), Failure> {
+    let found = change_secrets(&mut check.clone(), |field, value| {
+        let is_sealed = std::str::from_utf8(value).is_ok_and(is_sealed);
+        if is_sealed { Err(field.to_owned()) } else { Ok(None) }
+    });
+    found.map_err(|field| {
+        let check = &check.name;
+        Failure::error(format!(
+            "{field} of check {check} is sealed, and only agents can open it; nothing was sent"
+        ))
+        .next(format!(
+            "see what the agents find: holdfast service explain {service}; or give a manifest with the secret in clear: --file FILE"
+        ))
+    })
+}
+
+fn chosen<'a>(
+    service: &'a Service,
+    args: &RunArgs,
+) -> Result<(&'a Check, Vec<&'a Endpoint>), Failure> {
+    let check = service.checks.iter().find(|check| check.name == args.check).ok_or_else(|| {
+        let names: Vec<&str> = service.checks.iter().map(|check| check.name.as_str()).collect();
+        Failure::error(format!(
+            "{} has no check {}; it has {}",
+            service.id,
+            args.check,
+            names.join(", ")
+        ))
+    })?;
+    let wanted =
+        |endpoint: &&Endpoint| args.name.as_ref().is_none_or(|name| endpoint.name == *name);
+    let endpoints: Vec<&Endpoint> =
+        service.endpoints().map(|(_, endpoint)| endpoint).filter(wanted).collect();
+    if endpoints.is_empty() {
+        let which = args
+            .name
+            .as_ref()
+            .map_or_else(|| "endpoints".to_owned(), |name| format!("endpoint {name}"));
+        return Err(Failure::error(format!("{} has no {which}", service.id))
+            .next(format!("holdfast service get {}", service.id)));
+    }
+    Ok((check, endpoints))
+}
+
+fn page(
+    service: &ServiceId,
+    check: &Check,
+    reports: &[(Endpoint, ProbeReport)],
+    debug: bool,
+) -> Page {
+    let lines: Vec<String> = reports
+        .iter()
+        .map(|(endpoint, report)| text(service, check, endpoint, report, debug))
+        .collect();
+    let data: Vec<Value> =
+        reports.iter().map(|(endpoint, report)| data(endpoint, report)).collect();
+    let data =
+        json!({ "service": service.to_string(), "check": check.name.to_string(), "probes": data });
+    Page::line(data, lines.concat())
+}
+
+/// `pass`, `fail` or `abstain`, and why.
+fn finding(report: &ProbeReport) -> (&'static str, Option<String>) {
+    match &report.sample.finding {
+        Finding::Pass => ("pass", None),
+        Finding::Fail(failure) => ("fail", Some(failure.to_string())),
+        Finding::Abstain(why) => {
+            let next = match why.kind {
+                AbstentionKind::Denied => {
+                    "; to try it all the same: --allow-loopback, --allow NETWORK"
+                }
+                _ => "",
+            };
+            ("abstain", Some(format!("this machine cannot tell: {why}{next}")))
+        }
+    }
+}
+
+fn text(
+    service: &ServiceId,
+    check: &Check,
+    endpoint: &Endpoint,
+    report: &ProbeReport,
+    debug: bool,
+) -> String {
+    let (word, why) = finding(report);
+    let address = report
+        .address
+        .map_or_else(|| format!("{}:{}", endpoint.address, endpoint.port), |at| at.to_string());
+    let mut text = format!(
+        "{} {}  {service}/{} {}  {} {address}",
+        word.to_ascii_uppercase(),
+        humanize::duration(millis(report.sample.latency)),
+        check.name,
+        endpoint.name,
+        check.kind.label()
+    );
+    if let Some(role) = report.sample.role {
+        text = format!("{text}  {}", role.label());
+    }
+    if let Some(why) = why {
+        text = format!("{text}  {why}");
+    }
+    text.push('\n');
+    if debug {
+        let phases: Vec<String> = report
+            .timings
+            .iter()
+            .map(|(phase, took)| format!("{} {:.1}ms", phase.label(), took.as_secs_f64() * 1000.0))
+            .collect();
+        text = format!("{text} {}\n", phases.join(" | "));
+        for note in &report.notes {
+            text = format!("{text}  · {note}\n");
+        }
+    }
+    text
+}
+
+fn data(endpoint: &Endpoint, report: &ProbeReport) -> Value {
+    let (word, why) = finding(report);
+    let phases: Vec<Value> = report
+        .timings
+        .iter()
+        .map(|(phase, took)| json!({ "phase": phase.label(), "took_us": u64::try_from(took.as_micros()).unwrap_or(u64::MAX) }))
+        .collect();
+    json!({
+        "endpoint": endpoint.name.to_string(),
+        "address": report.address.map(|address| address.to_string()),
+        "finding": word,
+        "why": why,
+        "role": report.sample.role.map(|role| role.label()),
+        "latency_ms": millis(report.sample.latency),
+        "phases": phases,
+        "notes": report.notes,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use clap::Parser as _;
+    use holdfast_failover::sample::{Failure as ProbeFailure, FailureKind, Phase, Sample};
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+    use crate::manifest::sample::{SERVICE, service};
+    use crate::output::Format;
+
+    fn args(line: &str) -> RunArgs {
+        match Cli::try_parse_from(line.split(' ')).expect("valid").command {
+            Command::Check(Args::Run(args)) => args,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn what_is_not_declared_is_named() {
+        let service = service(SERVICE);
+        assert_eq!(
+            chosen(&service, &args("holdfast check run shop tcp")).expect("declared").1.len(),
+            1
+        );
+        for (line, said) in [
+            ("holdfast check run shop http", "shop has no check http; it has tcp"),
+            ("holdfast check run shop tcp e9", "shop has no endpoint e9"),
+        ] {
+            let failure = chosen(&service, &args(line)).expect_err(line);
+            assert!(failure.message().contains(said), "{failure}");
+        }
+        let failure = policy(&args("holdfast check run shop tcp --allow everything"))
+            .expect_err("no network");
+        assert!(failure.message().starts_with("--allow: "), "{failure}");
+        assert_eq!(failure.exit(), Exit::Usage);
+    }
+
+    #[test]
+    fn a_sealed_secret_is_not_sent_to_a_server() {
+        let text = SERVICE.replace(
+            "type: tcp }",
+            "type: http, headers: { Authorization: \"sealed:6fa6b3c1d2e4f508:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA\" } }",
+        );
+        let service = service(&text);
+        let failure = refuse_sealed(&service.id, &service.checks[0]).expect_err("it is sealed");
+        assert!(failure.message().contains("Authorization"), "{failure}");
+        assert!(failure.message().contains("only agents can open it"), "{failure}");
+    }
+
+    #[test]
+    fn a_failure_names_its_phase_and_its_times() {
+        let service = service(SERVICE);
+        let (check, endpoints) =
+            chosen(&service, &args("holdfast check run shop tcp")).expect("declared");
+        let failure = ProbeFailure::new(Phase::Connect, FailureKind::Refused, "no listener");
+        let report = ProbeReport {
+            sample: Sample {
+                finding: Finding::Fail(failure),
+                latency: Duration::from_millis(4),
+                role: None,
+            },
+            address: None,
+            timings: vec![
+                (Phase::Resolve, Duration::from_micros(100)),
+                (Phase::Connect, Duration::from_micros(3900)),
+            ],
+            notes: vec!["nothing was sent".into()],
+        };
+        let page = page(&service.id, check, &[(endpoints[0].clone(), report)], true);
+        let expected = "FAIL 4ms  shop/tcp e1  tcp 192.0.2.10:80  connect refused: no listener\n \
+            resolve 0.1ms | connect 3.9ms\n  · nothing was sent\n";
+        assert_eq!(page.render(Format::Table, false).expect("printable"), expected);
+        let data: Value =
+            serde_json::from_str(&page.render(Format::Json, false).expect("printable"))
+                .expect("JSON");
+        assert_eq!(data["probes"][0]["phases"][1]["took_us"], 3900);
+    }
+}

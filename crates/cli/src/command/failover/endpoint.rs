@@ -1,0 +1,152 @@
+//! `holdfast endpoint …`: endpoints that come, report and go by themselves.
+
+pub(crate) mod heartbeat;
+pub(crate) mod release;
+
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use holdfast_types::logic_version::CNAME_FLATTENING;
+use holdfast_types::spec::{Address, Endpoint, ProbeAddress};
+use holdfast_types::{DnsName, EndpointName, PoolName, ServiceId};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::rpc;
+use crate::context::split_address;
+use crate::output::{Page, json};
+use crate::session::{Outcome, Session};
+
+/// Commands of `endpoint`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Add an endpoint to a pool, or replace it.
+    Register(RegisterArgs),
+    /// Remove an endpoint from its service.
+    Deregister(DeregisterArgs),
+    /// Report regularly that an endpoint works, for its heartbeat check.
+    Heartbeat(heartbeat::Args),
+    /// Say that the old writer of an exclusive service has stopped, so that the next one may start.
+    Release(release::Args),
+}
+
+/// Arguments of `endpoint register`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RegisterArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Name of the pool.
+    pool: PoolName,
+    /// Name of the endpoint, unique in the service.
+    name: EndpointName,
+    /// IP address or domain name with the port; an IPv6 address stands in brackets.
+    #[arg(value_name = "ADDRESS:PORT")]
+    address: AddressArg,
+    /// Weight of the endpoint within its pool, for weighted answers.
+    #[arg(long, default_value_t = 1)]
+    weight: u16,
+    /// Address at which checks probe the endpoint, if not the answered one.
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    probe_address: Option<AddressArg>,
+}
+
+/// Arguments of `endpoint deregister`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DeregisterArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Name of the endpoint.
+    name: EndpointName,
+}
+
+/// An address with its port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct AddressArg {
+    address: Address,
+    port: u16,
+}
+
+impl FromStr for AddressArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (host, port) = split_address(text).ok_or_else(|| {
+            format!("{text:?} is not ADDRESS:PORT, such as 192.0.2.10:80 or [2001:db8::1]:80")
+        })?;
+        let address = match host.parse::<IpAddr>() {
+            Ok(ip) => Address::Ip(ip),
+            Err(_) => Address::Name(DnsName::host(host).map_err(|error| error.to_string())?),
+        };
+        Ok(Self { address, port })
+    }
+}
+
+/// Runs a command about endpoints.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    match args {
+        Args::Register(args) => register(args, session).await,
+        Args::Deregister(args) => deregister(&args, session).await,
+        Args::Heartbeat(args) => heartbeat::run(&args, session).await,
+        Args::Release(args) => release::run(&args, session).await,
+    }
+}
+
+async fn register(args: RegisterArgs, session: &Session) -> Outcome {
+    let mut client = session.client()?;
+    let probe =
+        args.probe_address.map(|it| Box::new(ProbeAddress { address: it.address, port: it.port }));
+    if probe.is_some() {
+        client = crate::survey::knowing(&client, CNAME_FLATTENING).await?;
+    }
+    let AddressArg { address, port } = args.address;
+    let endpoint = Endpoint { name: args.name, address, port, weight: args.weight, probe };
+    let message = pb::RegisterEndpointRequest {
+        request_id: client.request_id(),
+        service: args.service.to_string(),
+        pool: args.pool.to_string(),
+        endpoint: Some(endpoint.to_proto()),
+    };
+    let what = format!("register endpoint {} of {}", endpoint.name, args.service);
+    let answer = rpc!(client.call(what), registry.register_endpoint(message)).await?;
+    let verb = if answer.changed { "registered" } else { "unchanged" };
+    let text = format!(
+        "endpoint {} of {} {verb} (revision {})",
+        endpoint.name, args.service, answer.revision
+    );
+    session.finish(&Page::line(json::of(&answer), text))
+}
+
+async fn deregister(args: &DeregisterArgs, session: &Session) -> Outcome {
+    let what = format!("deregister endpoint {} of {}", args.name, args.service);
+    session.confirm(&what)?;
+    let client = session.client()?;
+    let message = pb::DeregisterEndpointRequest {
+        request_id: client.request_id(),
+        service: args.service.to_string(),
+        endpoint: args.name.to_string(),
+    };
+    let answer = rpc!(client.call(&what), registry.deregister_endpoint(message)).await?;
+    let text = format!(
+        "endpoint {} of {} deregistered (revision {})",
+        args.name, args.service, answer.revision
+    );
+    session.finish(&Page::line(json::of(&answer), text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_are_addresses_or_names_with_a_port() {
+        let place = |text: &str| {
+            AddressArg::from_str(text).map(|place| (place.address.to_string(), place.port))
+        };
+        assert_eq!(place("192.0.2.10:80"), Ok(("192.0.2.10".into(), 80)));
+        assert_eq!(place("[2001:db8::1]:443"), Ok(("2001:db8::1".into(), 443)));
+        assert_eq!(place("Host.example.test:1"), Ok(("host.example.test".into(), 1)));
+        for bad in ["192.0.2.10", "2001:db8::1:443", "host:0", ":80", "a b:80", "host:99999"] {
+            assert!(place(bad).is_err(), "{bad}");
+        }
+    }
+}

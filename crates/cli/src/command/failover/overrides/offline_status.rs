@@ -1,0 +1,92 @@
+//! Shows the offline orders that agents follow by themselves.
+
+use futures_util::future::join_all;
+use holdfast_failover::overrides::with_ticket;
+use holdfast_types::ServiceId;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
+
+use super::deliver::Agents;
+use crate::client::{Client, rpc};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::humanize;
+use crate::output::{Page, Table, json, shown};
+use crate::session::{Outcome, Session};
+
+/// Most orders that warnings name.
+const MOST_NAMED: usize = 5;
+
+/// Asks one agent what it holds.
+pub(crate) async fn state_of(client: &Client) -> Result<pb::GetOfflineStateResponse, Failure> {
+    let message = pb::GetOfflineStateRequest {};
+    rpc!(client.call("list offline orders"), offline.get_offline_state(message)).await
+}
+
+/// A line for each order of an agent.
+pub(crate) fn warnings(agent: &str, orders: &[pb::StandingOrder]) -> Vec<String> {
+    let line = |one: &pb::StandingOrder| {
+        let order = one.order.clone().unwrap_or_default();
+        format!(
+            "OFFLINE ORDER on {}: {agent} answers by {} for another {} ({}: {})",
+            order.service,
+            humanize::order(order.order.as_ref()),
+            humanize::duration(one.left_ms),
+            one.by,
+            shown(&with_ticket(&order.reason, &order.ticket))
+        )
+    };
+    let more = orders.len().checked_sub(MOST_NAMED).filter(|more| *more > 0);
+    let more = more
+        .map(|more| format!("and {more} more offline orders: holdfast override list --offline"));
+    orders.iter().take(MOST_NAMED).map(line).chain(more).collect()
+}
+
+/// Lists the orders of all agents.
+pub(super) async fn list(only: Option<&ServiceId>, session: &Session) -> Outcome {
+    let agents = Agents::find(&session.client()?).await?;
+    let asked = agents.each.into_iter().map(|(name, client)| async move {
+        match client {
+            Ok(client) => (name, state_of(&client).await),
+            Err(failure) => (name, Err(failure)),
+        }
+    });
+    let answers = join_all(asked).await;
+    if !answers.iter().any(|(_, state)| state.is_ok()) {
+        let failure = answers.into_iter().filter_map(|(_, state)| state.err());
+        let failure = failure.min_by_key(|failure| failure.exit() == Exit::Unavailable);
+        return Err(failure.unwrap_or_else(|| Failure::error("no agent answered")));
+    }
+    let mut table = Table::new(["AGENT", "SERVICE", "ORDER", "BY", "LEFT", "REASON"]).wide(["KEY"]);
+    let (mut states, mut silent, only) = (Vec::new(), Vec::new(), only.map(ToString::to_string));
+    for (name, state) in answers {
+        let Ok(mut state) = state else {
+            silent.push(name);
+            continue;
+        };
+        state.orders.retain(|one| {
+            only.is_none() || one.order.as_ref().map(|order| &order.service) == only.as_ref()
+        });
+        for one in &state.orders {
+            let order = one.order.clone().unwrap_or_default();
+            table.row([
+                name.as_str().into(),
+                order.service.as_str().into(),
+                humanize::order(order.order.as_ref()).into(),
+                one.by.as_str().into(),
+                humanize::duration(one.left_ms).into(),
+                with_ticket(&order.reason, &order.ticket).into(),
+                one.key.as_str().into(),
+            ]);
+        }
+        states.push(json::of(&state));
+    }
+    let page = Page::new(json!({ "agents": states, "silent": silent }));
+    let page =
+        page.warnings(silent.iter().map(|name| format!("{name} did not say what it follows")));
+    session.finish(&if table.is_empty() {
+        page.text("no offline orders in force")
+    } else {
+        page.table(table)
+    })
+}

@@ -1,0 +1,542 @@
+//! `holdfast service …`: what is declared, how it stands and why.
+
+mod diagram;
+mod impact;
+mod outage;
+mod owners;
+mod urgency;
+
+use holdfast_types::ServiceId;
+use holdfast_types::spec::{CheckKind, Prefix, Service};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, explain as explaining, registry, rpc};
+use crate::command::recovery::safety;
+use crate::command::resources::history::unconfirmed::Trial;
+use crate::command::resources::{apply, export, history};
+use crate::failure::Failure;
+use crate::humanize;
+use crate::output::{Cell, Format, Page, Table, json, tree};
+use crate::session::{Outcome, Session};
+use crate::stale_reads::read;
+
+pub(crate) use owners::{lacking, review_due};
+
+/// How many services are asked for at once.
+const PAGE_SIZE: u32 = 200;
+
+/// Commands of `service`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Create or update the declarations in manifests; the same as `holdfast apply`.
+    Apply(apply::Args),
+    /// Show one service.
+    Get(GetArgs),
+    /// Show all services.
+    List(ListArgs),
+    /// Delete a service and its overrides.
+    Delete(DeleteArgs),
+    /// Explain a service's present DNS answer.
+    Explain(ExplainArgs),
+    /// Show what else fails with a service, circles of dependencies and single points of failure.
+    Impact(impact::Args),
+    /// Show who keeps each service running.
+    Owners(owners::Args),
+    /// Let one move happen that waits for an approval, or that a safety rule holds.
+    Approve(safety::ApproveArgs),
+    /// End what a recovery plan has laid on a service.
+    Unplace(safety::UnplaceArgs),
+}
+
+/// Arguments of `service get`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct GetArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Print the declaration alone, as a manifest that `apply` takes.
+    #[arg(long, value_enum, value_name = "LANGUAGE")]
+    manifest: Option<export::Language>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Arguments of `service list`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// Show only the services of this namespace.
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Arguments of `service delete`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct DeleteArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Refuse the deletion unless this revision is stored.
+    #[arg(long, value_name = "REVISION")]
+    if_revision: Option<u64>,
+    #[command(flatten)]
+    note: history::Note,
+}
+
+/// Arguments of `explain`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ExplainArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Also explain the answer for clients of this network, such as 192.0.2.7 or 192.0.2.0/24.
+    #[arg(long, value_name = "ADDR[/LEN]")]
+    client: Option<Prefix>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+impl GetArgs {
+    pub(crate) fn of(service: ServiceId, manifest: Option<export::Language>, stale: bool) -> Self {
+        Self { service, manifest, stale }
+    }
+}
+
+impl ListArgs {
+    pub(crate) fn of(stale: bool) -> Self {
+        Self { namespace: None, stale }
+    }
+}
+
+impl DeleteArgs {
+    pub(crate) fn of(service: ServiceId, if_revision: Option<u64>, note: history::Note) -> Self {
+        Self { service, if_revision, note }
+    }
+}
+
+/// Runs a command about services.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    match args {
+        Args::Apply(args) => apply::run(&args, session).await,
+        Args::Get(args) => show(&args, session).await,
+        Args::List(args) => {
+            let namespace = args.namespace.unwrap_or_default();
+            let answer = list(&mut session.client()?, &namespace, args.stale).await?;
+            session.finish(&list_page(&answer))
+        }
+        Args::Delete(args) => delete_confirmed(&args, session).await,
+        Args::Explain(args) => explain(args, session).await,
+        Args::Impact(args) => impact::run(&args, session).await,
+        Args::Owners(args) => owners::run(&args, session).await,
+        Args::Approve(args) => safety::approve(args, session).await,
+        Args::Unplace(args) => safety::unplace(args, session).await,
+    }
+}
+
+/// One service.
+pub(crate) async fn get(
+    client: &Client,
+    service: &ServiceId,
+    stale: bool,
+) -> Result<pb::GetServiceResponse, Failure> {
+    read(client, format!("show service {service}"), stale, async |channel, consistency| {
+        let message = pb::GetServiceRequest { service: service.to_string(), consistency };
+        registry(channel).get_service(client.request(message)).await
+    })
+    .await
+}
+
+/// All services as they are declared.
+pub(crate) async fn declared(
+    client: &mut Client,
+    namespace: &str,
+    stale: bool,
+) -> Result<Vec<Service>, Failure> {
+    let services = list(client, namespace, stale).await?.services.into_iter();
+    services.map(|entry| export::decode("service", entry.spec)).collect()
+}
+
+/// All services, page by page.
+pub(crate) async fn list(
+    client: &mut Client,
+    namespace: &str,
+    stale: bool,
+) -> Result<pb::ListServicesResponse, Failure> {
+    let mut all = pb::ListServicesResponse::default();
+    loop {
+        client.renew();
+        let asking = &*client;
+        let page = read(asking, "list services", stale, async |channel, consistency| {
+            let message = pb::ListServicesRequest {
+                consistency,
+                namespace: namespace.to_owned(),
+                page_size: PAGE_SIZE,
+                page_token: all.next_page_token.clone(),
+            };
+            registry(channel).list_services(asking.request(message)).await
+        });
+        let page = page.await?;
+        all.services.extend(page.services);
+        all.index = page.index;
+        if page.next_page_token.is_empty() || page.next_page_token == all.next_page_token {
+            all.next_page_token.clear();
+            return Ok(all);
+        }
+        all.next_page_token = page.next_page_token;
+    }
+}
+
+async fn show(args: &GetArgs, session: &Session) -> Outcome {
+    let answer = get(&session.client()?, &args.service, args.stale).await?;
+    if let Some(language) = args.manifest {
+        let spec = answer.service.and_then(|entry| entry.spec);
+        return export::print(session, &export::service_manifest(spec)?, language);
+    }
+    session.finish(&get_page(&answer))
+}
+
+/// Deletes a service, where it has the revision that is given.
+pub(crate) async fn delete(
+    client: &Client,
+    service: &ServiceId,
+    if_revision: Option<u64>,
+    request_id: String,
+) -> Result<pb::DeleteServiceResponse, Failure> {
+    let message =
+        pb::DeleteServiceRequest { request_id, service: service.to_string(), if_revision };
+    rpc!(client.settle(format!("delete service {service}")), registry.delete_service(message)).await
+}
+
+async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
+    let service = &args.service;
+    session.confirm(&format!("delete service {service}"))?;
+    let client = args.note.on(session.client()?).await?;
+    let answer = delete(&client, service, args.if_revision, client.request_id()).await?;
+    let text = format!("service {service} deleted (index {})", answer.index);
+    let trial = Trial::of(&client, &args.note).await;
+    session.finish(&history::unconfirmed::line(json::of(&answer), text, trial.as_ref()))
+}
+
+/// Says why a service is answered as it is.
+pub(crate) async fn explain(args: ExplainArgs, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let answer = explained(&client, &args.service, args.client, args.stale).await?;
+    let as_of = client.as_of().get();
+    let old = as_of.map(|as_of| as_of["node"].as_str().unwrap_or("the asked agent"));
+    session.finish(&explain_page(&answer, old, session.out.format))
+}
+
+/// The explanation of a service, and of its answer to the clients of a network.
+pub(crate) async fn explained(
+    client: &Client,
+    service: &ServiceId,
+    network: Option<Prefix>,
+    stale: bool,
+) -> Result<pb::ExplainServiceResponse, Failure> {
+    read(client, format!("explain service {service}"), stale, async |channel, consistency| {
+        let message = pb::ExplainServiceRequest {
+            service: service.to_string(),
+            consistency,
+            client: network.map(|network| network.to_string()).unwrap_or_default(),
+        };
+        explaining(channel).explain_service(client.request(message)).await
+    })
+    .await
+}
+
+/// `old`: the agent whose own state is explained, where it hears no quorum.
+fn explain_page(answer: &pb::ExplainServiceResponse, old: Option<&str>, format: Format) -> Page {
+    let reason = answer.reason.clone().unwrap_or_default();
+    let page = Page::new(json::of(answer));
+    let page = match old {
+        Some(agent) => {
+            page.text(format!("this is the old state of {agent}, and may not be what clients get"))
+        }
+        None => page,
+    };
+    page.text(tree(&reason, format == Format::Wide))
+}
+
+fn list_page(answer: &pb::ListServicesResponse) -> Page {
+    let mut table = Table::new(["SERVICE", "NAME", "POLICY", "POOLS", "ENDPOINTS", "ANSWER"])
+        .wide(["EPOCH"])
+        .columns(["REVISION"]);
+    for entry in &answer.services {
+        let spec = entry.spec.clone().unwrap_or_default();
+        let status = entry.status.clone().unwrap_or_default();
+        let endpoints: usize = spec.pools.iter().map(|pool| pool.endpoints.len()).sum();
+        table.row([
+            spec.id.as_str().into(),
+            spec.dns.as_ref().map_or("-", |dns| dns.name.as_str()).into(),
+            policy(&spec).into(),
+            Cell::new(spec.pools.len()),
+            Cell::new(endpoints),
+            humanize::selection(status.selection.as_ref()).into(),
+            Cell::new(status.epoch),
+            Cell::new(entry.revision),
+        ]);
+    }
+    let page = Page::new(json::of(answer));
+    if table.is_empty() {
+        page.text("no services; declare some with `holdfast apply -f FILE`")
+    } else {
+        page.table(table)
+    }
+}
+
+/// The name of a service's policy.
+pub(crate) fn policy(spec: &pb::Service) -> &'static str {
+    match spec.policy.as_ref().and_then(|policy| policy.policy.as_ref()) {
+        Some(pb::policy::Policy::Failover(_)) => "failover",
+        Some(pb::policy::Policy::Weighted(_)) => "weighted",
+        Some(pb::policy::Policy::Multivalue(_)) => "multivalue",
+        Some(pb::policy::Policy::Sticky(_)) => "sticky",
+        Some(pb::policy::Policy::Geo(_)) => "geo",
+        Some(pb::policy::Policy::Nearest(_)) => "nearest",
+        None => "-",
+    }
+}
+
+/// The recovery objectives on a line of their own; nothing for a service without any.
+fn objectives(spec: &pb::Service) -> String {
+    let Some(pb::RecoveryObjectives { rto_ms, rpo_ms, mtd_ms }) = spec.objectives else {
+        return String::new();
+    };
+    let [rto, rpo, mtd] =
+        [rto_ms, rpo_ms, mtd_ms].map(|ms| ms.map_or("-".into(), humanize::seconds));
+    format!("\nrto {rto}  rpo {rpo}  mtd {mtd}")
+}
+
+fn get_page(answer: &pb::GetServiceResponse) -> Page {
+    let entry = answer.service.clone().unwrap_or_default();
+    let spec = entry.spec.unwrap_or_default();
+    let status = entry.status.unwrap_or_default();
+    let dns = spec.dns.clone().unwrap_or_default();
+    let rules = spec.failover.clone().unwrap_or_default();
+    let head = format!(
+        "service {}  {}  ttl {}  policy {}  revision {}\nanswer {}  basis {}  epoch {}  since {}\n\
+         mode {}  failback {}  hold-down {}  cooldown {}  at most {} moves in {}",
+        spec.id,
+        dns.name,
+        humanize::seconds(dns.ttl_ms),
+        policy(&spec),
+        entry.revision,
+        humanize::selection(status.selection.as_ref()),
+        status
+            .selection
+            .as_ref()
+            .map_or_else(|| "-".to_owned(), |selection| humanize::basis(selection.basis)),
+        status.epoch,
+        humanize::moment(status.selected_at_ms),
+        humanize::mode(rules.mode),
+        humanize::failback(rules.failback),
+        humanize::seconds(rules.hold_down_ms),
+        humanize::seconds(rules.cooldown_ms),
+        rules.max_moves,
+        humanize::seconds(rules.window_ms),
+    );
+    let blocked = status.blocked.as_ref().map(|blocked| {
+        let wanted = humanize::selection(blocked.wanted.as_ref());
+        format!(
+            "{} holds back the move to {wanted}: holdfast explain {}",
+            humanize::block(blocked.reason),
+            spec.id
+        )
+    });
+    let writer =
+        status.authorization.as_ref().map(|grant| format!("\n{}", humanize::writer(grant)));
+    Page::new(json::of(answer))
+        .text(head + &writer.unwrap_or_default() + &objectives(&spec))
+        .warnings(blocked)
+        .warnings(apply::too_slow(&spec.id, &entry.recovery_shortfall))
+        .table(endpoint_table(&spec, &status))
+        .table(check_table(&spec))
+}
+
+fn endpoint_table(spec: &pb::Service, status: &pb::ServiceStatus) -> Table {
+    let mut table = Table::new(["POOL", "ENDPOINT", "ADDRESS", "VERDICT", "SERVED"])
+        .wide(["PRIORITY", "WEIGHT", "SINCE"]);
+    for pool in &spec.pools {
+        for endpoint in &pool.endpoints {
+            let stands = status.endpoints.iter().find(|one| one.endpoint == endpoint.name);
+            let verdict =
+                stands.map_or_else(|| "unknown".to_owned(), |one| humanize::verdict(one.verdict));
+            let served = status.selection.as_ref().is_some_and(|selection| {
+                selection.served.iter().any(|one| one.endpoint == endpoint.name)
+            });
+            table.row([
+                pool.name.as_str().into(),
+                endpoint.name.as_str().into(),
+                address(endpoint).into(),
+                match stands.and_then(|one| one.role) {
+                    Some(role) => format!("{verdict} ({})", humanize::endpoint_role(role)).into(),
+                    None => Cell::state(&verdict),
+                },
+                if served {
+                    "yes"
+                } else if stands.is_some_and(|one| one.serves_reads) {
+                    "reads"
+                } else {
+                    "-"
+                }
+                .into(),
+                Cell::new(pool.priority),
+                Cell::new(endpoint.weight),
+                stands.map_or_else(|| "-".to_owned(), |one| humanize::moment(one.since_ms)).into(),
+            ]);
+        }
+    }
+    table
+}
+
+/// The address of an endpoint with its port.
+pub(crate) fn address(endpoint: &pb::Endpoint) -> String {
+    use pb::endpoint::Address;
+    match &endpoint.address {
+        Some(Address::Ip(ip)) if ip.contains(':') => format!("[{ip}]:{}", endpoint.port),
+        Some(Address::Ip(host) | Address::HostName(host)) => format!("{host}:{}", endpoint.port),
+        None => "-".to_owned(),
+    }
+}
+
+fn check_table(spec: &pb::Service) -> Table {
+    let mut table =
+        Table::new(["CHECK", "KIND", "INTERVAL", "TIMEOUT", "RISE", "FALL"]).wide(["CONFIRM"]);
+    for check in &spec.checks {
+        table.row([
+            check.name.as_str().into(),
+            kind(check).into(),
+            humanize::seconds(check.interval_ms).into(),
+            humanize::seconds(check.timeout_ms).into(),
+            Cell::new(check.rise),
+            Cell::new(check.fall),
+            humanize::seconds(check.confirm_ms).into(),
+        ]);
+    }
+    table
+}
+
+/// The kind of a check.
+pub(crate) fn kind(check: &pb::Check) -> &'static str {
+    let kind = check.kind.clone().and_then(|kind| CheckKind::from_proto(kind).ok());
+    kind.map_or("-", |kind| kind.label())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn entry() -> pb::ServiceEntry {
+        let endpoint = |name: &str, ip: &str| pb::Endpoint {
+            name: name.into(),
+            address: Some(pb::endpoint::Address::Ip(ip.into())),
+            port: 80,
+            weight: 1,
+            probe: None,
+        };
+        let pool = |name: &str, endpoint| pb::Pool {
+            name: name.into(),
+            endpoints: vec![endpoint],
+            ..pb::Pool::default()
+        };
+        let http = pb::check::Kind::Http(holdfast_types::spec::HttpCheck::default().to_proto());
+        let spec = pb::Service {
+            id: "shop".into(),
+            dns: Some(pb::ServiceDns {
+                name: "shop.example.test".into(),
+                ttl_ms: 5000,
+                txt: vec![],
+                ..pb::ServiceDns::default()
+            }),
+            policy: Some(pb::Policy {
+                policy: Some(pb::policy::Policy::Failover(pb::FailoverPolicy {})),
+            }),
+            pools: vec![
+                pool("eu", endpoint("e1", "192.0.2.1")),
+                pool("us", endpoint("e2", "2001:db8::1")),
+            ],
+            checks: vec![pb::Check {
+                name: "http".into(),
+                interval_ms: 1500,
+                timeout_ms: 500,
+                rise: 2,
+                fall: 3,
+                kind: Some(http),
+                ..pb::Check::default()
+            }],
+            ..pb::Service::default()
+        };
+        let served =
+            pb::Served { pool: "us".into(), endpoint: "e2".into(), ..pb::Served::default() };
+        let selection = pb::Selection {
+            active: Some("us".into()),
+            served: vec![served],
+            ..pb::Selection::default()
+        };
+        let judged = |name: &str, verdict: pb::Verdict| pb::EndpointStatus {
+            endpoint: name.into(),
+            verdict: verdict as i32,
+            ..pb::EndpointStatus::default()
+        };
+        let status = pb::ServiceStatus {
+            epoch: 88,
+            selection: Some(selection),
+            endpoints: vec![judged("e1", pb::Verdict::Down), judged("e2", pb::Verdict::Up)],
+            ..pb::ServiceStatus::default()
+        };
+        pb::ServiceEntry {
+            spec: Some(spec),
+            revision: 7,
+            status: Some(status),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_service_shows_its_endpoints_and_checks() {
+        let answer = pb::GetServiceResponse { service: Some(entry()), index: 90 };
+        let text = get_page(&answer).render(Format::Table, false).expect("printable");
+        let expected = "POOL  ENDPOINT  ADDRESS           VERDICT  SERVED\n\
+            eu    e1        192.0.2.1:80      DOWN     -\n\
+            us    e2        [2001:db8::1]:80  UP       yes\n\
+            CHECK  KIND  INTERVAL  TIMEOUT  RISE  FALL\n\
+            http   http  1.5s      500ms    2     3\n";
+        assert!(text.ends_with(expected), "{text}");
+        assert!(text.starts_with("service shop  shop.example.test  ttl 5s  policy failover  revision 7\nanswer us[e2]"), "{text}");
+    }
+
+    #[test]
+    fn an_explanation_of_an_old_state_begins_with_that() {
+        let answer = pb::ExplainServiceResponse {
+            reason: Some(pb::Reason { text: "shop answers e1".into(), ..pb::Reason::default() }),
+            ..pb::ExplainServiceResponse::default()
+        };
+        let told = |old| explain_page(&answer, old, Format::Table).render(Format::Table, false);
+        let fresh = told(None).expect("printable");
+        assert!(fresh.starts_with("shop answers e1"), "{fresh}");
+        let old = told(Some("a2")).expect("printable");
+        let first = "this is the old state of a2, and may not be what clients get\n";
+        assert_eq!(old, format!("{first}{fresh}"));
+    }
+
+    #[test]
+    fn a_list_is_one_line_each_and_csv_has_every_column() {
+        let answer = pb::ListServicesResponse {
+            services: vec![entry()],
+            ..pb::ListServicesResponse::default()
+        };
+        let page = list_page(&answer);
+        let text = page.render(Format::Table, false).expect("printable");
+        assert!(
+            text.contains("shop     shop.example.test  failover  2      2          us[e2]  7\n"),
+            "{text}"
+        );
+        let csv = page.render(Format::Csv, false).expect("printable");
+        assert_eq!(
+            csv,
+            "service,name,policy,pools,endpoints,answer,epoch,revision\nshop,shop.example.test,failover,2,2,us[e2],88,7\n"
+        );
+    }
+}

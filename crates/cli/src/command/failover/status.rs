@@ -1,0 +1,650 @@
+//! `holdfast status`: how everything stands, in one page.
+//!
+//! It answers without a quorum as well: then it shows what the member asked knows, and says so.
+
+mod by_region;
+mod journeys;
+mod labels;
+pub(crate) mod summary;
+
+use std::time::Duration;
+
+use holdfast_failover::overrides::with_ticket;
+use holdfast_ops::alert::Matcher;
+use holdfast_types::ServiceId;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, status};
+use crate::command::monitoring::alert::unheard;
+use crate::command::monitoring::incident;
+use crate::command::recovery::{plan, safety};
+use crate::command::resources::history;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::{Cell, Page, Table, json};
+use crate::session::{Outcome, Session};
+use crate::stale_reads::{
+    last_contact, look_again, note_age, read_in_silence, report_age, report_unknown_age,
+};
+use crate::survey::{Margin, PATIENCE, dismissal, leader_view};
+use crate::{clock, humanize};
+
+pub(crate) use self::labels::details;
+pub(crate) use self::summary::summary;
+
+/// Why there is nothing to show for some matchers.
+pub(crate) const NO_MATCH: &str = "no service matches";
+/// What observers cannot judge is told on so many lines.
+const MAX_ABSTENTIONS: usize = 5;
+/// Most pauses of regions and services that are told.
+const MAX_PAUSES: usize = 5;
+/// Most acknowledged alerts that the notes of a service name.
+const MAX_ACKNOWLEDGED: usize = 2;
+/// Most maintenance windows that the notes of a service name.
+const MAX_WINDOWS: usize = 2;
+/// Most alerts that reach nobody and are named.
+const MAX_UNHEARD: usize = 3;
+/// Most incidents without a commander that are named.
+const MAX_INCIDENTS: usize = 5;
+
+/// Arguments of `status`.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Args {
+    /// Show only the services of this namespace.
+    #[arg(long, value_name = "NAME")]
+    namespace: Option<String>,
+    /// Show only the services with this label, such as owner=pay, tier=0 or region=eu; may be given again.
+    #[arg(long = "match", value_name = "MATCHER", value_parser = labels::matcher)]
+    matchers: Vec<Matcher>,
+    /// Show how each region of agents sees each endpoint: up, down, abstains or silent.
+    #[arg(long, conflicts_with = "exit_code")]
+    by_region: bool,
+    /// Show only this service with `--by-region`.
+    #[arg(long, value_name = "SERVICE", requires = "by_region", conflicts_with_all = ["namespace", "matchers"])]
+    service: Option<ServiceId>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+    /// Exit with code 2 if there is no quorum, or a service is not up.
+    #[arg(long)]
+    exit_code: bool,
+}
+
+/// Shows the status.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    if args.by_region {
+        return by_region::run(args, session).await;
+    }
+    let mut client = session.client()?;
+    let (answer, stale) = fetch(&client, args, false).await?;
+    client.renew();
+    // A member that is cut off must not be described by a leader that this command can reach.
+    let cluster = match answer.quorum {
+        true => leader_view(&client).await.ok(),
+        false => look_again(&client).await,
+    };
+    match &cluster {
+        _ if answer.quorum => {}
+        Some(cluster) => note_age(&client, cluster),
+        None => report_unknown_age(&client),
+    }
+    let now = clock::now().0;
+    // Older agents know of none.
+    let pending = history::pending(&client, pb::Consistency::Stale).await;
+    let pending = pending.map(|answer| answer.value).unwrap_or_default();
+    if answer.services.is_empty() && !args.matchers.is_empty() {
+        return Err(Failure::error(NO_MATCH).next("holdfast service owners"));
+    }
+    let page =
+        page(&answer, cluster.as_ref(), Seen { now, stale, waited: client.within(PATIENCE) });
+    let off = safety::switches_off(&client).await.into_iter();
+    let page = page.warnings(off.map(|(text, next)| format!("{text}: {next}")));
+    session.out.page(&page.warnings(pending.iter().map(|one| waiting(one, now))))?;
+    Ok(if args.exit_code && !is_healthy(&answer) { Exit::Differs } else { Exit::Success })
+}
+
+fn waiting(one: &pb::PendingChange, now: u64) -> String {
+    let (by, left) = (one.actor.as_ref().map_or("-", |actor| &actor.name), one.until_ms);
+    format!(
+        "{} by {by} taken back in {} unless somebody confirms: holdfast confirm {}",
+        humanize::count(one.names.len(), "change"),
+        humanize::duration(left.saturating_sub(now)),
+        one.id
+    )
+}
+
+/// Asks for a fresh answer, and for a stale one where there is no quorum for that; says whether it is stale.
+async fn fetch(
+    client: &Client,
+    args: &Args,
+    details: bool,
+) -> Result<(pb::GetStatusResponse, bool), Failure> {
+    let namespace = args.namespace.clone().unwrap_or_default();
+    let details = details || !args.matchers.is_empty();
+    let asked =
+        read_in_silence(client, "show the status", args.stale, async |channel, consistency| {
+            let message =
+                pb::GetStatusRequest { consistency, namespace: namespace.clone(), details };
+            status(channel).get_status(client.request(message)).await
+        });
+    let (mut answer, stale) = asked.await?;
+    labels::keep(&mut answer.services, &args.matchers)?;
+    Ok((answer, stale))
+}
+
+/// Reads the lines of all services, with their details.
+pub(crate) async fn detailed(
+    client: &Client,
+    stale: bool,
+) -> Result<Vec<pb::ServiceLine>, Failure> {
+    let (answer, stale) = fetch(client, &Args { stale, ..Args::default() }, true).await?;
+    if stale {
+        report_age(client).await;
+    }
+    Ok(answer.services)
+}
+
+/// When and how the answer was got.
+#[derive(Debug, Clone, Copy)]
+struct Seen {
+    /// The time here: the group's own stands still while nothing happens.
+    now: u64,
+    /// Without asking the leader.
+    stale: bool,
+    /// How long the leader had for its view of the voters.
+    waited: Duration,
+}
+
+fn page(
+    answer: &pb::GetStatusResponse,
+    cluster: Option<&pb::GetClusterResponse>,
+    seen: Seen,
+) -> Page {
+    let now = answer.at_ms.max(seen.now);
+    let mut table = Table::new(["SERVICE", "STATE", "ACTIVE", "UP", "SERVED", "FOR"])
+        .wide(["EPOCH", "POLICY", "NAME"])
+        .columns(["NOTES"]);
+    for line in &answer.services {
+        let counted = counted(line);
+        table.row([
+            line.id.as_str().into(),
+            Cell::state(state(line)),
+            line.active.as_deref().unwrap_or("-").into(),
+            format!("{}/{}", counted.up, counted.up + counted.down + counted.unknown).into(),
+            Cell::new(line.served),
+            humanize::since(now, line.selected_at_ms).into(),
+            Cell::new(line.epoch),
+            line.policy.as_str().into(),
+            line.dns_name.as_str().into(),
+            notes(line, now).into(),
+        ]);
+    }
+    let page = Page::new(json::of(answer)).text(headline(answer, cluster, seen.waited));
+    let page = page.warnings(warnings(answer, cluster, Seen { now, ..seen }));
+    let page = if table.is_empty() {
+        page.text("no services; declare some with `holdfast apply -f FILE`")
+    } else {
+        page.table(table)
+    };
+    match journeys::table(&answer.journeys, now) {
+        Some(journeys) => page.table(journeys),
+        None => page,
+    }
+}
+
+fn headline(
+    answer: &pb::GetStatusResponse,
+    cluster: Option<&pb::GetClusterResponse>,
+    waited: Duration,
+) -> String {
+    let leader = match answer.leader.as_str() {
+        "" => "none".to_owned(),
+        last if !answer.quorum => format!("none, last {last}"),
+        leader => leader.to_owned(),
+    };
+    let mut parts = vec![
+        format!("cluster {}", answer.cluster),
+        format!("leader {leader} (term {})", answer.term),
+    ];
+    if let Some(cluster) = cluster {
+        let margin = Margin::of(cluster);
+        parts.push(match margin.present {
+            Some(present) => format!("voters {present}/{}", margin.voters),
+            None => format!("voters {}", margin.voters),
+        });
+        parts.push(format!(
+            "commit lag {}",
+            cluster.committed_index.saturating_sub(cluster.applied_index)
+        ));
+        if let Some(spare) = margin.spare() {
+            parts.push(format!("quorum margin {spare}"));
+        } else if answer.quorum {
+            parts
+                .push(format!("quorum margin unknown (no answer of the leader within {waited:?})"));
+        }
+        let members = &cluster.members;
+        let witnesses = members.iter().filter(|one| crate::placement::is_witness(one, members));
+        parts.extend(witnesses.map(|one| format!("witness {}", one.name)));
+    }
+    let automation = match (&answer.pause, answer.pauses.is_empty()) {
+        (Some(_), _) => "PAUSED",
+        (None, false) => "PARTLY PAUSED",
+        (None, true) => "on",
+    };
+    parts.push(format!("AUTOMATION: {automation}"));
+    parts.extend(answer.lockdown.iter().map(|_| "LOCKDOWN".to_owned()));
+    parts.join("  ")
+}
+
+fn warnings(
+    answer: &pb::GetStatusResponse,
+    cluster: Option<&pb::GetClusterResponse>,
+    seen: Seen,
+) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some((text, next)) = cluster.and_then(dismissal) {
+        warnings.push(format!("{text}; {next}"));
+    } else if !answer.quorum {
+        warnings.push(format!(
+            "no quorum: this is what {} knew at index {}{}; DNS goes on, changes wait (holdfast doctor)",
+            answer.node,
+            answer.index,
+            cluster.map_or_else(String::new, |cluster| format!(", {}", last_contact(cluster)))
+        ));
+    } else if seen.stale {
+        warnings
+            .push(format!("stale: this is what {} knows at index {}", answer.node, answer.index));
+    }
+    warnings.extend(cluster.and_then(overdue));
+    warnings.extend(answer.lockdown.iter().map(crate::command::access::elevation::warning));
+    warnings
+        .extend(super::overrides::offline_status::warnings(&answer.node, &answer.offline_orders));
+    warnings.extend(cluster.and_then(crate::placement::weakness));
+    warnings.extend(refused(answer));
+    warnings.extend(plan::open_lines(&answer.runs));
+    if let Some(pause) = &answer.pause {
+        warnings.push(format!(
+            "paused by {} for another {}: {} (holdfast resume)",
+            pause.actor,
+            humanize::duration(pause.expires_at_ms.saturating_sub(seen.now)),
+            with_ticket(&pause.reason, &pause.ticket)
+        ));
+    }
+    warnings.extend(answer.pauses.iter().take(MAX_PAUSES).map(|one| {
+        let (text, resume) = humanize::part_pause(one);
+        format!("{text} ({resume})")
+    }));
+    if answer.pauses.len() > MAX_PAUSES {
+        let more = answer.pauses.len() - MAX_PAUSES;
+        warnings.push(format!("{more} more pauses (holdfast override list)"));
+    }
+    if answer.alerts > 0 {
+        let alerts = humanize::count(answer.alerts as usize, "alert");
+        warnings.push(format!("{alerts} not acknowledged (holdfast alert list)"));
+    }
+    warnings.extend(answer.monitoring_stopped.map(|index| {
+        format!("monitoring stopped at log index {index}, so no alerts are sent (holdfast doctor)")
+    }));
+    let unheard = unheard(&answer.unheard_alerts, MAX_UNHEARD);
+    warnings.extend(unheard.map(|(text, next)| format!("{text}; {next}")));
+    warnings.extend(unled(&answer.unled_incidents));
+    warnings.extend(incident::too_many(answer.open_incidents as usize));
+    if answer.warm_up_until_ms > seen.now {
+        let left = humanize::duration(answer.warm_up_until_ms - seen.now);
+        warnings.push(format!("warming up: no automatic move for another {left}"));
+    }
+    let unjudged = answer.services.iter().flat_map(|line| {
+        let told = |one| format!("{} ({})", humanize::unjudged(&line.id, one), one.next_step);
+        line.unjudged.iter().map(told)
+    });
+    let troubled = answer
+        .troubled
+        .iter()
+        .map(|one| format!("{} ({})", humanize::troubled(one), one.next_step));
+    let all = unjudged.clone().count() + answer.troubled.len();
+    warnings.extend(unjudged.chain(troubled).take(MAX_ABSTENTIONS));
+    if all > MAX_ABSTENTIONS {
+        let more = all - MAX_ABSTENTIONS;
+        warnings.push(format!("{more} more of this kind (holdfast doctor)"));
+    }
+    let margin = cluster.filter(|cluster| cluster.quorum).map(Margin::of);
+    if let Some(danger) = margin.and_then(|margin| margin.danger()) {
+        warnings.push(format!("{danger} (holdfast cluster status)"));
+    }
+    warnings
+}
+
+/// Says that the agent marks its DNS answers as stale, if it does.
+fn overdue(cluster: &pb::GetClusterResponse) -> Option<String> {
+    let node = cluster.node.as_ref()?;
+    let part = node.readiness.iter().find(|part| part.name == "freshness" && !part.ready)?;
+    Some(format!("{}: {}", node.name, part.detail))
+}
+
+/// The endpoints by the states that count; an older agent tells their verdicts alone.
+fn counted(line: &pb::ServiceLine) -> pb::EndpointCounts {
+    let pb::ServiceLine { up, down, unknown, served_down, .. } = *line;
+    line.counted.unwrap_or(pb::EndpointCounts { up, down, unknown, forced: 0, served_down })
+}
+
+/// Why the leader refuses changes, and what to do about it.
+fn refused(answer: &pb::GetStatusResponse) -> Option<String> {
+    let why = &answer.changes_refused;
+    (!why.is_empty()).then(|| format!("changes are refused: {why} (holdfast doctor)"))
+}
+
+/// What to do about critical incidents that nobody leads.
+fn unled(incidents: &[u64]) -> Option<String> {
+    let first = incidents.first()?;
+    let names: Vec<String> = incidents.iter().map(u64::to_string).collect();
+    let which = humanize::first(&names, MAX_INCIDENTS);
+    let several = if names.len() == 1 { "" } else { "s" };
+    let next = format!("holdfast incident role {first} commander NAME");
+    Some(format!("nobody leads the critical incident{several} {which} ({next})"))
+}
+
+pub(crate) fn state(line: &pb::ServiceLine) -> &'static str {
+    let counted = counted(line);
+    match line.basis() {
+        _ if line.refused => "refused",
+        _ if line.writer.as_ref().is_some_and(|writer| !writer.outage.is_empty()) => "down",
+        // Whatever else is up: clients are sent to nothing that lives, as an override may want it.
+        _ if line.served > 0 && counted.served_down + line.served_standbys >= line.served => "down",
+        _ if line.failing_family() == pb::AddressFamily::Ipv4 => "down",
+        // A brake, such as observe mode, keeps the answer of an outage after something is up again.
+        pb::Basis::AllDown if counted.up == 0 => "down",
+        pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
+        _ if line.several_primaries => "degraded",
+        _ if counted.down > 0 || line.stale || line.partial || !line.unresolved.is_empty() => {
+            "degraded"
+        }
+        _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
+        pb::Basis::Healthy | pb::Basis::Ordered | pb::Basis::AllDown | pb::Basis::Split => "up",
+    }
+}
+
+fn notes(line: &pb::ServiceLine, now: u64) -> String {
+    let mut notes = Vec::new();
+    let taken = line.acknowledged.iter();
+    let taken = taken.filter_map(|alert| Some((&alert.key, alert.acknowledged.as_ref()?)));
+    let taken = taken.map(|(key, one)| format!("{key} {}", humanize::acknowledged(one, now)));
+    notes.extend(taken.take(MAX_ACKNOWLEDGED));
+    if line.acknowledged.len() > MAX_ACKNOWLEDGED {
+        notes.push(format!("{} more acknowledged", line.acknowledged.len() - MAX_ACKNOWLEDGED));
+    }
+    if line.blocked() != pb::BlockReason::Unspecified {
+        notes.push(format!("blocked by {}", humanize::block(line.blocked)));
+    }
+    notes.extend(
+        line.failing_family.map(|it| format!("{} clients are not served", humanize::family(it))),
+    );
+    notes.extend(line.family.as_ref().and_then(humanize::family_pool));
+    notes.extend(humanize::roles(line));
+    if !line.unresolved.is_empty() {
+        notes.push(format!("cannot resolve {}", humanize::first(&line.unresolved, 2)));
+    }
+    notes.extend(line.authorization.as_ref().map(humanize::writer));
+    if let Some(writer) = &line.writer {
+        let is_refused =
+            line.blocked() == pb::BlockReason::Switchover && !writer.refusal.is_empty();
+        notes.extend(is_refused.then(|| writer.refusal.clone()));
+        let lasted = humanize::duration(now.saturating_sub(writer.outage_since_ms));
+        notes.extend(
+            (!writer.outage.is_empty())
+                .then(|| format!("no writes for {lasted}: {}", writer.outage)),
+        );
+        notes.extend(
+            writer
+                .behind
+                .iter()
+                .filter(|_| !is_refused)
+                .map(|name| format!("{name} has not rejoined")),
+        );
+    }
+    if line.overrides > 0 {
+        notes.push(humanize::count(line.overrides as usize, "override"));
+    }
+    notes.extend(line.placement.iter().map(|placed| format!("placed by plan {}", placed.plan)));
+    notes.extend(line.rerouted.iter().map(|region| format!("region {region} is rerouted")));
+    notes.extend(line.fault.iter().map(|fault| format!("fault of drill {}", fault.drill)));
+    notes.extend(line.windows.iter().take(MAX_WINDOWS).map(|name| format!("maintenance {name}")));
+    if line.windows.len() > MAX_WINDOWS {
+        let more = humanize::count(line.windows.len() - MAX_WINDOWS, "more window");
+        notes.push(format!("{more} (holdfast maintenance list)"));
+    }
+    let counted = counted(line);
+    if counted.forced > 0 {
+        notes.push(format!("{} forced", humanize::count(counted.forced as usize, "endpoint")));
+    }
+    if line.served_down > 0 {
+        let by = if counted.served_down < line.served_down { " by their checks" } else { "" };
+        notes.push(format!("{} of {} served are down{by}", line.served_down, line.served));
+    }
+    if !line.unjudged.is_empty() {
+        notes.push("not judged".to_owned());
+    }
+    if line.stale {
+        notes.push("stale verdicts".to_owned());
+    }
+    if line.partial {
+        notes.push("observers disagree".to_owned());
+    }
+    if notes.is_empty() { "-".to_owned() } else { notes.join(", ") }
+}
+
+fn is_healthy(answer: &pb::GetStatusResponse) -> bool {
+    answer.quorum && answer.services.iter().all(|line| state(line) == "up")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::Format;
+
+    const SEEN: Seen = Seen { now: 0, stale: false, waited: PATIENCE };
+
+    fn line(id: &str, basis: pb::Basis, up: u32, down: u32) -> pb::ServiceLine {
+        pb::ServiceLine {
+            id: id.into(),
+            dns_name: format!("{id}.example.test"),
+            policy: "failover".into(),
+            active: Some("eu".into()),
+            basis: basis as i32,
+            served: 1,
+            up,
+            down,
+            epoch: 88,
+            selected_at_ms: 500_000,
+            ..pb::ServiceLine::default()
+        }
+    }
+
+    fn answer() -> pb::GetStatusResponse {
+        let mut pinned = line("shop", pb::Basis::Healthy, 1, 1);
+        pinned.overrides = 1;
+        pinned.blocked = pb::BlockReason::HoldDown as i32;
+        pb::GetStatusResponse {
+            cluster: "prod".into(),
+            node: "a1".into(),
+            leader: "a2".into(),
+            term: 41,
+            index: 900,
+            at_ms: 992_000,
+            quorum: true,
+            services: vec![pinned, line("search", pb::Basis::Healthy, 2, 0)],
+            ..pb::GetStatusResponse::default()
+        }
+    }
+
+    #[test]
+    fn the_table_is_aligned_and_tells_what_holds() {
+        let text = page(&answer(), None, SEEN).render(Format::Table, false).expect("printable");
+        let expected = "cluster prod  leader a2 (term 41)  AUTOMATION: on\n\
+            SERVICE  STATE     ACTIVE  UP   SERVED  FOR    NOTES\n\
+            shop     DEGRADED  eu      1/2  1       8m12s  blocked by hold_down, 1 override\n\
+            search   UP        eu      2/2  1       8m12s  -\n";
+        assert_eq!(text, expected);
+        assert!(!is_healthy(&answer()));
+    }
+
+    #[test]
+    fn what_people_must_not_miss_comes_first() {
+        let mut answer = answer();
+        answer.quorum = false;
+        answer.alerts = 2;
+        answer.unheard_alerts = vec!["ServiceDown/shop".into()];
+        answer.unled_incidents = vec![812, 900];
+        answer.open_incidents = 100;
+        answer.changes_refused = "the audit store is halted: the disk is full".into();
+        answer.pause = Some(pb::Pause {
+            actor: "ada".into(),
+            reason: "storm".into(),
+            set_at_ms: 0,
+            expires_at_ms: 992_000 + 90_000,
+            ticket: String::new(),
+        });
+        let text = page(&answer, None, Seen { stale: true, ..SEEN })
+            .render(Format::Table, false)
+            .expect("printable");
+        assert!(text.contains("\n! no quorum: this is what a1 knew at index 900; "), "{text}");
+        assert!(
+            text.contains("\n! paused by ada for another 1m30s: storm (holdfast resume)\n"),
+            "{text}"
+        );
+        let refused = "\n! changes are refused: the audit store is halted: the disk is full \
+            (holdfast doctor)\n";
+        assert!(text.contains(refused), "{text}");
+        let alerts = "\n! 2 alerts not acknowledged (holdfast alert list)\n";
+        assert!(text.contains(alerts), "{text}");
+        let unheard = "\n! nobody is told of ServiceDown/shop, because no route takes it; ";
+        assert!(text.contains(unheard), "{text}");
+        let unled = "\n! nobody leads the critical incidents 812, 900 \
+            (holdfast incident role 812 commander NAME)\n";
+        assert!(text.contains(unled), "{text}");
+        let full = "\n! 100 incidents are open, so rules open no more \
+            (holdfast incident close NUMBER TEXT)\n";
+        assert!(text.contains(full), "{text}");
+        assert!(text.contains("AUTOMATION: PAUSED"), "{text}");
+    }
+
+    #[test]
+    fn a_paused_region_is_told_with_who_paused_it_and_until_when() {
+        let part = pb::PausedPart { part: Some(pb::paused_part::Part::Region("eu".into())) };
+        let pause = pb::Pause {
+            actor: "ada".into(),
+            reason: "new switch".into(),
+            ticket: "OPS-7".into(),
+            set_at_ms: 0,
+            expires_at_ms: 1_800_000,
+        };
+        let pauses = vec![pb::PartPause { part: Some(part), pause: Some(pause) }];
+        let answer = pb::GetStatusResponse { pauses, ..answer() };
+        let text = page(&answer, None, SEEN).render(Format::Table, false).expect("printable");
+        assert!(text.contains("AUTOMATION: PARTLY PAUSED"), "{text}");
+        let told = "\n! region eu is PAUSED by ada until 1970-01-01T00:30:00.000Z: \
+            new switch (ticket OPS-7) (holdfast resume --region eu)\n";
+        assert!(text.contains(told), "{text}");
+    }
+
+    #[test]
+    fn an_agent_that_the_group_goes_on_without_says_so() {
+        let dismissed = pb::GetClusterResponse {
+            dismissed: true,
+            node: Some(pb::Node { name: "a2".into(), ..pb::Node::default() }),
+            ..pb::GetClusterResponse::default()
+        };
+        let answer = pb::GetStatusResponse { quorum: false, ..answer() };
+        let page = page(&answer, Some(&dismissed), SEEN);
+        let text = page.render(Format::Table, false).expect("printable");
+        assert!(text.contains("goes on without a2") && !text.contains("no quorum"), "{text}");
+    }
+
+    #[test]
+    fn states_are_told_apart() {
+        let mut refused = line("a", pb::Basis::AllDown, 0, 2);
+        refused.refused = true;
+        let pinned = |served| pb::ServiceLine {
+            served,
+            served_down: 1,
+            ..line("pinned to what is dead", pb::Basis::Ordered, 2, 1)
+        };
+        for (line, expected) in [
+            (refused, "refused"),
+            (line("b", pb::Basis::AllDown, 0, 2), "down"),
+            (line("c", pb::Basis::Unjudged, 0, 0), "unknown"),
+            (line("d", pb::Basis::Ordered, 1, 1), "degraded"),
+            (line("e", pb::Basis::Ordered, 2, 0), "up"),
+            (line("f", pb::Basis::AllDown, 2, 0), "up"),
+            (line("g", pb::Basis::AllDown, 1, 1), "degraded"),
+            (pinned(1), "down"),
+            (pinned(2), "degraded"),
+        ] {
+            assert_eq!(state(&line), expected, "{}", line.id);
+        }
+    }
+
+    #[test]
+    fn the_notes_of_a_service_name_who_takes_care_of_its_alerts() {
+        let taken = |key: &str| pb::Alert {
+            key: key.into(),
+            acknowledged: Some(pb::AlertAcknowledgement {
+                by: "ann".into(),
+                at_ms: 932_000,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let acknowledged = ["AllDown/shop", "EndpointDown/shop:e1", "EndpointDown/shop:e2"];
+        let line = pb::ServiceLine {
+            acknowledged: acknowledged.map(taken).into(),
+            ..line("shop", pb::Basis::AllDown, 0, 2)
+        };
+        let expected = "AllDown/shop acknowledged by ann 1m00s ago, \
+            EndpointDown/shop:e1 acknowledged by ann 1m00s ago, 1 more acknowledged";
+        assert_eq!(notes(&line, 992_000), expected);
+    }
+
+    #[test]
+    fn the_notes_of_a_service_name_the_maintenance_that_drains_it() {
+        let windows = ["dd", "racks", "switch"].map(str::to_owned).into();
+        let line = pb::ServiceLine { windows, ..line("duo", pb::Basis::Healthy, 2, 0) };
+        let expected =
+            "maintenance dd, maintenance racks, 1 more window (holdfast maintenance list)";
+        assert_eq!(notes(&line, 992_000), expected);
+    }
+
+    #[test]
+    fn what_an_order_forces_counts_instead_of_the_checks() {
+        let counts = |up, down, served_down| {
+            Some(pb::EndpointCounts { up, down, forced: 1, served_down, unknown: 0 })
+        };
+        let forced_up = pb::ServiceLine {
+            served_down: 1,
+            counted: counts(2, 0, 0),
+            ..line("shop", pb::Basis::Ordered, 1, 1)
+        };
+        let forced_down = pb::ServiceLine {
+            counted: counts(1, 1, 0),
+            ..line("search", pb::Basis::Healthy, 2, 0)
+        };
+        let answer = pb::GetStatusResponse { services: vec![forced_up, forced_down], ..answer() };
+        let text = page(&answer, None, SEEN).render(Format::Table, false).expect("printable");
+        let rows: Vec<String> = text.lines().skip(2).map(in_words).collect();
+        let up = "shop UP eu 2/2 1 8m12s 1 endpoint forced, 1 of 1 served are down by their checks";
+        assert_eq!(rows, [up, "search DEGRADED eu 1/2 1 8m12s 1 endpoint forced"]);
+    }
+
+    /// A line with one space between its words.
+    fn in_words(line: &str) -> String {
+        line.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn json_is_the_answer_itself() {
+        let text = page(&answer(), None, SEEN).render(Format::Json, false).expect("printable");
+        let data: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        assert_eq!(data["services"][0]["blocked"], "hold_down");
+        assert_eq!(data["services"][1]["blocked"], serde_json::Value::Null);
+        assert_eq!(data["term"], 41);
+    }
+}

@@ -1,0 +1,348 @@
+//! `holdfast alert …`: what fires, who takes care of it, and who is told.
+
+mod ack;
+pub(crate) mod left_open;
+mod notifications;
+pub(crate) mod route;
+mod test;
+
+use holdfast_ops::alert::AlertKey;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::alerts;
+use crate::output::{Cell, Page, Table, fact, json, shown};
+use crate::session::{Outcome, Session};
+use crate::stale_reads::read;
+use crate::{clock, humanize};
+
+pub(crate) use self::left_open::left_open;
+
+/// Commands of `alert`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Show the alerts that fire, the most severe first.
+    List(ListArgs),
+    /// Show one alert: what it means, who was told, and the next step.
+    Show(ShowArgs),
+    /// Acknowledge alerts, so that nobody else is called for them.
+    Ack(ack::Args),
+    /// Show who is told of an alert with given labels, and why.
+    Route(route::Args),
+    /// Show the notifications that are not delivered, or send them again.
+    Notifications(notifications::Args),
+    /// Send a test notification to everybody who is told of an alert with given labels.
+    Test(test::Args),
+    /// Send a test notification to one receiver, and show what came of it.
+    TestReceiver(test::ReceiverArgs),
+}
+
+/// Arguments of `alert list`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// Show also the alerts that ended within the last 15 minutes.
+    #[arg(long)]
+    all: bool,
+    /// Show only the alerts with this label, such as service=shop; may be given again.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = label)]
+    label: Vec<(String, String)>,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Arguments of `alert show`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ShowArgs {
+    /// Key of the alert, which `holdfast alert list` shows.
+    #[arg(value_name = "KEY")]
+    alert: AlertKey,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// Reads a label with its value. Errors: how it is written.
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let parts = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = parts.ok_or("write NAME=VALUE, such as service=shop")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+/// Runs a command about alerts.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    match args {
+        Args::List(args) => list(args, session).await,
+        Args::Show(args) => show(args, session).await,
+        Args::Ack(args) => ack::run(args, session).await,
+        Args::Route(args) => route::run(&args, session).await,
+        Args::Notifications(args) => notifications::run(args, session).await,
+        Args::Test(args) => test::run(args, session).await,
+        Args::TestReceiver(args) => test::run_one(args, session).await,
+    }
+}
+
+async fn list(args: ListArgs, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let labels = args.label.into_iter().map(|(name, value)| pb::AlertLabel { name, value });
+    let labels: Vec<pb::AlertLabel> = labels.collect();
+    let answer = read(&client, "list alerts", args.stale, async |channel, consistency| {
+        let (ended, labels) = (args.all, labels.clone());
+        let message = pb::ListAlertsRequest { consistency, ended, labels, ..Default::default() };
+        alerts(channel).list_alerts(client.request(message)).await
+    });
+    let answer = answer.await?;
+    session.finish(&list_page(&answer, clock::now().0))
+}
+
+fn list_page(answer: &pb::ListAlertsResponse, now: u64) -> Page {
+    let mut table =
+        Table::new(["SEVERITY", "ALERT", "FOR", "STATE", "MEANING"]).wide(["SINCE", "DECISION"]);
+    for alert in &answer.alerts {
+        let until = alert.ended_at_ms.unwrap_or(now);
+        table.row([
+            Cell::severity(&alert.severity),
+            alert.key.as_str().into(),
+            humanize::since(until, alert.since_ms).into(),
+            state(alert, now).into(),
+            alert.summary.as_str().into(),
+            humanize::moment(alert.since_ms).into(),
+            Cell::new(alert.decision),
+        ]);
+    }
+    let page = Page::new(json::of(answer));
+    if table.is_empty() { page.text("no alerts") } else { page.table(table) }
+}
+
+fn state(alert: &pb::Alert, now: u64) -> String {
+    if alert.ended_at_ms.is_some() {
+        return "ended".to_owned();
+    }
+    let mut states =
+        Vec::from_iter(alert.acknowledged.iter().map(|it| humanize::acknowledged(it, now)));
+    for (state, names) in [("silenced by", &alert.silences), ("muted by window", &alert.windows)] {
+        if !names.is_empty() {
+            states.push(format!("{state} {}", humanize::first(names, 2)));
+        }
+    }
+    match alert.told_instead.as_str() {
+        _ if !states.is_empty() => states.join("; "),
+        "" => "fires".to_owned(),
+        cause => format!("inhibited by {cause}"),
+    }
+}
+
+async fn show(args: ShowArgs, session: &Session) -> Outcome {
+    let client = session.client()?;
+    let what = format!("show alert {}", args.alert);
+    let answer = read(&client, what, args.stale, async |channel, consistency| {
+        let message =
+            pb::GetAlertRequest { consistency, key: args.alert.to_string(), ..Default::default() };
+        alerts(channel).get_alert(client.request(message)).await
+    });
+    let answer = answer.await?;
+    let text = described(&answer, clock::now().0);
+    session.finish(&Page::line(json::of(&answer), text))
+}
+
+/// Everything about one alert, a line for each fact.
+fn described(answer: &pb::GetAlertResponse, now: u64) -> String {
+    let alert = answer.alert.clone().unwrap_or_default();
+    let lasted = humanize::since(alert.ended_at_ms.unwrap_or(now), alert.since_ms);
+    let mut facts = vec![
+        ("severity", alert.severity.clone()),
+        ("since", format!("{}, for {lasted}", humanize::moment(alert.since_ms))),
+    ];
+    facts.extend(alert.ended_at_ms.map(|at| ("ended", humanize::moment(at))));
+    facts.extend((!alert.reason.is_empty()).then_some(("reason", alert.reason)));
+    if let Some(one) = &alert.acknowledged {
+        let comment = if one.comment.is_empty() { "" } else { ": " };
+        let at = humanize::moment(one.at_ms);
+        facts.push(("taken by", format!("{} at {at}{comment}{}", one.by, one.comment)));
+    }
+    facts.push(("decision", format!("index {} of the log", alert.decision)));
+    facts.extend(alert.causes.iter().map(|cause| ("cause", cause.clone())));
+    if alert.unheard {
+        let next = "no route takes it; declare an AlertRoute, and try it with \
+                    holdfast alert route --explain LABELS";
+        facts.push(("labels", written(&alert.labels)));
+        facts.push(("not told", next.to_owned()));
+    } else if !alert.told_instead.is_empty() {
+        facts.push(("not told", format!("people hear of {} instead", alert.told_instead)));
+    }
+    facts.extend(answer.silences.iter().map(|name| ("silence", name.clone())));
+    facts.extend(answer.windows.iter().map(|name| ("window", name.clone())));
+    facts.extend(answer.told.iter().map(|one| ("told", told(one))));
+    if answer.told.is_empty() && !alert.unheard {
+        let next = "nobody knows it as firing; holdfast alert route --explain NAME=VALUE says \
+                    who would be told";
+        facts.push(("told", next.to_owned()));
+    }
+    if let Some(at) = answer.next_notification_ms {
+        let is_known = !answer.told.is_empty();
+        let why = alert.ended_at_ms.filter(|_| is_known).map_or("", |_| end_waits(alert.flaps));
+        let due = format!("next notification at {} at the earliest{why}", humanize::moment(at));
+        facts.push(("due", due));
+    }
+    facts.extend((!alert.runbook.is_empty()).then_some(("runbook", alert.runbook)));
+    facts.push(("next", alert.next_step));
+    let mut lines = vec![shown(&format!("{}: {}", alert.key, alert.summary)).into_owned()];
+    lines.extend(facts.into_iter().map(fact));
+    lines.join("\n")
+}
+
+/// Why people do not hear at once of the end of an alert that they know.
+fn end_waits(flaps: bool) -> &'static str {
+    if flaps {
+        "; the alert has returned before, so its end must last first"
+    } else {
+        "; the end waits for the group interval"
+    }
+}
+
+/// Which severe alerts reach nobody, and what to do about it; names at most this many.
+pub(crate) fn unheard(alerts: &[String], most: usize) -> Option<(String, String)> {
+    let first = alerts.first()?;
+    let it = if alerts.len() == 1 { "it" } else { "them" };
+    let text =
+        format!("nobody is told of {}, because no route takes {it}", humanize::first(alerts, most));
+    let next = format!("declare an AlertRoute for the labels in `holdfast alert show {first}`");
+    Some((text, next))
+}
+
+/// The labels of an alert as `alert route --explain` takes them.
+fn written(labels: &[pb::AlertLabel]) -> String {
+    let labels = labels.iter().map(|label| format!("{}={}", label.name, label.value));
+    labels.collect::<Vec<_>>().join(" ")
+}
+
+fn told(one: &pb::ToldReceiver) -> String {
+    let first = humanize::moment(one.first_at_ms);
+    let last = match one.last_at_ms {
+        last if last == one.first_at_ms => String::new(),
+        last => format!(", last {}", humanize::moment(last)),
+    };
+    let missed = if one.reached { "" } else { "; not delivered (holdfast alert notifications)" };
+    format!("{} at {first}{last}{missed}", one.receiver)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::output::Format;
+
+    fn alert(key: &str, severity: &str) -> pb::Alert {
+        pb::Alert {
+            key: key.into(),
+            severity: severity.into(),
+            summary: "clients get nothing".into(),
+            next_step: "holdfast service explain shop".into(),
+            since_ms: 1000,
+            decision: 812,
+            ..pb::Alert::default()
+        }
+    }
+
+    #[test]
+    fn a_list_says_who_takes_care_of_what() {
+        let (by, at_ms) = ("ann".into(), 41_000);
+        let ann = pb::AlertAcknowledgement { by, at_ms, ..Default::default() };
+        let taken = pb::Alert { acknowledged: Some(ann), ..alert("AllDown/shop", "error") };
+        let told_instead = "ServiceDown/shop".to_owned();
+        let below = pb::Alert { told_instead, ..alert("EndpointDown/shop:e1", "warning") };
+        let ended = pb::Alert { ended_at_ms: Some(3000), ..alert("DiskFull/a1", "info") };
+        let alerts = vec![alert("ServiceDown/shop", "critical"), taken, below, ended];
+        let answer = pb::ListAlertsResponse { alerts, index: 900, ..Default::default() };
+        let csv = list_page(&answer, 61_000).render(Format::Csv, false).expect("printable");
+        let rows = csv.lines().skip(1).map(|row| row.split(',').take(4).collect::<Vec<_>>());
+        let expected = [
+            ["critical", "ServiceDown/shop", "1m00s", "fires"],
+            ["error", "AllDown/shop", "1m00s", "acknowledged by ann 20.0s ago"],
+            ["warning", "EndpointDown/shop:e1", "1m00s", "inhibited by ServiceDown/shop"],
+            ["info", "DiskFull/a1", "2.0s", "ended"],
+        ];
+        assert_eq!(rows.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn an_alert_is_shown_with_who_was_told_and_the_text_of_people_stays_text() {
+        let comment = "mine\nnext:     rm -r /".to_owned();
+        let taken = pb::AlertAcknowledgement { by: "ann".into(), at_ms: 2000, comment };
+        let told = pb::ToldReceiver {
+            receiver: "chat".into(),
+            first_at_ms: 31_000,
+            last_at_ms: 31_000,
+            ..Default::default()
+        };
+        let answer = pb::GetAlertResponse {
+            alert: Some(pb::Alert {
+                acknowledged: Some(taken),
+                causes: vec!["RegionDown/eu".into()],
+                runbook: "docs/runbooks/service-down.md".into(),
+                reason: "a disk is full\nnext:     rm -r /".into(),
+                ..alert("ServiceDown/shop", "critical")
+            }),
+            told: vec![told],
+            windows: vec!["racks".into()],
+            next_notification_ms: Some(331_000),
+            ..Default::default()
+        };
+        let expected = [
+            "ServiceDown/shop: clients get nothing",
+            "severity: critical",
+            "since:    1970-01-01T00:00:01.000Z, for 1m00s",
+            r"reason:   a disk is full\nnext:     rm -r /",
+            r"taken by: ann at 1970-01-01T00:00:02.000Z: mine\nnext:     rm -r /",
+            "decision: index 812 of the log",
+            "cause:    RegionDown/eu",
+            "window:   racks",
+            "told:     chat at 1970-01-01T00:00:31.000Z; not delivered (holdfast alert notifications)",
+            "due:      next notification at 1970-01-01T00:05:31.000Z at the earliest",
+            "runbook:  docs/runbooks/service-down.md",
+            "next:     holdfast service explain shop",
+        ];
+        assert_eq!(described(&answer, 61_000).lines().collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn a_list_says_what_mutes_an_alert() {
+        let (silences, windows) = (vec!["known".into()], vec!["racks".into()]);
+        let muted = pb::Alert { silences, windows, ..alert("ServiceDown/shop", "critical") };
+        assert_eq!(state(&muted, 0), "silenced by known; muted by window racks");
+    }
+
+    #[test]
+    fn a_late_end_is_shown_with_its_reason() {
+        let due = |flaps, told: &[pb::ToldReceiver]| {
+            let fired = alert("AllDown/shop", "error");
+            let answer = pb::GetAlertResponse {
+                alert: Some(pb::Alert { ended_at_ms: Some(2000), flaps, ..fired }),
+                told: told.to_vec(),
+                next_notification_ms: Some(302_000),
+                ..Default::default()
+            };
+            let shown = described(&answer, 61_000);
+            let line = shown.lines().find(|line| line.starts_with("due:")).expect("it is due");
+            line.split_once("at the earliest").expect("it has a time").1.to_owned()
+        };
+        let told = [pb::ToldReceiver::default()];
+        let returned = "; the alert has returned before, so its end must last first";
+        assert_eq!(due(true, &told), returned);
+        assert_eq!(due(false, &told), "; the end waits for the group interval");
+        assert_eq!(due(true, &[]), "", "nobody waits for it");
+    }
+
+    #[test]
+    fn an_alert_that_reaches_nobody_is_shown_with_its_labels() {
+        let label = |(name, value): (&str, &str)| pb::AlertLabel {
+            name: name.to_owned(),
+            value: value.to_owned(),
+        };
+        let labels = [("alertname", "ServiceDown"), ("service", "db")].map(label).into();
+        let alert = pb::Alert { labels, unheard: true, ..alert("ServiceDown/db", "critical") };
+        let answer = pb::GetAlertResponse { alert: Some(alert), ..Default::default() };
+        let shown = described(&answer, 61_000);
+        assert!(shown.contains("\nlabels:   alertname=ServiceDown service=db\n"), "{shown}");
+        assert!(shown.contains("\nnot told: no route takes it; "), "{shown}");
+        assert!(!shown.contains("\ntold:"), "{shown}");
+    }
+}

@@ -1,0 +1,179 @@
+//! `holdfast coverage`: what services lack for the day of a failure, with a score for each tier.
+//!
+//! ```text
+//! services, objectives, failovers, plans ─▶ inventory ─▶ gaps ─▶ scores, and one line of `doctor`
+//! ```
+//!
+//! The services of all groups are scored together, unless `--in` names one.
+//!
+//! A score is the share of the criteria that apply and are met. What nobody could look at counts neither way.
+
+mod cluster;
+pub(crate) mod gaps;
+pub(crate) mod inventory;
+mod plans;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeMap;
+
+use holdfast_types::spec::Tier;
+use serde_json::{Value, json};
+
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::humanize;
+use crate::output::{Cell, Page, Table, Tone};
+use crate::session::{Outcome, Session};
+use gaps::{Assessed, Gap};
+
+/// Arguments of `coverage`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Look only at the services of this namespace.
+    #[arg(long, value_name = "NAME", default_value = "", hide_default_value = true)]
+    namespace: String,
+    /// Look only at the services of this tier; may be given again.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(0..=4), value_name = "TIER")]
+    tier: Vec<u8>,
+    /// Fail if a tier scores less than this, or if something could not be looked at.
+    #[arg(long, value_parser = clap::value_parser!(u8).range(0..=100), value_name = "PERCENT")]
+    fail_under: Option<u8>,
+    /// Number of gaps in the table, the most important first; JSON and CSV have all.
+    #[arg(long, default_value_t = 50, value_name = "N")]
+    limit: usize,
+    /// Show the asked agent's own state, which may be old; works without a quorum.
+    #[arg(long)]
+    stale: bool,
+}
+
+/// How the services of a tier do.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Score {
+    services: usize,
+    criteria: usize,
+    gaps: usize,
+}
+
+impl Score {
+    /// Rounded down, so that 100 means no gap.
+    fn percent(self) -> usize {
+        ((self.criteria - self.gaps) * 100).checked_div(self.criteria).unwrap_or(100)
+    }
+}
+
+/// Shows the gaps of all services.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let stock = cluster::take(&session.client()?, &args.namespace, args.stale).await?;
+    let mut all = stock.assess();
+    if all.is_empty() && stock.absent.is_none() && !args.namespace.is_empty() {
+        let message = format!("no service is in namespace {}", args.namespace);
+        return Err(Failure::error(message).next("see which there are: holdfast service list"));
+    }
+    let is_wanted = |tier: u8| args.tier.contains(&tier);
+    all.retain(|one| args.tier.is_empty() || tier_of(one).is_some_and(is_wanted));
+    session.out.page(&page(&all, &stock.unchecked, args.limit))?;
+    if let Some(least) = args.fail_under {
+        stock.absent.clone().map_or(Ok(()), Err)?;
+        check(&all, &stock.unchecked, least)?;
+    }
+    Ok(Exit::Success)
+}
+
+fn tier_of(one: &Assessed<'_>) -> Option<u8> {
+    one.service.dns.tier.map(Tier::number)
+}
+
+/// Each tier with its score; services without a tier come last.
+fn scores(all: &[Assessed<'_>]) -> Vec<(Option<u8>, Score)> {
+    let mut scores: BTreeMap<Option<u8>, Score> = BTreeMap::new();
+    for one in all {
+        let score = scores.entry(tier_of(one)).or_default();
+        score.services += 1;
+        score.criteria += one.criteria;
+        score.gaps += one.gaps.len();
+    }
+    let mut scores: Vec<(Option<u8>, Score)> = scores.into_iter().collect();
+    scores.sort_by_key(|(tier, _)| tier.is_none());
+    scores
+}
+
+/// Errors: a tier scores less than `least`, or the scores do not tell.
+fn check(all: &[Assessed<'_>], unchecked: &[String], least: u8) -> Result<(), Failure> {
+    let low = scores(all).into_iter().filter(|(_, score)| score.percent() < usize::from(least));
+    let low = low.map(|(tier, score)| match tier {
+        Some(tier) => format!("tier {tier} has {} %", score.percent()),
+        None => format!("services without a tier have {} %", score.percent()),
+    });
+    let low: Vec<String> = low.collect();
+    if !low.is_empty() {
+        let message = format!("the coverage is under {least} %: {}", low.join(", "));
+        return Err(Failure::error(message).next("close the gaps, or choose tiers with --tier"));
+    }
+    match unchecked.first() {
+        Some(why) => Err(Failure::error(format!("the scores are incomplete: {why}"))
+            .next("ask for the rights `read` and `audit`, or leave out --fail-under")),
+        None if all.is_empty() => Err(Failure::error("there is no service to score")
+            .next("check --namespace and --tier: holdfast service owners")),
+        None => Ok(()),
+    }
+}
+
+fn page(all: &[Assessed<'_>], unchecked: &[String], limit: usize) -> Page {
+    let mut tiers = Table::new(["TIER", "SERVICES", "GAPS", "SCORE"]);
+    let mut tier_data = Vec::new();
+    for (tier, score) in scores(all) {
+        let (Score { services, criteria, gaps }, percent) = (score, score.percent());
+        let tone = if gaps == 0 { Tone::Good } else { Tone::Warn };
+        let shown = Cell::toned(format!("{percent} %"), tone);
+        tiers.row([tier_cell(tier), Cell::new(services), Cell::new(gaps), shown]);
+        tier_data.push(json!({
+            "tier": tier, "services": services, "criteria": criteria, "gaps": gaps, "score": percent,
+        }));
+    }
+    let gaps = || all.iter().flat_map(|one| one.gaps.iter().map(move |gap| (one, gap)));
+    let data = gaps().map(|(one, gap)| {
+        json!({
+            "service": one.service.id.to_string(),
+            "tier": tier_of(one),
+            "gap": gap.criterion.label(),
+            "finding": gap.text,
+            "next_step": gap.next,
+        })
+    });
+    let data: Vec<Value> = data.collect();
+    let count = data.len();
+    let page = Page::new(json!({ "tiers": tier_data, "gaps": data, "unchecked": unchecked }))
+        .rows(gap_table(gaps()))
+        .warnings(unchecked.iter().cloned());
+    if all.is_empty() {
+        return page.text("no services");
+    }
+    let (page, services) = (page.table(tiers), humanize::count(all.len(), "service"));
+    if count == 0 {
+        return page.text(format!("{services}, no gaps"));
+    }
+    let more = match count > limit {
+        true => format!(", {limit} shown; all of them: holdfast coverage -o csv"),
+        false => String::new(),
+    };
+    let summary = format!("{services}, {}{more}", humanize::count(count, "gap"));
+    page.text("\n").table(gap_table(gaps().take(limit))).text(summary)
+}
+
+fn tier_cell(tier: Option<u8>) -> Cell {
+    tier.map_or_else(|| Cell::new("-"), Cell::new)
+}
+
+fn gap_table<'a, 'b: 'a>(gaps: impl Iterator<Item = (&'a Assessed<'b>, &'a Gap)>) -> Table {
+    let mut table = Table::new(["SERVICE", "TIER", "GAP", "FINDING"]);
+    for (one, gap) in gaps {
+        table.row([
+            Cell::new(&one.service.id),
+            tier_cell(tier_of(one)),
+            Cell::new(gap.criterion.label()),
+            Cell::new(format!("{} → {}", gap.text, gap.next)),
+        ]);
+    }
+    table
+}

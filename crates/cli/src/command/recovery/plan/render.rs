@@ -1,0 +1,220 @@
+//! Runs for people: lists, one run with its steps, and what a dry run found.
+
+use std::collections::BTreeMap;
+
+use holdfast_wire::pb::v1 as pb;
+
+use super::MOST_NAMED;
+use crate::humanize;
+use crate::output::{Cell, Format, Page, Table, Tone, fact, json, shown};
+
+/// Returns a table of runs, or the text `none`.
+pub(super) fn list(answer: &pb::ListRunsResponse, none: &str) -> Page {
+    let mut table = Table::new(["RUN", "PLAN", "STATE", "STARTED", "TIME", "RTO", "WAVE", "BY"])
+        .wide(["SERVICES", "LAG", "REASON"])
+        .columns(["NOTE"]);
+    let or_dash =
+        |ms: Option<u64>| Cell::new(ms.map_or_else(|| "-".to_owned(), humanize::duration));
+    for run in &answer.runs {
+        let late = if overrun(run).is_some() { Tone::Warn } else { Tone::Plain };
+        table.row([
+            Cell::new(run.id),
+            run.plan.as_str().into(),
+            state(&humanize::run_state(run.state)),
+            humanize::moment(run.started_at_ms).into(),
+            Cell::toned(humanize::duration(run.elapsed_ms), late),
+            or_dash(run.rto_ms),
+            format!("{}/{}", run.wave, run.waves).into(),
+            run.actor.as_str().into(),
+            Cell::new(run.service_count),
+            or_dash(run.rpo_ms),
+            run.reason.as_str().into(),
+            humanize::dash(&run.note).into(),
+        ]);
+    }
+    let standing = answer.runs.iter().filter(|run| run.needs_person).take(MOST_NAMED);
+    let page = Page::new(json::of(answer)).warnings(standing.map(open_line));
+    if table.is_empty() { page.text(none) } else { page.table(table) }
+}
+
+/// Returns the lines about open runs in `holdfast status`; those that need a person come first.
+pub(crate) fn open_lines(runs: &[pb::RunStatus]) -> Vec<String> {
+    let mut runs: Vec<&pb::RunStatus> = runs.iter().collect();
+    runs.sort_by_key(|run| !run.needs_person);
+    let more = runs.len().saturating_sub(MOST_NAMED);
+    let more = (more > 0)
+        .then(|| format!("{} (holdfast plan status)", humanize::count(more, "more open run")));
+    runs.into_iter().take(MOST_NAMED).map(open_line).chain(more).collect()
+}
+
+fn open_line(run: &pb::RunStatus) -> String {
+    let line = format!(
+        "{}, after {}{} ({})",
+        headline(run),
+        time(run),
+        after_colon(&run.note),
+        run.next_step
+    );
+    shown(&line).into_owned()
+}
+
+/// Returns how a run stands, without its steps.
+pub(super) fn brief(answer: &pb::GetRunResponse) -> Page {
+    let run = answer.run.clone().unwrap_or_default();
+    let phases =
+        run.phases.iter().map(|one| format!("{} {}", one.phase, humanize::duration(one.took_ms)));
+    let facts = [
+        ("note", run.note.clone()),
+        ("time", time(&run)),
+        ("phases", phases.collect::<Vec<_>>().join(", ")),
+        ("lag", run.rpo_ms.map(humanize::duration).unwrap_or_default()),
+        (
+            "started",
+            format!("{} by {}: {}", humanize::moment(run.started_at_ms), run.actor, run.reason),
+        ),
+        ("part of", run.parent.map(|parent| format!("run {parent}")).unwrap_or_default()),
+        ("drill", run.drill.clone()),
+        ("against", run.override_rules.join(", ")),
+    ];
+    let moves = moves(&answer.services).into_iter().map(|text| ("services", text));
+    let facts = facts.into_iter().chain(moves).chain([("next", run.next_step.clone())]);
+    let facts = facts.filter(|(_, text)| !text.is_empty()).map(fact);
+    let lines: Vec<String> = [headline(&run)].into_iter().chain(facts).collect();
+    Page::line(json::of(answer), lines.join("\n")).warnings(left_out(&answer.left_out))
+}
+
+/// Returns a run with its steps; in the wide format also with each service.
+pub(super) fn whole(answer: &pb::GetRunResponse, format: Format) -> Page {
+    let titles = ["WAVE", "STEP", "TYPE", "STATE", "TIME", "NOTE"];
+    let mut table = Table::new(titles).wide(["BEGAN", "DEADLINE"]);
+    for step in &answer.steps {
+        table.row([
+            Cell::new(step.wave),
+            step_name(step).into(),
+            step.r#type.as_str().into(),
+            state(&humanize::step_state(step.state)),
+            humanize::duration(step.elapsed_ms).into(),
+            humanize::dash(&step.note).into(),
+            humanize::moment(step.began_at_ms).into(),
+            step.deadline_at_ms.map_or_else(|| "-".to_owned(), humanize::moment).into(),
+        ]);
+    }
+    let mut page = brief(answer).table(table);
+    if !answer.coming_steps.is_empty() {
+        page = page.text(fact(("then", answer.coming_steps.join(", "))));
+    }
+    if format == Format::Wide { page.table(services(&answer.services)) } else { page }
+}
+
+/// Returns what each step would do, with a warning if something would hold the run.
+pub(super) fn preview(answer: &pb::PreviewRunResponse) -> Page {
+    let mut table = Table::new(["WAVE", "STEP", "WOULD", "PROBLEM"]);
+    for step in &answer.steps {
+        let tone = if step.problem.is_empty() { Tone::Plain } else { Tone::Warn };
+        table.row([
+            Cell::new(step.wave),
+            step.name.as_str().into(),
+            step.would.as_str().into(),
+            Cell::toned(humanize::dash(&step.problem), tone),
+        ]);
+    }
+    let moves = moves(&answer.services).into_iter().map(|text| fact(("services", text)));
+    let lines: Vec<String> =
+        [format!("dry run of {}", answer.plan)].into_iter().chain(moves).collect();
+    let held = answer.steps.iter().find(|step| !step.problem.is_empty());
+    let held =
+        held.map(|step| format!("step {} of wave {} would hold the run now", step.name, step.wave));
+    let warnings = held.into_iter().chain(left_out(&answer.left_out));
+    Page::line(json::of(answer), lines.join("\n")).table(table).warnings(warnings)
+}
+
+/// Returns the line of a step whose state has changed.
+pub(super) fn step_line(step: &pb::RunStepStatus) -> String {
+    let at = humanize::time_of_day(step.ended_at_ms.unwrap_or(step.began_at_ms));
+    let took = step.ended_at_ms.map(|_| format!(" after {}", humanize::duration(step.elapsed_ms)));
+    let (name, state) = (step_name(step), humanize::step_state(step.state));
+    let (took, note) = (took.unwrap_or_default(), after_colon(&step.note));
+    shown(&format!("{at} wave {}: {name} {state}{took}{note}", step.wave)).into_owned()
+}
+
+fn headline(run: &pb::RunStatus) -> String {
+    let state = humanize::run_state(run.state).to_ascii_uppercase();
+    let mut text = format!("run {} of {}: {state}", run.id, run.plan);
+    if !run.open_steps.is_empty() {
+        text += &format!(" at {}", run.open_steps.join(" and "));
+    }
+    if run.waves > 1 {
+        text += &format!(" in wave {} of {}", run.wave, run.waves);
+    }
+    text
+}
+
+/// Returns the time by which a run has exceeded its objective.
+fn overrun(run: &pb::RunStatus) -> Option<u64> {
+    run.elapsed_ms.checked_sub(run.rto_ms?).filter(|over| *over > 0)
+}
+
+/// Returns the elapsed time against the objective.
+fn time(run: &pb::RunStatus) -> String {
+    let elapsed = humanize::duration(run.elapsed_ms);
+    match (run.rto_ms.map(humanize::duration), overrun(run).map(humanize::duration)) {
+        (None, _) => elapsed,
+        (Some(rto), None) => format!("{elapsed} of the RTO {rto}"),
+        (Some(rto), Some(over)) => format!("{elapsed}, {over} OVER the RTO {rto}"),
+    }
+}
+
+/// Returns a text for each way that services take, such as `eu -> us: cart, shop`.
+fn moves(services: &[pb::RunService]) -> Vec<String> {
+    let mut ways: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    for one in services {
+        let manner = if one.ungraceful { " (ungraceful)" } else { "" };
+        let way = format!("{} -> {}{manner}", humanize::dash(&one.from.join(",")), one.to);
+        ways.entry(way).or_default().push(&one.service);
+    }
+    let more = ways.len().saturating_sub(MOST_NAMED);
+    let more =
+        (more > 0).then(|| format!("{}; -o json has all", humanize::count(more, "more way")));
+    let told =
+        ways.iter().map(|(way, names)| format!("{way}: {}", humanize::first(names, MOST_NAMED)));
+    told.take(MOST_NAMED).chain(more).collect()
+}
+
+fn services(services: &[pb::RunService]) -> Table {
+    let mut table = Table::new(["SERVICE", "WAVE", "FROM", "TO", "LAG"]);
+    for one in services {
+        table.row([
+            one.service.as_str().into(),
+            Cell::new(one.wave),
+            humanize::dash(&one.from.join(",")).into(),
+            one.to.as_str().into(),
+            one.lag_ms.map_or_else(|| "-".to_owned(), humanize::duration).into(),
+        ]);
+    }
+    table
+}
+
+fn left_out(services: &[String]) -> Option<String> {
+    let names = humanize::first(services, MOST_NAMED);
+    let why = "they have no pool to go to, or are exclusive and need a plan of their own";
+    (!services.is_empty()).then(|| format!("these services stay in the region: {names}; {why}"))
+}
+
+fn step_name(step: &pb::RunStepStatus) -> String {
+    if step.undo { format!("undo {}", step.name) } else { step.name.clone() }
+}
+
+/// Returns the cell of the state of a run or a step.
+fn state(state: &str) -> Cell {
+    let tone = match state {
+        "succeeded" | "done" => Tone::Good,
+        "failed" | "aborted" => Tone::Bad,
+        "running" | "skipped" | "cancelled" => Tone::Plain,
+        _ => Tone::Warn,
+    };
+    Cell::toned(state.to_ascii_uppercase(), tone)
+}
+
+fn after_colon(note: &str) -> String {
+    if note.is_empty() { String::new() } else { format!(": {note}") }
+}

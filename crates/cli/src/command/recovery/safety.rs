@@ -1,0 +1,167 @@
+//! `holdfast service approve|unplace` and `holdfast switch …`: what people do about moves that are held.
+
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec, SafetySwitch};
+use holdfast_types::{PoolName, ResourceName, ServiceId};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::{Client, rpc};
+use crate::output::{Page, json};
+use crate::session::{Outcome, Session};
+
+/// Most switches that are read for a warning.
+const MOST_SWITCHES: u32 = 1000;
+/// Most switches that get a warning.
+const MOST_NAMED: usize = 5;
+
+/// The safety rules that a command overrides.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct Overriding {
+    /// Go on although this safety rule refuses, which the audit log records; repeatable.
+    #[arg(long = "override-rule", value_name = "NAME")]
+    rules: Vec<ResourceName>,
+}
+
+impl Overriding {
+    /// The names of the rules, as requests carry them.
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.rules.iter().map(ToString::to_string).collect()
+    }
+}
+
+/// Arguments of `service approve`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ApproveArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Pool to which the held move leads, which `holdfast explain` shows.
+    #[arg(long, value_name = "POOL")]
+    to: PoolName,
+    /// Reason for the approval, recorded in the audit log.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
+    reason: String,
+    #[command(flatten)]
+    overriding: Overriding,
+}
+
+/// Arguments of `service unplace`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UnplaceArgs {
+    /// Service, as `name` or `namespace/name`.
+    service: ServiceId,
+    /// Reason for ending the placement, recorded in the audit log.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
+    reason: String,
+}
+
+/// Commands of `switch`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum SwitchArgs {
+    /// Turn a switch on, so that its safety rules allow moves again.
+    On(TurnArgs),
+    /// Turn a switch off, so that its safety rules refuse every move.
+    Off(TurnArgs),
+}
+
+/// Arguments of `switch on` and `switch off`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct TurnArgs {
+    /// Name of the switch, which `holdfast list switches` shows.
+    name: ResourceName,
+    /// Reason for the new position, recorded in the audit log.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
+    reason: String,
+}
+
+/// Lets one held move happen.
+pub(crate) async fn approve(args: ApproveArgs, session: &Session) -> Outcome {
+    let ApproveArgs { service, to, reason, overriding } = args;
+    let client = session.client()?;
+    let message = pb::ApproveMoveRequest {
+        request_id: client.request_id(),
+        service: service.to_string(),
+        pool: to.to_string(),
+        reason,
+        override_rules: overriding.names(),
+        ..Default::default()
+    };
+    let what = format!("approve the move of service {service}");
+    let answer = rpc!(client.call(what), overrides.approve_move(message)).await?;
+    let text = format!("{service} moves to pool {to} (index {})", answer.index);
+    session.finish(&Page::line(json::of(&answer), text))
+}
+
+/// Ends what a plan has laid on a service.
+pub(crate) async fn unplace(args: UnplaceArgs, session: &Session) -> Outcome {
+    let UnplaceArgs { service, reason } = args;
+    let client = session.client()?;
+    let message = pb::EndPlacementRequest {
+        request_id: client.request_id(),
+        service: service.to_string(),
+        reason,
+        ..Default::default()
+    };
+    let what = format!("end the placement of service {service}");
+    let answer = rpc!(client.call(what), overrides.end_placement(message)).await?;
+    let text = format!("{service} follows its declaration again (index {})", answer.index);
+    session.finish(&Page::line(json::of(&answer), text))
+}
+
+/// Turns a switch on or off.
+pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
+    let (enabled, position, TurnArgs { name, reason }) = match args {
+        SwitchArgs::On(args) => (true, "on", args),
+        SwitchArgs::Off(args) => (false, "off", args),
+    };
+    let resource = Resource { name, spec: ResourceSpec::Switch(SafetySwitch { enabled, reason }) };
+    let (key, client) = (resource.key(), session.client()?);
+    // A misspelt name would create a switch, and leave the meant one as it is.
+    crate::command::resources::stored(&client, &key, false).await?;
+    let message = pb::ApplyResourceRequest {
+        request_id: client.request_id(),
+        resource: Some(resource.to_proto()),
+        ..Default::default()
+    };
+    let what = format!("turn {key} {position}");
+    let index = rpc!(client.settle(what), resources.apply_resource(message)).await?.index;
+    let data = serde_json::json!({ "name": key.name.as_str(), "enabled": enabled, "index": index });
+    session.finish(&Page::line(data, format!("{key} is {position} (index {index})")))
+}
+
+/// A warning for each switch that is off, with the command that turns it on; none if the agent does not tell.
+pub(crate) async fn switches_off(client: &Client) -> Vec<(String, String)> {
+    let message = pb::ListResourcesRequest {
+        kind: ResourceKind::Switch.to_string(),
+        consistency: pb::Consistency::Stale.into(),
+        page_size: MOST_SWITCHES,
+        ..Default::default()
+    };
+    let answer = rpc!(client.call("list switches"), resources.list_resources(message));
+    let entries = answer.await.map(|answer| answer.entries).unwrap_or_default();
+    let stored = entries.iter().filter_map(|entry| crate::command::resources::resource(entry).ok());
+    stored.filter_map(|resource| warning(&resource)).take(MOST_NAMED).collect()
+}
+
+fn warning(Resource { name, spec }: &Resource) -> Option<(String, String)> {
+    let ResourceSpec::Switch(SafetySwitch { enabled: false, reason }) = spec else { return None };
+    let why = if reason.is_empty() { String::new() } else { format!(" ({reason})") };
+    let text = format!("switch {name} is OFF{why}: no service under its safety rules fails over");
+    Some((text, format!("holdfast switch on {name} --reason …")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_switch_that_is_off_gets_a_warning() {
+        let told = |enabled| {
+            let spec = ResourceSpec::Switch(SafetySwitch { enabled, reason: "migration".into() });
+            warning(&Resource { name: "moves".parse().expect("a name"), spec })
+        };
+        assert_eq!(told(true), None);
+        let (text, next) = told(false).expect("it is off");
+        assert!(text.starts_with("switch moves is OFF (migration): "), "{text}");
+        assert!(next.starts_with("holdfast switch on moves "), "{next}");
+    }
+}

@@ -1,0 +1,74 @@
+//! `holdfast region …`: the groups of regions, and evacuations without a declared plan.
+
+mod groups;
+mod open_alerts;
+mod rebuild;
+mod register;
+
+use futures_util::FutureExt as _;
+use holdfast_types::{RegionName, ResourceName};
+use holdfast_wire::pb::v1 as pb;
+
+pub(crate) use self::groups::check_may_leave;
+use super::recovery::plan::{StartArgs, start};
+use crate::session::{Outcome, Session};
+
+/// Commands of `region`.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Args {
+    /// Show each region with its agents, its group and its zones.
+    List,
+    /// Give a region its own group, which decides for its zones also while it is cut off.
+    Add {
+        /// The region, in which agents run already.
+        region: RegionName,
+    },
+    /// Give a region's zones to the global group, and end its group.
+    Remove(groups::RemoveArgs),
+    /// Make a region's group decide again after agents were lost for good.
+    Rebuild(rebuild::Args),
+    /// Move all services out of a region in waves, until `region return`.
+    Evacuate(EvacuateArgs),
+    /// End the evacuation of a region, in waves.
+    Return(RegionArgs),
+}
+
+/// Arguments of `region evacuate`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct EvacuateArgs {
+    #[command(flatten)]
+    common: RegionArgs,
+    /// Region or pool that takes the clients [default: each service's other pools].
+    #[arg(long, value_name = "PLACE")]
+    to: Option<ResourceName>,
+}
+
+/// Arguments of both directions.
+#[derive(Debug, clap::Args)]
+pub(crate) struct RegionArgs {
+    /// Region of the pools.
+    region: RegionName,
+    /// Most services in one wave [default: all whose dependencies have moved].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..), value_name = "NUMBER")]
+    wave_size: Option<u16>,
+    #[command(flatten)]
+    start: StartArgs,
+}
+
+/// Runs a command about a region.
+pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
+    let (args, to, back) = match args {
+        Args::List => return groups::list(session).boxed_local().await,
+        Args::Add { region } => return groups::add(&region, session).boxed_local().await,
+        Args::Remove(args) => return groups::remove(&args, session).boxed_local().await,
+        Args::Rebuild(args) => return rebuild::run(&args, session).boxed_local().await,
+        Args::Evacuate(EvacuateArgs { common, to }) => (common, to, false),
+        Args::Return(common) => (common, None, true),
+    };
+    let region = args.region.to_string();
+    let what = format!("{} region {region}", if back { "return to" } else { "evacuate" });
+    let to = to.map(|place| place.to_string()).unwrap_or_default();
+    let wave_size = args.wave_size.unwrap_or_default().into();
+    let of = pb::run_terms::Of::Evacuation(pb::Evacuation { region, to, back, wave_size });
+    start(session, of, &what, args.start).await
+}

@@ -1,0 +1,280 @@
+//! `holdfast apply -f FILE`: declares what stands in manifests, zones first.
+//!
+//! ```text
+//! files ─▶ documents in order ─▶ sent, many at a time ─▶ what the set has beside them is deleted ─▶ report
+//! ```
+//!
+//! Everything is read and checked before anything is sent, so that a mistake in the last document changes nothing.
+//! Each document is a request of its own, with a number made of the command's: a repetition with the same
+//! `--request-id` and the same files does nothing twice. How many are sent at once says [`batch`].
+
+mod batch;
+mod bindings;
+mod exported;
+mod files;
+mod lints;
+mod partial_failure;
+mod prune;
+mod report;
+mod send;
+mod target_group;
+
+use std::path::PathBuf;
+
+use holdfast_types::logic_version::RESILIENCE_TARGETS;
+use holdfast_types::spec::Zone;
+use holdfast_wire::pb::v1 as pb;
+
+use crate::client::Client;
+use crate::command::resources::history;
+use crate::command::resources::history::unconfirmed::Trial;
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::humanize;
+use crate::manifest::Manifest;
+use crate::session::{Outcome, Session};
+use crate::survey::knowing;
+use batch::Sent;
+use prune::Surplus;
+
+pub(crate) use bindings::{RedundantBinding, outdone};
+pub(crate) use files::{Values, documents, name_of, sorted};
+pub(crate) use lints::{MAX_ASKED, missing_key, too_slow, without_target};
+pub(crate) use target_group::{client_for, region_with};
+
+/// Arguments of `apply`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// Manifest files or directories (YAML, JSON or TOML), or - for standard input (YAML or JSON); may be given again.
+    ///
+    /// A YAML file may hold 101,000 documents and 256 MiB, enough for all services that `holdfast export` prints.
+    #[arg(long, short, required = true, value_name = "FILE", num_args = 1..)]
+    file: Vec<PathBuf>,
+    #[command(flatten)]
+    values: Values,
+    /// Check the manifests on this machine (client) or at the cluster (server), and change nothing.
+    #[arg(long, value_enum, value_name = "WHERE")]
+    dry_run: Option<DryRun>,
+    /// Fail if the dry run has warnings, such as a service of tier 0 without an owner.
+    #[arg(long, requires = "dry_run")]
+    strict: bool,
+    /// Refuse the change unless this revision is stored; 0 only creates; for a single document.
+    #[arg(long, value_name = "REVISION")]
+    if_revision: Option<u64>,
+    /// Exit with code 2 if the command changes something, or would without `--dry-run`.
+    #[arg(long)]
+    exit_code: bool,
+    #[command(flatten)]
+    note: history::Note,
+    /// Name of the set that the documents belong to, such as a team or a repository.
+    #[arg(long, default_value = "", value_name = "NAME", hide_default_value = true)]
+    owner: String,
+    /// Move declarations that belong to another set into this one.
+    #[arg(long, requires = "owner")]
+    take_over: bool,
+    /// Delete the declarations of the set that these documents lack.
+    #[arg(long, requires = "owner")]
+    prune: bool,
+    /// Prune even if that deletes more than a fifth of the set.
+    #[arg(long, requires = "prune")]
+    prune_any: bool,
+}
+
+/// Where a dry run ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum DryRun {
+    /// This machine checks the manifests, and shows what it would send.
+    Client,
+    /// The cluster checks whether it would accept the manifests.
+    Server,
+}
+
+/// The revision that must be stored, and whether nothing is to be changed.
+type Condition = (Option<u64>, bool);
+
+/// What came of one document.
+#[derive(Debug, Default)]
+struct Applied {
+    kind: &'static str,
+    name: String,
+    changed: bool,
+    revision: u64,
+    index: u64,
+    /// The region group whose log the index is of.
+    group: Option<String>,
+    warnings: Vec<String>,
+    /// Of a zone: its ALIASes that led to nothing when it was declared.
+    dead: Vec<pb::DeadAlias>,
+    /// Of a service: the name that it answers.
+    answers: Option<String>,
+}
+
+impl Applied {
+    /// Whether the document has ended, and nothing is stored under its name.
+    fn is_skipped(&self) -> bool {
+        !self.changed && self.revision == 0
+    }
+}
+
+/// What came of a run.
+#[derive(Debug, Default)]
+struct ApplyResults {
+    applied: Vec<Applied>,
+    /// Keys of what is deleted, or would be.
+    deleted: Vec<String>,
+    /// Why it stopped before its end.
+    stopped: Option<Failure>,
+}
+
+/// Applies the manifests.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let documents = documents(&args.file, &args.values)?;
+    if args.if_revision.is_some() && documents.len() != 1 {
+        let message =
+            format!("--if-revision is about one document, and {} are given", documents.len());
+        return Err(Failure::usage(message).next("apply the document in a file of its own"));
+    }
+    if args.dry_run == Some(DryRun::Client) {
+        let page = report::intended(&documents);
+        session.out.page(&page)?;
+        return check_warned(args, page.warned()).map(|()| Exit::Success);
+    }
+    let validate_only = args.dry_run == Some(DryRun::Server);
+    let client = able(session.client()?, &documents).await?;
+    let note = note_of(args, &client);
+    let client = history::noting(client, note).await?;
+    let surplus = match args.prune {
+        true => {
+            files::check_folders(&args.file)?;
+            prune::surplus(&client, &args.owner, &documents, args.prune_any).await?
+        }
+        false => Surplus::default(),
+    };
+    let condition = (args.if_revision, validate_only);
+    let ApplyResults { mut applied, deleted, stopped } =
+        carry_out(&client, &documents, &surplus, condition).await;
+    if stopped.is_none() {
+        bindings::judge(&client, &documents, &mut applied).await;
+        lints::judge_matchers(&client, &documents, &mut applied).await;
+        lints::judge_journeys(&client, &documents, &mut applied).await;
+    }
+    let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
+    let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);
+    let trial = match may_wait && !validate_only {
+        true => Trial::of(&client, &args.note).await,
+        false => None,
+    };
+    let (mut printed, mut warned) = (Ok(()), 0);
+    if stopped.is_none() || !applied.is_empty() {
+        let trial = trial.as_ref().filter(|_| changed);
+        let page = report::page(&applied, &deleted, validate_only, trial);
+        (printed, warned) = (session.out.page(&page), page.warned());
+    }
+    // The refusal is told, whatever became of the page.
+    if let Some(failure) = stopped {
+        return Err(match &trial {
+            _ if validate_only => report::beside(failure, &applied),
+            Some(trial) => trial.beside(failure),
+            None => failure,
+        });
+    }
+    printed?;
+    check_warned(args, warned)?;
+    Ok(if args.exit_code && changed { Exit::Differs } else { Exit::Success })
+}
+
+/// A client of the members that know every key of these documents; an older one would drop it.
+async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure> {
+    let versions = documents.iter().filter_map(|document| match document {
+        Manifest::Service(service) => Some(holdfast_types::stored::needed_for(service)),
+        _ => None,
+    });
+    let needed = versions.max().unwrap_or(1);
+    if needed >= RESILIENCE_TARGETS { knowing(&client, needed).await } else { Ok(client) }
+}
+
+/// Counts warnings as errors where `--strict` says so.
+fn check_warned(args: &Args, warned: usize) -> Result<(), Failure> {
+    if !args.strict || warned == 0 {
+        return Ok(());
+    }
+    let message = format!("--strict takes {} for an error", humanize::count(warned, "warning"));
+    Err(Failure::error(message).next("do what the warnings say, or leave out --strict"))
+}
+
+/// What is said of the changes of this run.
+fn note_of(args: &Args, client: &Client) -> pb::ChangeNote {
+    let (owner, take_over) = (args.owner.clone(), args.take_over);
+    pb::ChangeNote { owner, take_over, ..args.note.to_proto(client) }
+}
+
+/// Sends the documents, then deletes the surplus of their set. Nothing follows what is not taken.
+async fn carry_out(
+    client: &Client,
+    documents: &[Manifest],
+    surplus: &Surplus,
+    condition: Condition,
+) -> ApplyResults {
+    let (_, validate_only) = condition;
+    let sent = send::all(client, documents, condition).await;
+    let is_refused = sent.iter().flatten().any(Result::is_err);
+    let deletions: Vec<Sent<()>> = match is_refused || validate_only {
+        true => surplus.keys.iter().map(|_| None).collect(),
+        false => prune::delete(client, surplus).await,
+    };
+    let ends = partial_failure::of(documents, &sent, &surplus.keys, &deletions);
+    let mut came = ApplyResults::default();
+    for outcome in sent.into_iter().flatten() {
+        match outcome {
+            Ok(one) => came.applied.push(one),
+            Err(failure) => drop(came.stopped.get_or_insert(failure)),
+        }
+    }
+    for (key, outcome) in surplus.keys.iter().zip(deletions) {
+        match outcome {
+            Some(Err(failure)) => drop(came.stopped.get_or_insert(failure)),
+            None if is_refused || !validate_only => {}
+            None | Some(Ok(())) => came.deleted.push(key.to_string()),
+        }
+    }
+    came.stopped =
+        came.stopped.map(|failure| partial_failure::with_parts(failure, &ends, validate_only));
+    came
+}
+
+/// Declares what one manifest says, and says what came of it. `client` sends `note` with the change.
+pub(crate) async fn declare(
+    client: &Client,
+    document: &Manifest,
+    note: &history::Note,
+    session: &Session,
+) -> Outcome {
+    let client = &client_for(client, document, &[]);
+    let mut applied = [send::one(client, document, 0, (None, false)).await?];
+    let documents = std::slice::from_ref(document);
+    bindings::judge(client, documents, &mut applied).await;
+    lints::judge_matchers(client, documents, &mut applied).await;
+    let trial = if applied[0].changed { Trial::of(client, note).await } else { None };
+    session.finish(&report::page(&applied, &[], false, trial.as_ref()))
+}
+
+/// Whether the cluster would change anything if this were declared. Errors: it would refuse it, or no member answers.
+pub(crate) async fn would_change(client: &Client, document: &Manifest) -> Result<bool, Failure> {
+    Ok(send::one(&client_for(client, document, &[]), document, 0, (None, true)).await?.changed)
+}
+
+/// Declares one zone and says what came of it. `client` sends `note` with the change.
+pub(crate) async fn declare_zone(
+    client: &Client,
+    zone: &Zone,
+    condition: Condition,
+    note: &history::Note,
+    session: &Session,
+) -> Outcome {
+    let (_, validate_only) = condition;
+    let client = &client.apart().about(Some(format!("name/{}", zone.name)));
+    let applied = send::zone(client, zone, 0, condition).await?;
+    let waits = applied.changed && !validate_only;
+    let trial = if waits { Trial::of(client, note).await } else { None };
+    session.finish(&report::page(&[applied], &[], validate_only, trial.as_ref()))
+}

@@ -1,0 +1,156 @@
+//! Matchers that can only be meant for alerts from outside, or that somebody mistyped.
+
+use std::collections::BTreeSet;
+
+use holdfast_ops::alert::{ALERT_LABELS, Matcher};
+use holdfast_ops::resource::{DeclaredRoute, Resource, ResourceSpec};
+
+use super::MAX_NAMED;
+use crate::client::Client;
+use crate::command::monitoring::label_values::{KnownLabelValues, matchers_of};
+use crate::command::resources::apply::Applied;
+use crate::humanize;
+use crate::manifest::Manifest;
+
+/// What the matchers of a declaration give rise to, whatever the cluster has.
+pub(in crate::command::resources::apply) fn of_resource(resource: &Resource) -> Vec<String> {
+    let matchers = matchers_of(&resource.spec);
+    let mut names: BTreeSet<&str> = matchers.iter().map(Matcher::name).collect();
+    if let ResourceSpec::AlertRoute(route) = &resource.spec {
+        add_groups(route, &mut names);
+    }
+    names.retain(|name| !ALERT_LABELS.contains(name));
+    let names: Vec<&str> = names.into_iter().collect();
+    let odd = (!names.is_empty()).then(|| {
+        format!(
+            "only alerts from outside can have the label {}; those of Holdfast have {}",
+            humanize::first(&names, MAX_NAMED),
+            ALERT_LABELS.join(", ")
+        )
+    });
+    let doubts = odd.into_iter().chain(KnownLabelValues::everywhere().doubts(&matchers));
+    let (kind, name) = (resource.spec.kind().noun(), &resource.name);
+    doubts.map(|doubt| format!("{kind} {name}: {doubt}")).collect()
+}
+
+/// Adds the names of the labels by which a route and those below it group alerts.
+fn add_groups<'a>(route: &'a DeclaredRoute, names: &mut BTreeSet<&'a str>) {
+    let grouped = route.group_by.iter().flatten().map(String::as_str);
+    names.extend(grouped.filter(|name| *name != "..."));
+    route.routes.iter().for_each(|below| add_groups(below, names));
+}
+
+/// Warns of changed matchers that name a service, a zone or a region which does not exist.
+///
+/// The cluster is asked only if the documents of the run lack one.
+pub(in crate::command::resources::apply) async fn judge_matchers(
+    client: &Client,
+    documents: &[Manifest],
+    applied: &mut [Applied],
+) {
+    let changed = documents.iter().zip(applied).filter_map(|(document, one)| match document {
+        Manifest::Resource(resource) if one.changed => Some((matchers_of(&resource.spec), one)),
+        _ => None,
+    });
+    let changed: Vec<(Vec<Matcher>, &mut Applied)> = changed.collect();
+    let mut known = declared_by(documents);
+    if changed.iter().all(|(matchers, _)| known.doubts(matchers).is_empty()) {
+        return;
+    }
+    // Whoever may not read what is declared is told nothing of it.
+    if known.ask(&mut client.apart()).await.is_err() {
+        return;
+    }
+    for (matchers, one) in changed {
+        let subject = format!("{} {}", one.kind, one.name);
+        let doubts = known.doubts(&matchers).into_iter();
+        one.warnings.extend(doubts.map(|doubt| format!("{subject}: {doubt}")));
+    }
+}
+
+/// What the documents declare; a dry run stores none of it.
+fn declared_by(documents: &[Manifest]) -> KnownLabelValues {
+    let mut known = KnownLabelValues::declared();
+    for document in documents {
+        match document {
+            Manifest::Service(service) => known.add_service(service),
+            Manifest::Zone(zone) => known.add("zone", [zone.name.to_string()]),
+            Manifest::Resource(_) => {}
+        }
+    }
+    known
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_ops::alert::{ENDPOINT_LABELS, labels_of_endpoint};
+    use holdfast_ops::resource::ResourceKind;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::manifest::sample;
+
+    fn told(kind: ResourceKind, spec: Value) -> Vec<String> {
+        let spec = ResourceSpec::read(kind, spec).expect("it is right");
+        of_resource(&Resource { name: "one".parse().expect("a name"), spec })
+    }
+
+    #[test]
+    fn a_label_that_no_alert_of_holdfast_has_is_told() {
+        let below = json!([{ "matchers": ["servce=shop"], "group_by": ["...", "regon"] }]);
+        let route = json!({ "matchers": ["severity=critical"], "receiver": "a", "routes": below });
+        let doubt = told(ResourceKind::AlertRoute, route).join("\n");
+        assert!(doubt.contains("can have the label regon, servce; those of Holdfast"), "{doubt}");
+        for (matcher, is_known) in [("service=shop", true), ("servce=shop", false)] {
+            let until = "2027-01-05T18:00:00Z";
+            let silence = json!({ "matchers": [matcher], "comment": "a", "until": until });
+            assert_eq!(told(ResourceKind::Silence, silence).is_empty(), is_known, "{matcher}");
+            let rule = json!({ "matchers": [matcher] });
+            assert_eq!(told(ResourceKind::IncidentRule, rule).is_empty(), is_known, "{matcher}");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_value_below_a_route_is_told() {
+        let below = json!([{ "matchers": ["severity=crit"] }]);
+        let doubts = told(ResourceKind::AlertRoute, json!({ "receiver": "a", "routes": below }));
+        let expected = "alertroute one: no severity of Holdfast is called \"crit\"; \
+            there are critical, error, info, warning";
+        assert_eq!(doubts, [expected]);
+    }
+
+    #[test]
+    fn a_mistyped_value_in_a_safety_rule_is_told() {
+        let rule = json!({ "matchers": ["tier=tier-0"], "min_regions": 1 });
+        let expected = "safetyrule one: no tier is called \"tier-0\"; there are 0, 1, 2, 3, 4";
+        assert_eq!(told(ResourceKind::SafetyRule, rule), [expected]);
+    }
+
+    #[test]
+    fn a_mistyped_signal_of_a_drill_is_told() {
+        let drill = json!({ "plan": "away", "abort_on": ["alertname=ServceDown"] });
+        assert!(told(ResourceKind::Drill, drill).concat().contains("is called \"ServceDown\""));
+    }
+
+    #[test]
+    fn a_service_that_the_same_run_declares_is_known() {
+        let service = sample::service(sample::SERVICE);
+        let known = declared_by(&[Manifest::Service(service)]);
+        for (matcher, is_known) in [("service=shop", true), ("service=shpo", false)] {
+            let matcher = matcher.parse().expect("valid");
+            assert_eq!(known.doubts(&[matcher]).is_empty(), is_known);
+        }
+    }
+
+    #[test]
+    fn the_labels_of_endpoints_are_known() {
+        let service = sample::service(sample::SERVICE);
+        for endpoint in service.endpoints() {
+            let labels = labels_of_endpoint(&service, Some(&"team-a".to_owned()), endpoint);
+            for (name, _) in labels.iter() {
+                assert!(ENDPOINT_LABELS.contains(&name), "{name}");
+                assert!(ALERT_LABELS.contains(&name), "{name}");
+            }
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! Sends documents: each as a request of its own, and a large zone in parts.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_ops::resource::{Resource, ResourceKind};
+use holdfast_types::spec::{Service, Zone};
+use holdfast_wire::Convert as _;
+use holdfast_wire::pb::v1 as pb;
+use prost::Message as _;
+
+use super::batch::{self, Sent};
+use super::files::rank;
+use super::lints::{self, Floor};
+use super::{Applied, Condition, client_for, exported, region_with};
+use crate::client::{Client, registry, rpc};
+use crate::command::monitoring::label_values::matchers_of;
+use crate::failure::Failure;
+use crate::manifest::Manifest;
+
+/// The most bytes of a message; members take 1 MiB.
+const MAX_MESSAGE: usize = 900 * 1024;
+/// The least time for a zone that is larger than that.
+const LARGE_ZONE_TIME: Duration = Duration::from_secs(60);
+
+/// Sends documents kind by kind, until one is not taken.
+pub(super) async fn all(
+    client: &Client,
+    documents: &[Manifest],
+    condition: Condition,
+) -> Vec<Sent<Applied>> {
+    let mut skipped_windows: Vec<String> = Vec::new();
+    let mut sent: Vec<Sent<Applied>> = Vec::with_capacity(documents.len());
+    for kind in documents.chunk_by(|one, next| rank(one) == rank(next)) {
+        let send = async |document: &Manifest, part| {
+            if let Some(kept) = Box::pin(keep_regional(client, document, part, condition)).await? {
+                return Ok(kept);
+            }
+            // Each has the whole time for itself.
+            let client = client_for(client, document, documents);
+            let (adapted, warning) = exported::without_windows(document, &skipped_windows).unzip();
+            let document = adapted.as_ref().unwrap_or(document);
+            let mut applied = one(&client, document, part, condition).await?;
+            applied.warnings.extend(warning);
+            Ok::<_, Failure>(applied)
+        };
+        let of_kind = batch::send(kind, sent.len(), documents.len(), send).await;
+        let skipped = of_kind.iter().flatten().flatten().filter(|it| it.is_skipped());
+        let windows = skipped.filter(|it| it.kind == ResourceKind::Maintenance.noun());
+        skipped_windows.extend(windows.map(|it| it.name.clone()));
+        sent.extend(of_kind);
+        if sent.iter().flatten().any(Result::is_err) {
+            break;
+        }
+    }
+    sent.resize_with(documents.len(), || None);
+    if !sent.iter().flatten().any(Result::is_err) {
+        judge_targets(client, documents, &mut sent).await;
+    }
+    sent
+}
+
+/// Sends a document to the region group that has it unchanged as its own; `None` if none has.
+async fn keep_regional(
+    client: &Client,
+    document: &Manifest,
+    part: usize,
+    condition: Condition,
+) -> Result<Option<Applied>, Failure> {
+    let Some(region) = region_with(client, document).await else { return Ok(None) };
+    // It may be the copy of a deleted global one. A region drops that before it judges a dry run.
+    match one(&region, document, part, (None, true)).await {
+        Ok(tried) if !tried.changed => {}
+        Err(failure) if !failure.is_denied() => return Err(failure),
+        _ => return Ok(None),
+    }
+    let mut kept = one(&region, document, part, condition).await?;
+    let warning = format!(
+        "{} {} stays in group {}; to extend it to all groups, apply it with --in global",
+        kept.kind,
+        kept.name,
+        region.group().unwrap_or_default()
+    );
+    kept.warnings.push(warning);
+    Ok(Some(kept))
+}
+
+/// Warns of records without a target in the zones that changed, once the services of the run are there too.
+async fn judge_targets(client: &Client, documents: &[Manifest], sent: &mut [Sent<Applied>]) {
+    let (services, mut left) = (lints::names_of_services(documents), lints::MAX_ASKED);
+    for (document, sent) in documents.iter().zip(sent) {
+        if let (Manifest::Zone(zone), Some(Ok(applied))) = (document, sent)
+            && applied.changed
+        {
+            let owner = client_for(client, document, &[]);
+            let told = lints::without_target(&owner, zone, &services, &mut left).await;
+            applied.warnings.extend(told);
+        }
+    }
+}
+
+/// Sends one document, as this part of the command.
+pub(super) async fn one(
+    client: &Client,
+    document: &Manifest,
+    part: usize,
+    condition: Condition,
+) -> Result<Applied, Failure> {
+    match document {
+        Manifest::Zone(one) => zone_alone(client, one, part, condition).await,
+        Manifest::Service(one) => service(client, one, part, condition).await,
+        Manifest::Resource(one) => resource(client, one, part, condition).await,
+    }
+}
+
+async fn resource(
+    client: &Client,
+    resource: &Resource,
+    part: usize,
+    (if_revision, validate_only): Condition,
+) -> Result<Applied, Failure> {
+    let mut resource = resource.clone();
+    // Boxed, because few documents need it and many are under way at once.
+    let adapted = Box::pin(exported::adapt(client, &mut resource)).await;
+    let message = pb::ApplyResourceRequest {
+        request_id: client.request_id_of_part(part),
+        resource: Some(resource.to_proto()),
+        if_revision,
+        validate_only,
+        ..Default::default()
+    };
+    let (kind, name) = (resource.spec.kind().noun(), resource.name.to_string());
+    let what = format!("apply {kind} {name}");
+    let answer = rpc!(client.settle(what), resources.apply_resource(message));
+    let pb::ApplyResourceResponse { index, revision, changed } = match answer.await {
+        Ok(answer) => answer,
+        Err(refusal) if refusal.message().contains("there is no service ") => {
+            return Err(match client.sole_group() {
+                Some(group) => refusal.also(format!(
+                    "it can name only services of group {group}, so declare one {kind} for each group"
+                )),
+                None => refusal,
+            });
+        }
+        Err(refusal) => return Box::pin(exported::skip(client, &resource, refusal)).await,
+    };
+    let mut warnings = if changed { lints::of_resource(&resource) } else { Vec::new() };
+    warnings.extend(adapted);
+    if changed
+        && resource.spec.kind() == ResourceKind::StatusPage
+        && !matchers_of(&resource.spec).is_empty()
+        && let Some(group) = client.sole_group()
+    {
+        warnings.push(format!("{kind} {name}: its matchers select only services of group {group}"));
+    }
+    let group = client.told().group.get().cloned();
+    Ok(Applied { kind, name, changed, revision, index, group, warnings, ..Applied::default() })
+}
+
+/// Sends one zone, as this part of the command, and warns of its records without a target.
+pub(super) async fn zone(
+    client: &Client,
+    zone: &Zone,
+    part: usize,
+    condition: Condition,
+) -> Result<Applied, Failure> {
+    let mut applied = zone_alone(client, zone, part, condition).await?;
+    if applied.changed {
+        let (services, mut left) = (BTreeSet::new(), lints::MAX_ASKED);
+        let told = lints::without_target(client, zone, &services, &mut left).await;
+        applied.warnings.extend(told);
+    }
+    Ok(applied)
+}
+
+async fn zone_alone(
+    client: &Client,
+    zone: &Zone,
+    part: usize,
+    (if_revision, validate_only): Condition,
+) -> Result<Applied, Failure> {
+    let message = pb::ApplyZoneRequest {
+        request_id: client.request_id_of_part(part),
+        zone: Some(zone.to_proto()),
+        if_revision,
+        validate_only,
+    };
+    let what = format!("apply zone {}", zone.name);
+    let answer = if message.encoded_len() <= MAX_MESSAGE {
+        client
+            .settle(what, async |channel| {
+                registry(channel).apply_zone(client.request(message.clone())).await
+            })
+            .await?
+    } else {
+        let mut client = client.apart();
+        client.allow(LARGE_ZONE_TIME);
+        let parts = Arc::new(in_parts(message));
+        client
+            .settle(what, async |channel| {
+                // Each part is copied when it leaves, while the agent reads those before it.
+                let parts = Arc::clone(&parts);
+                let copies = (0..parts.len()).map(move |place| parts[place].clone());
+                let copies = futures_util::stream::iter(copies);
+                registry(channel).apply_large_zone(client.request(copies)).await
+            })
+            .await?
+    };
+    let answer = answer.value;
+    Ok(Applied {
+        kind: "zone",
+        name: zone.name.to_string(),
+        changed: answer.changed,
+        revision: answer.revision,
+        index: answer.index,
+        group: client.told().group.get().cloned(),
+        warnings: answer
+            .missing_keys
+            .iter()
+            .map(|one| client.told().aim(&lints::missing_key(&zone.name, one)))
+            .chain(lints::emptied(zone, answer.records_before as usize))
+            .chain(lints::of_zone(zone))
+            .collect(),
+        dead: answer.dead_aliases,
+        answers: None,
+    })
+}
+
+/// A request whose records go in messages of their own.
+fn in_parts(mut request: pb::ApplyZoneRequest) -> Vec<pb::ApplyLargeZoneRequest> {
+    let zone = request.zone.get_or_insert_default();
+    let records = std::mem::take(&mut zone.records);
+    let mut parts = vec![pb::ApplyLargeZoneRequest { request: Some(request), records: vec![] }];
+    let mut bytes = MAX_MESSAGE;
+    for record in records {
+        // Each is told with its tag and length.
+        let more = record.encoded_len() + 8;
+        if bytes + more > MAX_MESSAGE {
+            parts.push(pb::ApplyLargeZoneRequest::default());
+            bytes = 0;
+        }
+        bytes += more;
+        parts.last_mut().expect("there is one").records.push(record);
+    }
+    parts
+}
+
+async fn service(
+    client: &Client,
+    service: &Service,
+    part: usize,
+    (if_revision, validate_only): Condition,
+) -> Result<Applied, Failure> {
+    let message = pb::ApplyServiceRequest {
+        request_id: client.request_id_of_part(part),
+        service: Some(service.to_proto()),
+        if_revision,
+        validate_only,
+    };
+    let what = format!("apply service {}", service.id);
+    let answer = rpc!(client.settle(what), registry.apply_service(message)).await?;
+    let floor = Floor::Set(Duration::from_millis(answer.ttl_floor_ms));
+    let mut warnings = lints::of_service(service, floor);
+    warnings.extend(lints::gone(&service.id, &answer.endpoints_gone));
+    warnings.extend(lints::in_clear(&service.id, &answer.secrets_in_clear));
+    warnings.extend(lints::too_slow(&service.id, &answer.recovery_shortfall));
+    if !answer.loops_through.is_empty() {
+        warnings.push(format!(
+            "service {}: its endpoints lead back to it through service {}, so DNS loops when both fail over; \
+             use the other service's endpoints instead of its name",
+            service.id, answer.loops_through
+        ));
+    }
+    if !answer.blind_after.is_empty() {
+        let losses = answer.blind_after.join(", or of ");
+        warnings.push(format!(
+            "{}: after the loss of {losses} no failure of it can be decided, because of quorum.regions",
+            service.id
+        ));
+    }
+    Ok(Applied {
+        kind: "service",
+        name: service.id.to_string(),
+        changed: answer.changed,
+        revision: answer.revision,
+        index: answer.index,
+        group: client.told().group.get().cloned(),
+        warnings,
+        dead: Vec::new(),
+        answers: Some(service.dns.name.to_string()),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_zone_goes_in_messages_that_members_take() {
+        let record = |number: u32| pb::Record {
+            name: format!("h{number}.example.test"),
+            ..Default::default()
+        };
+        let records: Vec<pb::Record> = (0..100_000).map(record).collect();
+        let zone = Some(pb::Zone { records: records.clone(), ..Default::default() });
+        let parts =
+            in_parts(pb::ApplyZoneRequest { zone, if_revision: Some(3), ..Default::default() });
+        assert!(parts.iter().all(|part| part.encoded_len() < 1 << 20), "{}", parts.len());
+        assert_eq!(parts[0].request.as_ref().and_then(|first| first.if_revision), Some(3));
+        let sent: Vec<pb::Record> = parts.into_iter().flat_map(|part| part.records).collect();
+        assert_eq!(sent, records);
+    }
+}

@@ -1,0 +1,111 @@
+//! Which group takes a document: the owner of its zone, or of the service that it is about.
+//!
+//! Kinds that hold in every group go to the global one, unless a document repeats a region's own.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_ops::resource::{Resource, ResourceState};
+use holdfast_state::regions::inherited_config::Descent;
+use holdfast_state::resources::revision::DeclarationKey;
+
+use super::prune::key_of;
+use crate::client::Client;
+use crate::command::resources;
+use crate::manifest::Manifest;
+use crate::output::AsOf;
+
+/// How long a group may take to show its version of a document.
+const LOOKUP: Duration = Duration::from_secs(3);
+/// Longest chain of documents that is followed to a service, such as drill, plan, plan, service.
+const MOST_STEPS: usize = 8;
+
+/// A client, with time of its own, of the group that takes one of these documents.
+pub(crate) fn client_for(client: &Client, document: &Manifest, all: &[Manifest]) -> Client {
+    let aimed = client.apart().about(object_of(document, all));
+    match document {
+        Manifest::Service(service) => aimed.declaring(&service.id),
+        Manifest::Zone(_) | Manifest::Resource(_) => aimed,
+    }
+}
+
+/// A client of the region group that stores exactly this silence, freeze or the like.
+///
+/// An export has such documents, and the global group would extend them to all services.
+pub(crate) async fn region_with(client: &Client, document: &Manifest) -> Option<Client> {
+    let Manifest::Resource(resource) = document else { return None };
+    let key = resource.key();
+    if Descent::of(key.kind) != Descent::Shared || client.group().is_some() {
+        return None;
+    }
+    let stored = async |group: Client| {
+        let group = group.with_as_of(AsOf::default());
+        let entry = Box::pin(resources::stored(&group, &key, false));
+        let entry = tokio::time::timeout(LOOKUP + group.leeway(), entry).await;
+        entry.ok()
+    };
+    // The answer also names the region groups.
+    if !stored(client.apart().about(None)).await?.is_err_and(|why| why.is_about_absence()) {
+        return None;
+    }
+    let holders = join_all(client.other_groups().into_iter().map(async |name: String| {
+        let entry = stored(client.in_group(&name)).await?.ok()?;
+        (resources::resource(&entry).ok()? == *resource).then_some(name)
+    }));
+    let name = holders.await.into_iter().flatten().next()?;
+    Some(client.in_group(&name))
+}
+
+/// The object whose owner takes a document. What it refers to may be new, and among `all`.
+fn object_of<'a>(mut document: &'a Manifest, all: &'a [Manifest]) -> Option<String> {
+    for _ in 0..MOST_STEPS {
+        let resource = match document {
+            Manifest::Zone(zone) => return Some(format!("name/{}", zone.name)),
+            Manifest::Service(service) => return Some(format!("name/{}", service.dns.name)),
+            Manifest::Resource(one) if Descent::of(one.spec.kind()) == Descent::Own => one,
+            Manifest::Resource(_) => return None,
+        };
+        let Some(needed) = anchor_of(resource) else { return Some(key_of(document).to_string()) };
+        match all.iter().find(|other| key_of(other) == needed) {
+            Some(other) => document = other,
+            None => return Some(needed.to_string()),
+        }
+    }
+    None
+}
+
+/// The first declaration that a resource needs in its own group.
+fn anchor_of(resource: &Resource) -> Option<DeclarationKey> {
+    let needed = ResourceState { spec: resource.spec.clone(), revision: 0 }.references();
+    needed.into_iter().map(|(_, key)| key).find(|key| match key {
+        DeclarationKey::Resource(key) => Descent::of(key.kind) == Descent::Own,
+        DeclarationKey::Service(_) | DeclarationKey::Zone(_) => true,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::manifest::sample::SERVICE;
+    use crate::manifest::{self, Format};
+
+    #[test]
+    fn a_document_follows_its_service_and_rights_stay_global() {
+        let head = SERVICE.lines().find(|line| line.starts_with("apiVersion")).expect("it has one");
+        let plain = |kind: &str, spec: &str| {
+            format!("---\n{head}\nkind: {kind}\nmetadata: {{ name: x }}\nspec: {spec}\n")
+        };
+        let text = [
+            SERVICE.to_owned(),
+            plain("Slo", "{ service: shop, target: 99.9 }"),
+            plain("Journey", "{ services: [cart] }"),
+            plain("Role", "{ allow: [read] }"),
+        ];
+        let all = manifest::parse(&text.concat(), Format::Yaml, Path::new(".")).expect("right");
+        let objects: Vec<_> = all.iter().map(|one| object_of(one, &all)).collect();
+        let name = Some("name/shop.example.test".to_owned());
+        assert_eq!(objects, [name.clone(), name, Some("service/cart".to_owned()), None]);
+    }
+}

@@ -1,0 +1,460 @@
+//! Reads that are answered without a quorum too, and then say how old they are.
+//!
+//! ```text
+//! what is agreed on ─▶ answer
+//!        └─ no quorum confirms it ─▶ what one member knows ─▶ answer, a line on standard error, `as_of` in the data
+//! ```
+//!
+//! An operator needs to see what was declared most when nothing can be changed. Whoever asks with `--stale` does not wait
+//! for a quorum at all. Whoever follows a member hears when it falls behind the others.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use holdfast_types::Timestamp;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::json;
+use tonic::transport::Channel;
+use tonic::{Response, Status};
+
+use crate::client::{Client, rpc};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::note;
+use crate::{clock, humanize};
+
+/// How long a read waits for a quorum before the members are asked whether there is one.
+const DOUBT_AFTER: Duration = Duration::from_secs(1);
+/// A quorum that was missed this lately may come back at once: a new leader is being elected.
+const ELECTION_MS: u64 = 4_000;
+/// How long a member may take to say how it stands.
+const LOOK: Duration = Duration::from_secs(1);
+/// How often a member that is followed is asked whether it still hears a quorum.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// Reads what is agreed on, or with `stale` what the member asked knows; `attempt` takes the consistency. Where no quorum
+/// confirms the first, the second is read, and people are told how old it is. Errors: no member answers, or a refusal.
+pub(crate) async fn read<T>(
+    client: &Client,
+    what: impl AsRef<str>,
+    stale: bool,
+    attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
+) -> Result<T, Failure> {
+    let (answer, is_stale) = read_in_silence(client, what, stale, attempt).await?;
+    if is_stale {
+        report_age(client).await;
+    }
+    Ok(answer)
+}
+
+/// The same, for whoever says itself how old it is; returns whether no quorum was asked.
+pub(crate) async fn read_in_silence<T>(
+    client: &Client,
+    what: impl AsRef<str>,
+    stale: bool,
+    attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
+) -> Result<(T, bool), Failure> {
+    let what = what.as_ref();
+    if stale {
+        seek_quorum(client).await;
+    }
+    if !stale && client.as_of().get().is_none() {
+        let fresh = client.call(what, async |channel| {
+            attempt(channel, pb::Consistency::Linearizable as i32).await
+        });
+        tokio::select! {
+            biased;
+            answer = with_quorum(client, fresh) => {
+                if let Some(answer) = answer? {
+                    return Ok((answer.value, false));
+                }
+            }
+            () = no_quorum(client) => {}
+        }
+        seek_quorum(client).await;
+        client.begin_again();
+    }
+    let answer =
+        client.call(what, async |channel| attempt(channel, pb::Consistency::Stale as i32).await);
+    Ok((answer.await?.value, true))
+}
+
+/// Awaits a call that needs a quorum. `None` if it failed, and a member may answer one that needs none.
+///
+/// Errors: a refusal, or no member answered anything meanwhile. A second try would only double that wait.
+pub(crate) async fn with_quorum<T>(
+    client: &Client,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<Option<T>, Failure> {
+    let (mut call, mut is_heard) = (pin!(call), false);
+    let meanwhile = async {
+        tokio::time::sleep(DOUBT_AFTER).await;
+        any_answers(client, client.timeout()).await
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = &mut call => answer,
+        true = meanwhile => {
+            is_heard = true;
+            call.await
+        }
+    };
+    match answer {
+        Err(failure) if failure.exit() == Exit::Unavailable => {
+            let is_heard = is_heard
+                || failure.reason().is_some()
+                || any_answers(client, client.remaining().max(LOOK)).await;
+            if is_heard { Ok(None) } else { Err(failure) }
+        }
+        answer => answer.map(Some),
+    }
+}
+
+/// Tells whether any member answers within this time.
+async fn any_answers(client: &Client, limit: Duration) -> bool {
+    let members = client.connection().members.iter();
+    let looks = members.map(|member| look_within(client, member, limit));
+    looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_ok()).await
+}
+
+/// What is stored, or nothing where there is nothing yet.
+pub(crate) fn existing<T>(stored: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match stored {
+        Ok(stored) => Ok(Some(stored)),
+        Err(failure) if failure.is_about_absence() => Ok(None),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Has a member asked that is in contact with a quorum; where none is, the one that knows most. An agent that was removed, or is
+/// cut off, knows only what was true then.
+pub(crate) async fn seek_quorum(client: &Client) {
+    if hears_quorum(client).await {
+        return;
+    }
+    if let Some(place) = best(&look_everywhere(client).await) {
+        client.prefer(&client.connection().members[place]);
+    }
+}
+
+/// Whether the member asked last is in contact with a quorum: what it does not know then does not exist.
+pub(crate) async fn hears_quorum(client: &Client) -> bool {
+    look(client, client.last_asked()).await.is_some_and(|seen| seen.quorum)
+}
+
+/// Waits until the member asked last tells nothing new while another one would, and says so. Where no other one would, it
+/// says that once and waits on.
+pub(crate) async fn fallen_behind(client: &Client) {
+    let mut is_told = false;
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let member = client.last_asked();
+        let problem = match look(client, member).await {
+            Some(seen) if !is_cut_off(&seen) => {
+                is_told = false;
+                continue;
+            }
+            Some(seen) => lag_in_words(&seen, clock::now()),
+            None => format!("{member} does not say whether it hears a quorum"),
+        };
+        if look_everywhere(client).await.iter().flatten().any(|seen| seen.quorum) {
+            note(&format!("! {problem}; going on at another member"));
+            return;
+        }
+        if !is_told {
+            note(&format!(
+                "! {problem}; no other member of the context hears one, so news comes later"
+            ));
+            is_told = true;
+        }
+    }
+}
+
+/// Whether a member has heard no quorum for longer than an election takes.
+pub(crate) fn is_cut_off(seen: &pb::GetClusterResponse) -> bool {
+    let unnoticed =
+        seen.timers.as_ref().map_or(0, |timers| timers.election_max_ms.saturating_mul(2));
+    !seen.quorum
+        && seen.quorum_lost_ms.is_none_or(|ago| ago.saturating_sub(unnoticed) > ELECTION_MS)
+}
+
+/// Since when a member hears nothing new.
+fn lag_in_words(seen: &pb::GetClusterResponse, now: Timestamp) -> String {
+    let node = seen.node.as_ref().map_or("", |node| &node.name);
+    let since = match seen.quorum_lost_ms {
+        Some(ago) => humanize::near(now.0.saturating_sub(ago), now),
+        None => "it started".to_owned(),
+    };
+    format!("{node} is behind: it has heard no quorum since {since}")
+}
+
+/// The place of the member whose answers are the newest.
+fn best(seen: &[Option<pb::GetClusterResponse>]) -> Option<usize> {
+    let known = |seen: &pb::GetClusterResponse| (seen.quorum, seen.generation, seen.applied_index);
+    let places =
+        seen.iter().enumerate().filter_map(|(place, seen)| Some((known(seen.as_ref()?), place)));
+    // Of equals the first.
+    places.max_by_key(|(known, place)| (*known, std::cmp::Reverse(*place))).map(|(_, place)| place)
+}
+
+/// Says how old an answer is that the member asked last gave from its own state: once, and only without a quorum.
+pub(crate) async fn report_age(client: &Client) {
+    if client.as_of().get().is_some() {
+        return;
+    }
+    match ask_again(client).await {
+        Ok(seen) if !seen.quorum => {
+            note(&age_in_words(&seen));
+            note_age(client, &seen);
+        }
+        Err(failure) if failure.exit() == Exit::Unavailable => report_unknown_age(client),
+        _ => {}
+    }
+}
+
+/// Says that the member asked last gave an answer, and then did not tell how old that is.
+pub(crate) fn report_unknown_age(client: &Client) {
+    let member = client.last_asked();
+    let as_of = json!({ "node": member, "index": null, "at_ms": null, "quorum_lost_ms": null });
+    if client.as_of().set(as_of).is_ok() {
+        note(&format!("! no quorum confirms this, and {member} does not say how old it is"));
+    }
+}
+
+/// Warns if the audit store of the member asked last is halted, or lacks records.
+pub(crate) async fn report_audit_problem(client: &Client) {
+    let seen = look_again(client).await;
+    if let Some(seen) = seen.filter(|seen| !seen.audit_problem.is_empty()) {
+        let node = seen.node.as_ref().map_or("", |node| &node.name);
+        note(&format!(
+            "warning: the audit log of {node} may lack records: {}; ask another agent, or see: holdfast doctor",
+            seen.audit_problem
+        ));
+    }
+}
+
+/// The time up to which the member asked last knows what happened: now, or its last contact with a quorum.
+pub(crate) async fn known_until(client: &Client) -> Timestamp {
+    let (seen, now) = (look_again(client).await, clock::now());
+    seen.map_or(now, |seen| contact_at(&seen, now))
+}
+
+fn contact_at(seen: &pb::GetClusterResponse, now: Timestamp) -> Timestamp {
+    match seen.quorum_lost_ms {
+        _ if seen.quorum => now,
+        Some(ago) => now.before(Duration::from_millis(ago)),
+        None => Timestamp(seen.dns_at_ms),
+    }
+}
+
+/// Has the data say how old it is, as the member that gave it sees the cluster.
+pub(crate) fn note_age(client: &Client, seen: &pb::GetClusterResponse) {
+    let node = seen.node.as_ref().map_or("", |node| &node.name);
+    let as_of = json!({
+        "node": node,
+        "index": seen.applied_index,
+        "at_ms": seen.dns_at_ms,
+        "quorum_lost_ms": seen.quorum_lost_ms,
+    });
+    // Somebody else may have told it meanwhile.
+    let _ = client.as_of().set(as_of);
+}
+
+/// When a member last was in contact with a quorum.
+pub(crate) fn last_contact(seen: &pb::GetClusterResponse) -> String {
+    match seen.quorum_lost_ms {
+        Some(ago) => format!("a quorum was last in contact {} ago", humanize::duration(ago)),
+        None => "no quorum was in contact since it started".to_owned(),
+    }
+}
+
+/// The line that says how old the answers of a member without a quorum are.
+pub(crate) fn age_in_words(seen: &pb::GetClusterResponse) -> String {
+    let node = seen.node.as_ref().map_or("", |node| &node.name);
+    let contact = last_contact(seen);
+    let known = match seen.dns_at_ms {
+        0 => format!("{node} knows of nothing that was agreed on"),
+        at => format!(
+            "this is what {node} knows at index {}, last changed {}",
+            seen.applied_index,
+            humanize::moment(at)
+        ),
+    };
+    format!("! no quorum: {known}; {contact}")
+}
+
+/// Waits until the members that answer agree that there is no quorum, and has not been one for longer than an election.
+async fn no_quorum(client: &Client) {
+    loop {
+        tokio::time::sleep(DOUBT_AFTER).await;
+        let seen = look_everywhere(client).await;
+        let mut seen = seen.iter().flatten().peekable();
+        if seen.peek().is_some() && seen.all(is_cut_off) {
+            return;
+        }
+    }
+}
+
+/// How each member of the context sees the cluster, in its order.
+async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>> {
+    let members = &client.connection().members;
+    join_all(members.iter().map(|member| look(client, member))).await
+}
+
+/// How a member sees the cluster, where it answers.
+pub(crate) async fn look(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
+    look_within(client, member, LOOK).await.ok()
+}
+
+/// How the member asked last sees the cluster. One that has just answered may take the whole timeout.
+pub(crate) async fn look_again(client: &Client) -> Option<pb::GetClusterResponse> {
+    ask_again(client).await.ok()
+}
+
+async fn ask_again(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
+    let limit = if client.was_answered() { client.timeout() } else { LOOK };
+    look_within(client, client.last_asked(), limit).await
+}
+
+async fn look_within(
+    client: &Client,
+    member: &str,
+    limit: Duration,
+) -> Result<pb::GetClusterResponse, Failure> {
+    let member = client.only(member, limit)?;
+    let message = pb::GetClusterRequest::default();
+    rpc!(member.call("look at the cluster"), cluster.get_cluster(message)).await
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::pb::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
+    use tonic::Request;
+    use tonic::transport::Server;
+
+    use super::*;
+    use crate::client::cluster;
+    use crate::testing::{answer_cluster, answer_some, command, nobody, serve};
+
+    /// A member that answers after this time.
+    #[derive(Debug, Clone)]
+    struct Slow(Duration);
+
+    answer_cluster! { Slow; {
+        async fn get_cluster(
+            &self,
+            _: Request<pb::GetClusterRequest>,
+        ) -> Result<Response<pb::GetClusterResponse>, Status> {
+            tokio::time::sleep(self.0).await;
+            Ok(Response::new(pb::GetClusterResponse::default()))
+        }
+    } }
+
+    #[tokio::test]
+    async fn a_slow_member_is_asked_what_it_knows_and_a_silent_one_is_not() {
+        let falls_back = async |after| {
+            let services = Server::builder().add_service(ClusterServiceServer::new(Slow(after)));
+            let (session, _) = command(&[serve(services).await], "--timeout 5s cluster status");
+            let client = session.client().expect("a client");
+            let hangs = client.call::<()>("read", async |_| std::future::pending().await);
+            matches!(with_quorum(&client, hangs).await, Ok(None))
+        };
+        let (slow, silent) = (falls_back(LOOK * 6 / 5), falls_back(LOOK * 60));
+        assert_eq!(tokio::join!(slow, silent), (true, false));
+    }
+
+    #[test]
+    fn a_member_knows_nothing_of_the_time_after_its_last_contact() {
+        for (quorum, quorum_lost_ms, known) in
+            [(true, None, 9000), (false, Some(2000), 7000), (false, None, 500)]
+        {
+            let seen = pb::GetClusterResponse {
+                quorum,
+                quorum_lost_ms,
+                dns_at_ms: 500,
+                ..Default::default()
+            };
+            assert_eq!(contact_at(&seen, Timestamp(9000)), Timestamp(known));
+        }
+    }
+
+    #[test]
+    fn without_a_quorum_the_member_that_knows_most_is_asked() {
+        let knows = |quorum, generation, applied_index| {
+            Some(pb::GetClusterResponse { quorum, generation, applied_index, ..Default::default() })
+        };
+        assert_eq!(best(&[None, knows(false, 0, 121), knows(false, 0, 127)]), Some(2));
+        assert_eq!(best(&[knows(false, 0, 9), knows(false, 0, 9)]), Some(0));
+        assert_eq!(best(&[knows(false, 0, 127), knows(true, 0, 9)]), Some(1));
+        assert_eq!(best(&[knows(false, 0, 127), knows(false, 1, 9)]), Some(1));
+        assert_eq!(best(&[None]), None);
+    }
+
+    #[test]
+    fn a_member_is_behind_once_an_election_would_be_over() {
+        let seen = |quorum, quorum_lost_ms| pb::GetClusterResponse {
+            quorum,
+            quorum_lost_ms,
+            node: Some(pb::Node { name: "a1".into(), ..pb::Node::default() }),
+            ..pb::GetClusterResponse::default()
+        };
+        assert!(!is_cut_off(&seen(true, None)) && !is_cut_off(&seen(false, Some(ELECTION_MS))));
+        assert!(is_cut_off(&seen(false, Some(ELECTION_MS + 1))) && is_cut_off(&seen(false, None)));
+        let timers = Some(pb::RaftTimers { election_max_ms: 6_000, ..Default::default() });
+        assert!(!is_cut_off(&pb::GetClusterResponse { timers, ..seen(false, Some(13_000)) }));
+        let now = Timestamp(1_795_227_886_123);
+        assert_eq!(
+            lag_in_words(&seen(false, Some(6_000)), now),
+            "a1 is behind: it has heard no quorum since 02:24:40.123Z"
+        );
+        let told = lag_in_words(&seen(false, None), now);
+        assert_eq!(told, "a1 is behind: it has heard no quorum since it started");
+    }
+
+    #[test]
+    fn how_old_it_is_is_said_in_one_line() {
+        let seen = pb::GetClusterResponse {
+            applied_index: 812,
+            node: Some(pb::Node { name: "a1".into(), ..pb::Node::default() }),
+            quorum_lost_ms: Some(252_000),
+            dns_at_ms: 1_795_227_886_123,
+            ..pb::GetClusterResponse::default()
+        };
+        assert_eq!(
+            age_in_words(&seen),
+            "! no quorum: this is what a1 knows at index 812, last changed 2026-11-21T02:24:46.123Z; a quorum was last in \
+             contact 4m12s ago"
+        );
+        let new = pb::GetClusterResponse { quorum_lost_ms: None, dns_at_ms: 0, ..seen };
+        let expected = "! no quorum: a1 knows of nothing that was agreed on; no quorum was in contact since it started";
+        assert_eq!(age_in_words(&new), expected);
+    }
+
+    #[tokio::test]
+    async fn a_slow_survivor_among_dead_members_answers_and_tells_its_age() {
+        let services = Server::builder().add_service(ClusterServiceServer::new(Slow(LOOK * 3 / 2)));
+        let members = [serve(services).await, nobody().await, nobody().await];
+        let (session, _) = command(&members, "--timeout 7s status");
+        let client = session.client().expect("a client");
+        let read = read(&client, "read", false, async |channel, consistency| {
+            let seen = cluster(channel).get_cluster(pb::GetClusterRequest::default()).await?;
+            if consistency != pb::Consistency::Stale as i32 {
+                std::future::pending::<()>().await;
+            }
+            Ok(seen)
+        });
+        read.await.expect("it says what it knows");
+        assert!(client.as_of().get().is_some());
+    }
+
+    #[tokio::test]
+    async fn data_says_that_its_age_is_unknown_if_the_member_has_gone() {
+        let (session, _) = command(&[nobody().await], "status");
+        let client = session.client().expect("a client");
+        report_age(&client).await;
+        let as_of = client.as_of().get().expect("it is marked");
+        assert_eq!((&as_of["node"], &as_of["index"]), (&json!(client.last_asked()), &json!(null)));
+    }
+}

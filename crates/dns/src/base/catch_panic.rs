@@ -1,0 +1,21 @@
+//! Makes a part of a view that may be missing: a bug there is no reason to go on with an old view.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use metrics::counter;
+
+use crate::base::metric;
+
+/// Makes a part of what is published; `None` where that panics, which is counted and said.
+pub(crate) fn attempt<T>(part: &'static str, make: impl FnOnce() -> T) -> Option<T> {
+    let made = catch_unwind(AssertUnwindSafe(make)).ok();
+    if made.is_none() {
+        counter!(metric::PANICS).increment(1);
+        tracing::error!(
+            part,
+            "a view is published without what could not be made of it; answers are right but may take longer: report \
+             this with the log before it"
+        );
+    }
+    made
+}

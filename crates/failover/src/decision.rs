@@ -1,0 +1,465 @@
+//! Vocabulary of decisions: what is served, and for which reasons.
+//!
+//! `selection` decides in these terms, events record them, and `explain` prints them.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use holdfast_types::id::{EndpointName, OverrideId, PoolName};
+use holdfast_types::spec::{Address, AddressFamily, AllDown, Service};
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::host_names::Hosts;
+use crate::quorum::Verdict;
+
+/// An endpoint that DNS answers hold.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Served {
+    /// Pool of the endpoint.
+    pub pool: PoolName,
+    /// Name of the endpoint.
+    pub endpoint: EndpointName,
+    /// Address in the answer.
+    pub address: Address,
+    /// Port in SRV answers.
+    pub port: u16,
+    /// Share of the answers: pool weight × endpoint weight.
+    pub weight: u32,
+}
+
+/// Endpoints with which a service's name is answered, and the basis of that choice.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Selection {
+    /// Pool in charge; only for `failover`.
+    pub active: Option<PoolName>,
+    /// Served endpoints in order of preference.
+    ///
+    /// The list is empty only if the service has no endpoints or `refused` is set.
+    pub served: Vec<Served>,
+    /// `true` if queries get SERVFAIL, because nothing is up and the service is `fail_closed`.
+    pub refused: bool,
+    /// Basis of the choice.
+    pub basis: Basis,
+    /// Separate answer for an address family of which the serving pools have no usable endpoint.
+    pub family: Option<Box<FamilyAnswer>>,
+}
+
+/// What the clients of one address family get in place of the serving pools.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FamilyAnswer {
+    /// The family.
+    pub family: AddressFamily,
+    /// Pool to which the family has failed over; `None` if no pool has taken it.
+    pub pool: Option<PoolName>,
+    /// Those of the served endpoints that answer this family, and only this one.
+    pub endpoints: Vec<EndpointName>,
+    /// Basis of this choice.
+    pub basis: Basis,
+}
+
+impl FamilyAnswer {
+    /// Returns `true` if a served endpoint may appear in the answers of a family.
+    pub fn permits(&self, one: &Served, family: AddressFamily) -> bool {
+        self.endpoints.contains(&one.endpoint) == (self.family == family)
+    }
+}
+
+impl Selection {
+    /// Returns `true` if clients get the same answer; of the basis, only a split matters.
+    pub fn same_answer(&self, other: &Self) -> bool {
+        let is_split = |one: &Self| one.basis == Basis::Split;
+        self.active == other.active
+            && self.served == other.served
+            && self.refused == other.refused
+            && is_split(self) == is_split(other)
+    }
+
+    /// Returns `true` if the change leads clients to another pool.
+    ///
+    /// While nothing is up, no pool is in charge of the answer, so a change from that state does
+    /// not count. Nor does it count again when the second address family follows the first.
+    pub fn changes_pool(&self, to: &Self) -> bool {
+        let follows = self.active != to.active
+            && to.active.is_some()
+            && to.active.as_ref() == self.family_pool();
+        self.basis != Basis::AllDown && !follows && self.pool_move(to).is_some()
+    }
+
+    /// Returns the pool that serves one address family in place of the pool in charge.
+    pub fn family_pool(&self) -> Option<&PoolName> {
+        self.family.as_ref()?.pool.as_ref()
+    }
+
+    /// Returns the pools between which a change moves all clients, or else those of one family.
+    pub fn pool_move<'a>(&'a self, to: &'a Self) -> Option<[Option<&'a PoolName>; 2]> {
+        let active = self.active.as_ref();
+        if self.active != to.active {
+            return Some([active, to.active.as_ref()]);
+        }
+        let family = to.family.as_ref().or(self.family.as_ref())?.family;
+        let from = self.separate(family).and_then(|one| one.pool.as_ref()).or(active);
+        let next = to.separate(family).map_or(active, |one| one.pool.as_ref());
+        (next.is_some() && from != next && to.basis != Basis::AllDown).then_some([from, next])
+    }
+
+    /// Returns the pool that an operator names to approve a change.
+    pub fn destination<'a>(&'a self, to: &'a Self) -> Option<&'a PoolName> {
+        self.pool_move(to).map_or(to.active.as_ref(), |[_, destination]| destination)
+    }
+
+    /// Returns the served endpoints whose clients a move between pools leads away.
+    pub fn left_by<'a>(&'a self, to: &'a Self) -> impl Iterator<Item = &'a Served> {
+        self.served.iter().filter(move |one| match self.active == to.active {
+            true => to.served.iter().all(|next| next.endpoint != one.endpoint),
+            false => self.family.as_ref().is_none_or(|it| !it.endpoints.contains(&one.endpoint)),
+        })
+    }
+
+    /// Returns the separate answer of a family, if it has one.
+    pub fn separate(&self, family: AddressFamily) -> Option<&FamilyAnswer> {
+        self.family.as_deref().filter(|one| one.family == family)
+    }
+
+    /// Returns `true` if a family has lost all its endpoints, while the other one has not.
+    pub fn is_all_down_in(&self, family: AddressFamily) -> bool {
+        self.separate(family).is_some_and(|one| one.basis == Basis::AllDown)
+    }
+
+    /// Returns the endpoints whose addresses the clients of a family get.
+    pub fn served_to<'a>(
+        &'a self,
+        family: AddressFamily,
+        hosts: &'a Hosts,
+    ) -> impl Iterator<Item = &'a Served> {
+        self.served.iter().filter(move |one| {
+            hosts.has(&one.address, family)
+                && self.family.as_ref().is_none_or(|it| it.permits(one, family))
+        })
+    }
+
+    /// Returns the family whose clients get no working address, although not all that is served is
+    /// down.
+    pub fn failing_family(
+        &self,
+        spec: &Service,
+        hosts: &Hosts,
+        is_down: impl Fn(&EndpointName) -> bool,
+    ) -> Option<AddressFamily> {
+        let is_down = |one: &Served| is_down(&one.endpoint);
+        if self.basis == Basis::Unjudged || self.served.iter().all(is_down) {
+            return None;
+        }
+        let is_answered = |family| self.served_to(family, hosts).next().is_some();
+        // No other pool may answer IPv4 for a writer that has only IPv6.
+        if spec.is_exclusive()
+            && is_answered(AddressFamily::Ipv6)
+            && !is_answered(AddressFamily::Ipv4)
+            && spec.endpoints().any(|(_, one)| hosts.has(&one.address, AddressFamily::Ipv4))
+        {
+            return Some(AddressFamily::Ipv4);
+        }
+        AddressFamily::ALL.into_iter().find(|family| {
+            let mut served = self.served_to(*family, hosts).peekable();
+            (served.peek().is_some() || self.is_all_down_in(*family)) && served.all(is_down)
+        })
+    }
+}
+
+/// Basis on which endpoints are served.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Basis {
+    /// Nothing has been judged yet, so the preferred pool is served on trust.
+    #[default]
+    Unjudged,
+    /// Observers see the served endpoints up.
+    Healthy,
+    /// Orders of operators decide it, or leave nothing to serve but what they drained.
+    Ordered,
+    /// Nothing is up, so the all-down policy decides.
+    AllDown,
+    /// A plan gives one pool a share, so each answer has one endpoint, by weight.
+    Split,
+}
+
+impl Basis {
+    /// Name of the basis: `unjudged`, `healthy`, `ordered`, `all_down` or `split`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Unjudged => "unjudged",
+            Self::Healthy => "healthy",
+            Self::Ordered => "ordered",
+            Self::AllDown => "all_down",
+            Self::Split => "split",
+        }
+    }
+}
+
+/// Cause of a change of the selection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Cause {
+    /// The declaration changed.
+    Declared,
+    /// An operator's order began or ended.
+    Ordered,
+    /// A served endpoint failed.
+    Failed,
+    /// An endpoint that was down recovered.
+    Recovered,
+    /// A new endpoint was found up for the first time, or a served one became a standby.
+    Judged,
+}
+
+impl Cause {
+    /// Name of the cause: `declared`, `ordered`, `failed`, `recovered` or `judged`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Declared => "declared",
+            Self::Ordered => "ordered",
+            Self::Failed => "failed",
+            Self::Recovered => "recovered",
+            Self::Judged => "judged",
+        }
+    }
+
+    /// Returns `true` if the change counts as an automatic move.
+    pub fn is_automatic(self) -> bool {
+        matches!(self, Self::Failed | Self::Recovered)
+    }
+}
+
+/// Brake that blocks a move for which the verdicts ask.
+///
+/// Each brake has a metric label and a next step.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum BlockReason {
+    /// Automatic moves are paused.
+    Paused,
+    /// A leader took office only recently.
+    WarmUp,
+    /// The service moved only recently.
+    Cooldown,
+    /// The recovered pool or endpoint has not been up for long enough.
+    HoldDown,
+    /// Failback is manual.
+    ManualFailback,
+    /// The service has used up its budget of moves.
+    ServiceBudget,
+    /// The group has used up its budget of moves.
+    GroupBudget,
+    /// The service is in observe mode.
+    ObserveMode,
+    /// A maintenance window holds returns to the pool back.
+    Maintenance,
+    /// The move waits for an operator's approval.
+    Approval,
+    /// Only orders and plans move the service between pools.
+    ManualMode,
+    /// A plan with a trigger moves the service between pools.
+    AwaitsPlan,
+    /// A safety rule refuses the move.
+    SafetyRule,
+    /// The move would leave the region, which `prevent_cross_region` forbids.
+    CrossRegion,
+    /// The group has removed as many endpoints from answers as its window allows.
+    RemovalBudget,
+    /// So many endpoints are down that the verdicts are in doubt.
+    Panic,
+    /// The switchover of the writer has not passed its checks and its demotion yet.
+    Switchover,
+}
+
+impl BlockReason {
+    /// All brakes.
+    pub const ALL: [Self; 17] = [
+        Self::Paused,
+        Self::WarmUp,
+        Self::Cooldown,
+        Self::HoldDown,
+        Self::ManualFailback,
+        Self::ServiceBudget,
+        Self::GroupBudget,
+        Self::ObserveMode,
+        Self::Maintenance,
+        Self::Approval,
+        Self::ManualMode,
+        Self::AwaitsPlan,
+        Self::SafetyRule,
+        Self::CrossRegion,
+        Self::RemovalBudget,
+        Self::Panic,
+        Self::Switchover,
+    ];
+
+    /// Name of the brake in metrics and in the CLI's output.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Paused => "paused",
+            Self::WarmUp => "warm_up",
+            Self::Cooldown => "cooldown",
+            Self::HoldDown => "hold_down",
+            Self::ManualFailback => "manual_failback",
+            Self::ServiceBudget => "service_budget",
+            Self::GroupBudget => "group_budget",
+            Self::ObserveMode => "observe_mode",
+            Self::Maintenance => "maintenance",
+            Self::Approval => "approval",
+            Self::ManualMode => "manual_mode",
+            Self::AwaitsPlan => "awaits_plan",
+            Self::SafetyRule => "safety_rule",
+            Self::CrossRegion => "cross_region",
+            Self::RemovalBudget => "removal_budget",
+            Self::Panic => "panic",
+            Self::Switchover => "switchover",
+        }
+    }
+
+    /// Returns `true` if the declaration, a plan or a safety rule sets the brake.
+    pub fn is_declared_hold(self) -> bool {
+        matches!(
+            self,
+            Self::Approval
+                | Self::ManualMode
+                | Self::AwaitsPlan
+                | Self::SafetyRule
+                | Self::CrossRegion
+        )
+    }
+
+    /// Returns what an operator can do about the brake.
+    pub fn next_step(self) -> &'static str {
+        match self {
+            Self::Paused => "holdfast resume --reason …",
+            Self::WarmUp | Self::Cooldown | Self::HoldDown => {
+                "wait, or holdfast override set SERVICE --pin POOL …"
+            }
+            Self::ManualFailback => {
+                "holdfast override set SERVICE --pin POOL --for 5m --reason failback"
+            }
+            Self::ServiceBudget | Self::GroupBudget => {
+                "find what flaps (holdfast audit search), then holdfast override set SERVICE --pin POOL …"
+            }
+            Self::ObserveMode => "set failover.mode: enforce in the manifest",
+            Self::Maintenance => "holdfast maintenance list, then holdfast maintenance end NAME",
+            Self::Approval | Self::CrossRegion => {
+                "holdfast service approve SERVICE --to POOL --reason …"
+            }
+            Self::ManualMode => "holdfast override set SERVICE --pin POOL --for 5m --reason …",
+            Self::RemovalBudget => "wait, or holdfast override set SERVICE --drain ENDPOINT …",
+            Self::Panic => {
+                "holdfast status --by-region, then holdfast settings set --panic-percent none"
+            }
+            Self::AwaitsPlan => "holdfast plan status",
+            Self::Switchover => "holdfast service explain SERVICE",
+            Self::SafetyRule => {
+                "holdfast service approve SERVICE --to POOL --override-rule RULE --reason …"
+            }
+        }
+    }
+}
+
+/// One step in the explanation of a decision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step {
+    /// An operator pinned a pool.
+    Pinned {
+        /// Name of the pool.
+        pool: PoolName,
+        /// Id of the override.
+        order: OverrideId,
+    },
+    /// A pool was judged.
+    Pool {
+        /// Name of the pool.
+        pool: PoolName,
+        /// Priority of the pool.
+        priority: u16,
+        /// Number of endpoints that are up.
+        up: u16,
+        /// Number of endpoints without a fresh verdict, which stay served.
+        held: u16,
+        /// Number of endpoints that are not served: down, forced down or drained.
+        out: u16,
+        /// Number of endpoints that must be up.
+        min_up: u16,
+        /// Judgement on the pool.
+        standing: Standing,
+    },
+    /// The verdicts ask for this selection.
+    Wanted {
+        /// Pool in charge; only for `failover`.
+        active: Option<PoolName>,
+        /// Number of served endpoints.
+        endpoints: u16,
+    },
+    /// Nothing is up, so the all-down policy was applied.
+    AllDown {
+        /// The policy.
+        policy: AllDown,
+    },
+    /// A brake blocks the move.
+    Blocked {
+        /// The brake.
+        reason: BlockReason,
+        /// Time at which the brake ends, if it ends by itself.
+        until: Option<Timestamp>,
+    },
+    /// The answer stays as it is.
+    Kept,
+    /// The answer changed.
+    Moved {
+        /// Cause of the change.
+        cause: Cause,
+    },
+}
+
+/// Judgement on a pool: whether a service can move to it, or stay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Standing {
+    /// Enough endpoints are up, so a service can move to the pool.
+    Up,
+    /// Too few are known to be up, and too few to be down.
+    ///
+    /// A service can stay on the pool, but not move to it.
+    Unsure,
+    /// Too few endpoints are left.
+    Down,
+}
+
+impl Standing {
+    /// Name of the judgement: `up`, `unsure` or `down`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Unsure => "unsure",
+            Self::Down => "down",
+        }
+    }
+}
+
+/// The verdict and the orders that count for one endpoint.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Footing {
+    /// Verdict of the observers.
+    pub judged: Verdict,
+    /// Verdict that an operator forces instead (`force_up`, `force_down`).
+    pub forced: Option<Verdict>,
+    /// `true` if an operator drained the endpoint.
+    pub drained: bool,
+    /// Time since which the endpoint has been up without a break.
+    pub up_since: Option<Timestamp>,
+    /// `true` if too few opinions are fresh, so the last verdict is kept.
+    pub stale: bool,
+}
+
+impl Footing {
+    /// Returns the forced verdict, or else the fresh one.
+    pub fn verdict(&self) -> Verdict {
+        self.forced.unwrap_or(self.known())
+    }
+
+    /// Returns the observers' verdict; unknown if it is stale.
+    pub fn known(&self) -> Verdict {
+        if self.stale { Verdict::Unknown } else { self.judged }
+    }
+}

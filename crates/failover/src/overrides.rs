@@ -1,0 +1,125 @@
+//! Overrides: orders of operators, which outrank automatic decisions.
+//!
+//! Every order has an owner, a reason and an expiry.
+
+use alloc::string::String;
+use core::fmt;
+use core::time::Duration;
+
+use holdfast_types::id::{EndpointName, OverrideId, PoolName, ServiceId};
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+/// Longest reason for an order or a change, in bytes.
+///
+/// Logs of the first release hold longer ones.
+pub const LONGEST_REASON: usize = 500;
+
+/// Endpoints that an order affects.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Scope {
+    /// One endpoint.
+    Endpoint(EndpointName),
+    /// Every endpoint of one pool.
+    Pool(PoolName),
+}
+
+impl Scope {
+    /// Returns `true` if an order for this scope affects the endpoint, which is in `pool`.
+    pub fn covers(&self, endpoint: &EndpointName, pool: Option<&PoolName>) -> bool {
+        match self {
+            Self::Endpoint(name) => name == endpoint,
+            Self::Pool(name) => Some(name) == pool,
+        }
+    }
+}
+
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Endpoint(name) => write!(f, "endpoint {name}"),
+            Self::Pool(name) => write!(f, "pool {name}"),
+        }
+    }
+}
+
+/// An order that an operator places on a service.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Order {
+    /// Answers with this pool, regardless of its verdict.
+    Pin(PoolName),
+    /// Makes the endpoints count as up, regardless of the observers.
+    ForceUp(Scope),
+    /// Makes the endpoints count as down, regardless of the observers.
+    ForceDown(Scope),
+    /// Keeps the endpoints out of the answers while others are left; their verdicts stay.
+    Drain(Scope),
+    /// Limits the TTL of the answers to this value.
+    LowerTtl(Duration),
+}
+
+impl Order {
+    /// Name of the order: `pin`, `force_up`, `force_down`, `drain` or `lower_ttl`.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Pin(_) => "pin",
+            Self::ForceUp(_) => "force_up",
+            Self::ForceDown(_) => "force_down",
+            Self::Drain(_) => "drain",
+            Self::LowerTtl(_) => "lower_ttl",
+        }
+    }
+}
+
+impl fmt::Display for Order {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Pin(pool) => write!(f, "pin to pool {pool}"),
+            Self::ForceUp(scope) => write!(f, "force {scope} up"),
+            Self::ForceDown(scope) => write!(f, "force {scope} down"),
+            Self::Drain(scope) => write!(f, "drain {scope}"),
+            Self::LowerTtl(ttl) => write!(f, "lower the TTL to {ttl:?}"),
+        }
+    }
+}
+
+/// An order in force, with its owner, reason and expiry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Override {
+    /// Id of the override.
+    pub id: OverrideId,
+    /// Service under the order.
+    pub service: ServiceId,
+    /// The order.
+    pub order: Order,
+    /// Name of the operator who placed the order.
+    pub actor: String,
+    /// Reason for the order.
+    pub reason: String,
+    /// Time at which the order began.
+    pub set_at: Timestamp,
+    /// Time at which the order expires.
+    pub expires_at: Timestamp,
+    /// Ticket in which the work is followed up; may be empty.
+    pub ticket: String,
+}
+
+/// A pause of automatic moves; observers continue to judge.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pause {
+    /// Name of the operator who paused.
+    pub actor: String,
+    /// Reason for the pause.
+    pub reason: String,
+    /// Time at which the pause began.
+    pub set_at: Timestamp,
+    /// Time at which the pause expires.
+    pub expires_at: Timestamp,
+    /// Ticket in which the work is followed up; may be empty.
+    pub ticket: String,
+}
+
+/// Returns a reason with its ticket, if there is one.
+pub fn with_ticket(reason: &str, ticket: &str) -> String {
+    if ticket.is_empty() { reason.into() } else { alloc::format!("{reason} (ticket {ticket})") }
+}

@@ -1,0 +1,144 @@
+//! The worked examples of the availability arithmetic, and where its terms come from.
+
+use alloc::vec::Vec;
+
+use holdfast_types::spec::{
+    FailoverRules, HeartbeatCheck, Policy, Quorum, ServiceContext, ServiceDns, TcpCheck,
+};
+
+use super::*;
+
+fn seconds(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn check(name: &str, interval: u64, timeout: u64, fall: u16, confirm: u64) -> Check {
+    Check {
+        name: name.parse().expect("a label"),
+        kind: CheckKind::Tcp(TcpCheck::default()),
+        interval: seconds(interval),
+        timeout: seconds(timeout),
+        rise: 2,
+        fall,
+        confirm: seconds(confirm),
+    }
+}
+
+fn service(checks: Vec<Check>) -> Service {
+    let name = holdfast_types::DnsName::new("shop.example.test").expect("a name");
+    Service {
+        id: "shop".parse().expect("an id"),
+        dns: ServiceDns::new(name, seconds(30)),
+        policy: Policy::Failover,
+        pools: Vec::new(),
+        checks,
+        quorum: Quorum::default(),
+        failover: FailoverRules {
+            hold_down: Duration::ZERO,
+            cooldown: Duration::ZERO,
+            max_moves: 6,
+            window: seconds(60),
+            ..FailoverRules::default()
+        },
+        context: ServiceContext::default(),
+    }
+}
+
+/// A commit of 2 s at the worst and a publication of 1 s, as in the examples.
+const GROUP: GroupTimes = GroupTimes {
+    election: Duration::from_secs(1),
+    round_trip: Duration::from_millis(10),
+    publish: Duration::from_secs(1),
+    doubt: Duration::ZERO,
+};
+
+#[test]
+fn the_worked_examples_come_out() {
+    for (what, confirm, detection, total) in
+        [("without confirm", 10, 34, 67), ("with confirm", 1, 20, 53)]
+    {
+        let declared = service(Vec::from([check("http", 10, 4, 3, confirm)]));
+        let recovery = predict(&declared, seconds(30), GROUP);
+        let worst = recovery.terms.map(|term| term.worst);
+        assert_eq!(worst, [seconds(detection), seconds(2), seconds(1), seconds(30)], "{what}");
+        assert_eq!(recovery.total().worst, seconds(total), "{what}");
+    }
+}
+
+#[test]
+fn an_exclusive_service_waits_for_its_lease_and_for_no_cache() {
+    let mut declared = service(Vec::from([check("http", 2, 1, 1, 1)]));
+    declared.failover.exclusive = Some(holdfast_types::spec::Exclusive::default());
+    let recovery = predict(&declared, seconds(30), GROUP);
+    assert_eq!(recovery.terms.map(|term| term.worst.as_millis()), [3000, 2000, 11_200, 0]);
+    assert_eq!(recovery.remedy(), "a shorter failover.exclusive.lease");
+}
+
+#[test]
+fn the_tiers_come_out() {
+    for (interval, timeout, fall, confirm, ttl, worst) in [
+        (5, 2, 3, 1, 20, 34),
+        (10, 4, 3, 1, 30, 53),
+        (30, 5, 3, 30, 60, 158),
+        (60, 10, 3, 60, 300, 493),
+    ] {
+        let declared = service(Vec::from([check("up", interval, timeout, fall, confirm)]));
+        let recovery = predict(&declared, seconds(ttl), GROUP);
+        assert_eq!(recovery.total().worst, seconds(worst), "ttl {ttl}");
+    }
+}
+
+#[test]
+fn the_median_is_half_an_interval_and_half_a_ttl_less() {
+    let declared = service(Vec::from([check("http", 10, 4, 3, 10)]));
+    let recovery = predict(&declared, seconds(30), GROUP);
+    let median = recovery.terms.map(|term| term.median);
+    assert_eq!(median, [seconds(29), Duration::from_millis(10), seconds(1), seconds(15)]);
+}
+
+#[test]
+fn the_slowest_check_counts_and_the_longest_part_is_named() {
+    let quick = check("quick", 1, 0, 1, 1);
+    let slow = check("slow", 60, 10, 3, 60);
+    let recovery = predict(&service(Vec::from([quick.clone(), slow])), seconds(30), GROUP);
+    assert_eq!(recovery.check.as_ref().map(CheckName::as_str), Some("slow"));
+    assert_eq!(recovery.dominant(), Part::Detection);
+    let recovery = predict(&service(Vec::from([quick])), seconds(30), GROUP);
+    assert_eq!(recovery.dominant(), Part::Ttl);
+}
+
+#[test]
+fn a_heartbeat_is_missed_after_its_ttl() {
+    let kind = CheckKind::Heartbeat(HeartbeatCheck { ttl: seconds(15) });
+    let beat = Check { kind, ..check("beat", 10, 4, 3, 1) };
+    let recovery = predict(&service(Vec::from([beat])), seconds(30), GROUP);
+    assert_eq!(recovery.terms[0].worst, seconds(15));
+}
+
+#[test]
+fn a_slow_detection_is_mended_by_the_settings_that_count_for_its_check() {
+    let probed = check("up", 60, 10, 3, 60);
+    let kind = CheckKind::Heartbeat(HeartbeatCheck { ttl: seconds(60) });
+    let beat = Check { kind, ..check("beat", 10, 4, 3, 1) };
+    for (check, remedy) in [
+        (probed, "a shorter interval, timeout or confirm, or a smaller fall"),
+        (beat, "a shorter ttl of the check"),
+    ] {
+        let recovery = predict(&service(Vec::from([check])), seconds(30), GROUP);
+        assert_eq!((recovery.dominant(), recovery.remedy()), (Part::Detection, remedy));
+    }
+}
+
+#[test]
+fn an_objective_that_cannot_be_reached_comes_with_its_arithmetic() {
+    let missed = |rto, floor| {
+        let mut declared = service(Vec::from([check("http", 10, 4, 3, 1)]));
+        declared.context.objectives.rto = Some(seconds(rto));
+        shortfall(&declared, seconds(floor), GROUP).map(|missed| alloc::format!("{missed}"))
+    };
+    assert_eq!(missed(53, 5), None);
+    let expected = "52s cannot be reached: detection 20s + commit 2s + publish 1s + ttl 30s = 53s \
+        at the worst; it needs a shorter dns.ttl, or a longer rto";
+    assert_eq!(missed(52, 5).as_deref(), Some(expected));
+    assert!(missed(53, 31).is_some(), "the floor outranks the declared TTL");
+}

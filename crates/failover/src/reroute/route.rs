@@ -1,0 +1,176 @@
+//! Chooses the endpoints that the clients of one region get in place of the selection.
+//!
+//! ```text
+//! the rest of the selection ─▶ the pool of the present route ─▶ another pool, by priority ─▶ no route
+//! ```
+//!
+//! Only the policy `failover` has pools outside its selection.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::net::IpAddr;
+
+use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::spec::{Address, Endpoint, Failback, Pool, Service};
+use holdfast_types::time::Timestamp;
+
+use crate::decision::{Basis, BlockReason, Footing, Selection, Served};
+use crate::quorum::Verdict;
+use crate::selection::{Admission, Automatic, serve};
+
+/// All that decides the route of one region.
+#[derive(Debug)]
+pub struct Router<'a> {
+    /// Declaration of the service.
+    pub spec: &'a Service,
+    /// Current selection of the service.
+    pub selection: &'a Selection,
+    /// State of the automatic selection.
+    pub automatic: &'a Automatic,
+    /// Health of each endpoint, as selection sees it.
+    pub footings: &'a BTreeMap<EndpointName, Footing>,
+    /// Endpoints on which the region has a blind spot in force.
+    pub blind: BTreeSet<&'a EndpointName>,
+    /// Endpoints that the region sees up.
+    pub seen: BTreeSet<&'a EndpointName>,
+    /// Present route; empty for none.
+    pub former: &'a [Served],
+    /// `true` if an operator says which pool all clients get.
+    pub is_pinned: bool,
+    /// `true` if this entry has changed the selection.
+    pub has_moved: bool,
+    /// Brake for every change of a route.
+    pub brake: Option<BlockReason>,
+    /// Brake for a change into another pool.
+    pub pool_brake: Option<BlockReason>,
+    /// Pools that maintenance windows keep clients from.
+    pub held_pools: &'a BTreeMap<PoolName, Timestamp>,
+}
+
+/// The route of a region, and the one that a brake holds back; empty stands for the selection.
+#[derive(Debug, Default)]
+pub struct RouteChoice {
+    /// Endpoints that the clients of the region get.
+    pub route: Vec<Served>,
+    /// Route that is blocked, with the reason.
+    pub held: Option<(BlockReason, Vec<Served>)>,
+}
+
+/// Returns the type of record that an address needs: `None` for a name, else whether it is IPv4.
+fn family(address: &Address) -> Option<bool> {
+    match address {
+        Address::Ip(ip) => Some(matches!(ip, IpAddr::V4(_))),
+        Address::Name(_) => None,
+    }
+}
+
+impl Router<'_> {
+    /// Decides the route.
+    pub fn choose(&self) -> RouteChoice {
+        // People, plans and the all-down policy speak for all clients.
+        if self.is_pinned || matches!(self.selection.basis, Basis::AllDown | Basis::Split) {
+            return RouteChoice::default();
+        }
+        let wanted = self.wanted();
+        let Some(brake) = self.brake else { return wanted };
+        // Under a brake only people change the selection, and a present route follows them.
+        if self.has_moved && !self.former.is_empty() {
+            return wanted;
+        }
+        let stays = |one: &&Served| {
+            let declared = self.spec.endpoint(&one.endpoint).map(serve);
+            declared.as_ref() == Some(*one) && !self.is_taken_out(&one.endpoint)
+        };
+        let route: Vec<Served> = self.former.iter().filter(stays).cloned().collect();
+        let held = if route == wanted.route { wanted.held } else { Some((brake, wanted.route)) };
+        RouteChoice { route, held }
+    }
+
+    /// Returns the route that the blind spots ask for, as far as the region may change its pool.
+    fn wanted(&self) -> RouteChoice {
+        let served = &self.selection.served;
+        let mut rest: Vec<Served> =
+            served.iter().filter(|one| !self.is_blind(&one.endpoint)).cloned().collect();
+        if rest.len() == served.len() {
+            return RouteChoice::default();
+        }
+        if !self.is_trusted(&rest) {
+            rest.clear();
+        }
+        let active = self.selection.active.as_ref();
+        let active = self.spec.pools.iter().find(|pool| Some(&pool.name) == active);
+        let short = active.filter(|pool| rest.len() < usize::from(pool.min_up));
+        let Some((active, (pool, route))) = short.and_then(|it| Some((it, self.spare(it)?))) else {
+            return RouteChoice { route: rest, held: None };
+        };
+        let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
+        let brake = self.pool_brake.filter(|_| !self.is_present(pool));
+        match brake.or(crosses.then_some(BlockReason::CrossRegion)) {
+            Some(brake) => RouteChoice { route: rest, held: Some((brake, route)) },
+            None => RouteChoice { route, held: None },
+        }
+    }
+
+    /// Returns the best pool beside the one in charge, with the endpoints that the region can use.
+    fn spare(&self, active: &Pool) -> Option<(&Pool, Vec<Served>)> {
+        let is_manual = self.spec.failover.failback == Failback::Manual;
+        let is_open = |pool: &&Pool| {
+            let is_return = is_manual && pool.priority < active.priority;
+            let is_closed = is_return || self.held_pools.contains_key(&pool.name);
+            pool.name != active.name && (self.is_present(pool) || !is_closed)
+        };
+        let mut pools: Vec<&Pool> = self.spec.pools.iter().filter(is_open).collect();
+        pools.sort_by_key(|pool| {
+            let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
+            (crosses, !self.is_present(pool), pool.priority)
+        });
+        pools.into_iter().find_map(|pool| {
+            let usable = pool.endpoints.iter().filter(|one| self.is_usable(one));
+            let route: Vec<Served> = usable.map(|one| serve((pool, one))).collect();
+            let suffices = route.len() >= usize::from(pool.min_up) && self.is_trusted(&route);
+            suffices.then_some((pool, route))
+        })
+    }
+
+    /// Returns `true` if an endpoint outside the selection may serve the region.
+    ///
+    /// One that serves it already stays while its verdict is stale.
+    fn is_usable(&self, endpoint: &Endpoint) -> bool {
+        let (name, footing) = (&endpoint.name, self.footing(&endpoint.name));
+        let verdict = if self.serves(name) { footing.judged } else { footing.known() };
+        let is_in = self.automatic.admission.get(name) == Some(&Admission::In);
+        let is_up = footing.forced == Some(Verdict::Up) || is_in && verdict == Verdict::Up;
+        // A name has the same types of records for all clients.
+        let fits = |one: &Served| family(&one.address) == family(&endpoint.address);
+        is_up
+            && !self.is_taken_out(name)
+            && !self.is_blind(name)
+            && (self.selection.served.iter().any(fits) || self.spec.mixes_names_and_ips())
+    }
+
+    /// Returns `true` if the region sees one of these endpoints up, or has it already.
+    fn is_trusted(&self, route: &[Served]) -> bool {
+        route.iter().any(|one| self.seen.contains(&one.endpoint) || self.serves(&one.endpoint))
+    }
+
+    fn serves(&self, name: &EndpointName) -> bool {
+        self.former.iter().any(|one| one.endpoint == *name)
+    }
+
+    fn is_present(&self, pool: &Pool) -> bool {
+        self.former.iter().any(|one| one.pool == pool.name)
+    }
+
+    fn is_blind(&self, name: &EndpointName) -> bool {
+        self.blind.contains(name) && self.footing(name).forced != Some(Verdict::Up)
+    }
+
+    fn is_taken_out(&self, name: &EndpointName) -> bool {
+        let footing = self.footing(name);
+        footing.drained || footing.forced == Some(Verdict::Down)
+    }
+
+    fn footing(&self, name: &EndpointName) -> Footing {
+        self.footings.get(name).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,157 @@
+//! The published status of services, endpoints, checks and agents.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use holdfast_types::id::{AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, RegionName};
+use holdfast_types::spec::{AddressFamily, CheckKind, Service};
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::decision::{Selection, Step};
+use crate::host_names::Hosts;
+use crate::placement::Guidance;
+use crate::propagation::Convergence;
+use crate::quorum::{Evidence, Tally, Verdict};
+use crate::region_health::{RegionSight, sights};
+use crate::reroute::Rerouting;
+use crate::sample::EndpointRole;
+use crate::selection::Blocked;
+use crate::ttl::Ttl;
+use crate::writer_lease::Authorization;
+
+/// State of one check of an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckStatus {
+    /// Name of the check.
+    pub check: CheckName,
+    /// Mark that observers send with their opinions on this check.
+    pub fingerprint: u64,
+    /// Verdict under this check, which may be a held one.
+    pub verdict: Verdict,
+    /// Count of the opinions.
+    pub tally: Tally,
+    /// Opinions of the observers.
+    pub opinions: Vec<Evidence>,
+    /// Observers that have signed their opinion of down.
+    pub signed_by: Vec<AgentId>,
+}
+
+/// State of an endpoint.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndpointStatus {
+    /// Name of the endpoint.
+    pub endpoint: EndpointName,
+    /// Verdict over all checks.
+    pub verdict: Verdict,
+    /// `true` if too few opinions are fresh, so the last verdict is kept.
+    pub stale: bool,
+    /// `true` if some regions see the endpoint failing, but too few for a verdict.
+    pub partial: bool,
+    /// Time of the verdict's last change.
+    pub since: Timestamp,
+    /// State of each check.
+    pub checks: Vec<CheckStatus>,
+    /// Role on which the observers last agreed; only an endpoint that is up has one.
+    pub role: Option<EndpointRole>,
+    /// `true` if the endpoint was chosen for the read name.
+    pub serves_reads: bool,
+}
+
+/// State of a service, with the explanation of its last decision.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceStatus {
+    /// Shortest TTL of any answer, from the group's settings.
+    pub ttl_floor: Duration,
+    /// Declaration of the service.
+    pub spec: Arc<Service>,
+    /// Log index of the declaration's last change.
+    pub revision: u64,
+    /// Epoch of the service's answer.
+    pub epoch: Epoch,
+    /// Present selection.
+    pub selection: Selection,
+    /// Time of the selection's last change.
+    pub selected_at: Timestamp,
+    /// Explanation of the last decision.
+    pub steps: Vec<Step>,
+    /// Time of the last decision.
+    pub decided_at: Timestamp,
+    /// Writer of an exclusive service, if it has one.
+    pub authorization: Option<Arc<Authorization>>,
+    /// Writer of an exclusive service, with its switchover.
+    pub writer: Option<Arc<crate::writer::Writer>>,
+    /// Move that a brake blocks, if any.
+    pub blocked: Option<Blocked>,
+    /// Times of the automatic moves within the window.
+    pub moves: Vec<Timestamp>,
+    /// State of each endpoint.
+    pub endpoints: Vec<EndpointStatus>,
+    /// TTL of the answers.
+    pub ttl: Ttl,
+    /// Result of the last change that was followed at name servers and resolvers.
+    pub convergence: Option<Convergence>,
+    /// What plans, drills and safety rules keep of the service.
+    pub guidance: Guidance,
+    /// Blind spots of regions, and the routes around them.
+    pub rerouting: Rerouting,
+    /// Resolved addresses of the host-name endpoints.
+    pub hosts: Hosts,
+    /// `false` at a zone apex and with `dns.flatten`.
+    pub allows_cname: bool,
+}
+
+impl ServiceStatus {
+    /// Returns `true` if the endpoint is a standby, and the service's name is meant for primaries.
+    pub fn excludes_by_role(&self, endpoint: &EndpointStatus) -> bool {
+        endpoint.role.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
+    }
+
+    /// Returns `true` if the name is meant for primaries, and only standbys are up.
+    pub fn lacks_primary(&self) -> bool {
+        let best = self.endpoints.iter().filter_map(|one| one.role).min();
+        best.is_some_and(EndpointRole::is_standby) && self.spec.follows_primary()
+    }
+
+    /// Returns `true` if the name gets SERVFAIL until the next writer is published.
+    pub fn is_between_writers(&self) -> bool {
+        self.authorization.as_ref().is_some_and(|grant| grant.active().is_none())
+            || self.writer.as_ref().is_some_and(|writer| !writer.published)
+    }
+
+    /// Returns the address family whose clients get no working address, unless all is down.
+    pub fn failing_family(&self) -> Option<AddressFamily> {
+        self.selection.failing_family(&self.spec, &self.hosts, |name| {
+            self.endpoints.iter().any(|one| {
+                one.endpoint == *name
+                    && (one.verdict == Verdict::Down || self.excludes_by_role(one))
+            })
+        })
+    }
+
+    /// Returns how each region sees an endpoint; nothing if it has only heartbeats.
+    pub fn sights(&self, endpoint: &EndpointStatus) -> Vec<RegionSight> {
+        let is_probed = |status: &&CheckStatus| {
+            let mut declared = self.spec.checks.iter().filter(|it| it.name == status.check);
+            declared.any(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
+        };
+        let probed = endpoint.checks.iter().filter(is_probed);
+        sights(probed.map(|check| (&check.tally, &check.opinions[..])))
+    }
+}
+
+/// An agent that the group has admitted.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Agent {
+    /// Id of the agent.
+    pub id: AgentId,
+    /// Name of the agent.
+    pub name: AgentName,
+    /// Region of the agent.
+    pub region: RegionName,
+    /// `true` if the agent probes endpoints and counts in quorums.
+    pub observer: bool,
+    /// Boot that last sent a report; `None` while the agent is silent.
+    pub heard: Option<BootId>,
+}

@@ -1,0 +1,130 @@
+//! Quotas (`kind: Quota`): limits on what the namespace of the same name may declare.
+
+use holdfast_types::id::ResourceName;
+use holdfast_types::spec::{CheckKind, Service, SpecError, spec_error};
+use holdfast_types::time::millis;
+use serde::Deserialize;
+
+use super::brief::serialize_briefly;
+use super::{Plain, ResourceKey, ResourceKind, ResourceSpec, Resources};
+
+/// Probe rates are summed in millionths, so that long intervals count too.
+const MILLION: u64 = 1_000_000;
+
+/// The limits of a namespace. An absent one is unlimited.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Quota {
+    /// The most services. Default: unlimited.
+    pub services: Option<u32>,
+    /// The most endpoints of all services. Default: unlimited.
+    pub endpoints: Option<u32>,
+    /// The most scheduled probes a second from one observer. Default: unlimited.
+    pub probes_per_second: Option<u32>,
+    /// The most silences. Default: unlimited.
+    pub silences: Option<u32>,
+    /// The most maintenance windows. Default: unlimited.
+    pub maintenance_windows: Option<u32>,
+    /// The most `AlertRoute` declarations; nested routes do not count. Default: unlimited.
+    pub alert_routes: Option<u32>,
+    /// The most recovery plans. Default: unlimited.
+    pub plans: Option<u32>,
+    /// The most objectives. Default: unlimited.
+    pub slos: Option<u32>,
+    /// The most API changes a second through one agent; at least 1. Default: unlimited.
+    pub changes_per_second: Option<u32>,
+}
+
+serialize_briefly!(Quota {
+    ;
+    "services": services, "endpoints": endpoints, "probes_per_second": probes_per_second,
+    "silences": silences, "maintenance_windows": maintenance_windows, "alert_routes": alert_routes,
+    "plans": plans, "slos": slos, "changes_per_second": changes_per_second
+});
+
+impl Quota {
+    /// Returns the quota of a namespace, if it has one.
+    pub fn of<'a>(resources: &'a Resources, namespace: &str) -> Option<&'a Self> {
+        let key =
+            ResourceKey { kind: ResourceKind::Quota, name: ResourceName::new(namespace).ok()? };
+        match &resources.get(&key)?.spec {
+            ResourceSpec::Quota(quota) => Some(quota),
+            _ => None,
+        }
+    }
+
+    /// Returns the kinds of resources that count, each with its key and its limit.
+    pub fn kinds(&self) -> [(ResourceKind, &'static str, Option<u32>); 5] {
+        [
+            (ResourceKind::Silence, "silences", self.silences),
+            (ResourceKind::Maintenance, "maintenance_windows", self.maintenance_windows),
+            (ResourceKind::AlertRoute, "alert_routes", self.alert_routes),
+            (ResourceKind::Plan, "plans", self.plans),
+            (ResourceKind::Slo, "slos", self.slos),
+        ]
+    }
+
+    /// Returns an item that grows and ends above its limit: its key, its new amount and the limit.
+    pub fn exceeded(
+        &self,
+        before: ServiceUsage,
+        after: ServiceUsage,
+    ) -> Option<(&'static str, u64, u32)> {
+        let limits = [self.services, self.endpoints, self.probes_per_second];
+        after.items().into_iter().enumerate().find_map(|(place, (item, used))| {
+            let limit = limits[place]?;
+            let grows = after.0[place] > before.0[place];
+            (grows && used > u64::from(limit)).then_some((item, used, limit))
+        })
+    }
+}
+
+impl Plain for Quota {
+    fn validate(&self) -> Result<(), SpecError> {
+        if self.changes_per_second == Some(0) {
+            let problem = "it must be at least 1; to stop all changes, declare a freeze";
+            return Err(spec_error("changes_per_second", problem));
+        }
+        Ok(())
+    }
+}
+
+/// What some services use of a quota: their number, their endpoints and their probe rate.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceUsage([u64; 3]);
+
+impl ServiceUsage {
+    fn of(service: &Service) -> Self {
+        let endpoints = service.endpoints().count() as u64;
+        let probed =
+            service.checks.iter().filter(|one| !matches!(one.kind, CheckKind::Heartbeat(_)));
+        let rate: u64 = probed.map(|check| 1000 * MILLION / millis(check.interval).max(1)).sum();
+        Self([1, endpoints, endpoints * rate])
+    }
+
+    /// Removes a service that was counted, and adds one.
+    pub fn replace(&mut self, before: Option<&Service>, after: Option<&Service>) {
+        let [before, after] = [before, after].map(|one| one.map(Self::of).unwrap_or_default());
+        for (place, amount) in self.0.iter_mut().enumerate() {
+            *amount = (*amount + after.0[place]).saturating_sub(before.0[place]);
+        }
+    }
+
+    /// Adds what a service would gain if it returned to its former declaration.
+    pub fn reserve(&mut self, current: Option<&Service>, former: &Service) {
+        let (current, former) = (current.map(Self::of).unwrap_or_default(), Self::of(former));
+        for (place, amount) in self.0.iter_mut().enumerate() {
+            *amount += former.0[place].saturating_sub(current.0[place]);
+        }
+    }
+
+    /// Returns each amount, rounded up, with its key in a quota.
+    pub fn items(self) -> [(&'static str, u64); 3] {
+        let [services, endpoints, probes] = self.0;
+        [
+            ("services", services),
+            ("endpoints", endpoints),
+            ("probes_per_second", probes.div_ceil(MILLION)),
+        ]
+    }
+}

@@ -1,0 +1,303 @@
+//! Derives the targets from a view, and keeps the order in which they are probed.
+//!
+//! A target keeps its sampler while its check and address stay the same. Any other change makes it
+//! a new target without a state. A waiting target is in the queue once, and a running one is not in
+//! it.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_failover::input::LatencyThresholds;
+use holdfast_failover::observation::Target;
+use holdfast_failover::stagger::Stagger;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_types::spec::{Check, CheckKind};
+use holdfast_types::{AgentName, ServiceId, SharedMap, Timestamp};
+use tokio::time::Instant;
+
+use crate::cadence::{Cadence, ObserverPhase, seed};
+use crate::slot::{Slot, TargetSpec};
+
+/// A smaller step of the wall clock does not move the turns.
+const CLOCK_STEP_MS: u64 = 100;
+
+/// The number of a target on the schedule. It is never reused, so a late sample of a removed target
+/// is ignored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct SlotId(pub(crate) u64);
+
+/// A change of the targets by a new view.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Added,
+    Retuned(SlotId),
+    Removed(Target),
+}
+
+/// The services of a view, by their ids.
+pub(crate) type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
+
+/// The targets of this agent, in the order in which they are due.
+#[derive(Debug)]
+pub(crate) struct ProbeQueue {
+    agent: AgentName,
+    origin: Instant,
+    turn: Option<ObserverPhase>,
+    max_targets: usize,
+    /// Nothing depends on their order. A tree would cost each probe several misses of the cache.
+    slots: HashMap<SlotId, Box<Slot>>,
+    ids: BTreeMap<Target, SlotId>,
+    queue: BTreeSet<(Instant, SlotId)>,
+    services: Services,
+    objectives: LatencyThresholds,
+    /// The thresholds of the services that have objectives about their latency.
+    thresholds: BTreeMap<ServiceId, Vec<Duration>>,
+    refused: BTreeMap<ServiceId, usize>,
+    next_id: u64,
+    /// The targets whose sampler says down.
+    down: BTreeSet<SlotId>,
+}
+
+impl ProbeQueue {
+    pub(crate) fn new(agent: AgentName, max_targets: usize) -> Self {
+        Self {
+            agent,
+            origin: Instant::now(),
+            turn: None,
+            max_targets,
+            slots: HashMap::new(),
+            ids: BTreeMap::new(),
+            queue: BTreeSet::new(),
+            services: Services::new(),
+            objectives: LatencyThresholds::new(),
+            thresholds: BTreeMap::new(),
+            refused: BTreeMap::new(),
+            next_id: 0,
+            down: BTreeSet::new(),
+        }
+    }
+
+    /// Updates the targets to those of `services`. The cost depends only on the changes.
+    pub(crate) fn reconcile(&mut self, services: &Services) -> Vec<Change> {
+        let mut changes = Vec::new();
+        let known = std::mem::replace(&mut self.services, services.clone());
+        // What was deleted and declared alike is declared anew: its checks have other marks.
+        let declared =
+            |status: Option<&Arc<ServiceStatus>>| status.map(|s| (s.revision, s.spec.clone()));
+        let differences = known.differences(services);
+        let (gone, renewed): (Vec<_>, Vec<_>) = differences
+            .filter(|(_, old, new)| declared(*old) != declared(*new))
+            .partition(|(_, _, new)| new.is_none());
+        for (id, old, _) in gone {
+            self.refused.remove(id);
+            let targets = old.into_iter().flat_map(|old| targets_of(old).into_keys());
+            targets.for_each(|target| self.remove(&target, &mut changes));
+        }
+        for (id, old, new) in renewed {
+            let Some(new) = new else { continue };
+            self.renew(id, old.map(AsRef::as_ref), new, &mut changes);
+        }
+        self.retry_refused(&mut changes);
+        changes
+    }
+
+    /// Moves all grids to this agent's turn, if the observers have changed or the wall clock has stepped.
+    pub(crate) fn take_turn(&mut self, stagger: Option<Stagger>, wall: Timestamp) {
+        let origin = wall.before(self.origin.elapsed());
+        let has_stepped = |known: ObserverPhase| known.origin.0.abs_diff(origin.0) > CLOCK_STEP_MS;
+        if self.turn.map(|known| known.stagger) == stagger && !self.turn.is_some_and(has_stepped) {
+            return;
+        }
+        self.turn = stagger.map(|stagger| ObserverPhase { stagger, origin });
+        for slot in self.slots.values_mut() {
+            slot.take_turn(self.turn);
+        }
+    }
+
+    /// Has the latency of those services followed that have an objective about it.
+    pub(crate) fn follow_objectives(&mut self, objectives: &LatencyThresholds) {
+        let known = std::mem::replace(&mut self.objectives, objectives.clone());
+        if known.differences(objectives).all(|(_, old, new)| old == new) {
+            return;
+        }
+        self.thresholds.clear();
+        for (service, threshold) in objectives.values() {
+            self.thresholds.entry(service.clone()).or_default().push(*threshold);
+        }
+        for slot in self.slots.values_mut() {
+            slot.thresholds =
+                self.thresholds.get(&slot.target.service).cloned().unwrap_or_default();
+        }
+    }
+
+    /// Adds targets that were refused before, as far as there is room now.
+    fn retry_refused(&mut self, changes: &mut Vec<Change>) {
+        if self.slots.len() >= self.max_targets {
+            return;
+        }
+        let refused: Vec<ServiceId> = self.refused.keys().cloned().collect();
+        for id in refused {
+            let status = self.services.get(&id).expect("what is gone is not refused").clone();
+            self.renew(&id, None, &status, changes);
+        }
+    }
+
+    fn renew(
+        &mut self,
+        id: &ServiceId,
+        old: Option<&ServiceStatus>,
+        new: &ServiceStatus,
+        changes: &mut Vec<Change>,
+    ) {
+        let wanted = targets_of(new);
+        if let Some(old) = old {
+            for target in targets_of(old).keys().filter(|target| !wanted.contains_key(*target)) {
+                self.remove(target, changes);
+            }
+        }
+        let mut refused = 0;
+        for (target, asked) in wanted {
+            if !self.place(target.clone(), asked, changes) {
+                refused += 1;
+            } else if let Some(slot) = self.ids.get(&target).and_then(|id| self.slots.get_mut(id)) {
+                slot.steers = new.spec.policy.asks_for_latency();
+                slot.thresholds = self.thresholds.get(id).cloned().unwrap_or_default();
+            }
+        }
+        if refused == 0 {
+            self.refused.remove(id);
+        } else if self.refused.insert(id.clone(), refused).is_none() {
+            let limit = self.max_targets;
+            tracing::warn!(service = %id, refused, limit, "too many targets: some are not probed; raise probe.max_targets");
+        }
+    }
+
+    /// Adds or changes one target. False if there is no room for it.
+    fn place(&mut self, target: Target, asked: TargetSpec, changes: &mut Vec<Change>) -> bool {
+        if let Some(&id) = self.ids.get(&target) {
+            let slot = self.slots.get_mut(&id).expect("ids and slots hold the same");
+            if slot.asks_the_same(&asked) {
+                if slot.retune(asked) {
+                    self.requeue(id, |slot| slot.reschedule(Instant::now()));
+                    changes.push(Change::Retuned(id));
+                }
+                return true;
+            }
+            self.remove(&target, changes);
+        }
+        if self.slots.len() >= self.max_targets {
+            return false;
+        }
+        let id = SlotId(self.next_id);
+        self.next_id += 1;
+        let rhythm = Cadence::new(self.origin, seed(&target, &self.agent), asked.check.interval);
+        let slot = Slot::new(target.clone(), asked, rhythm.in_turn(self.turn, &target));
+        self.queue.insert((slot.due, id));
+        self.ids.insert(target, id);
+        self.slots.insert(id, Box::new(slot));
+        changes.push(Change::Added);
+        true
+    }
+
+    fn remove(&mut self, target: &Target, changes: &mut Vec<Change>) {
+        let Some(id) = self.ids.remove(target) else { return };
+        let slot = self.slots.remove(&id).expect("ids and slots hold the same");
+        self.queue.remove(&(slot.due, id));
+        self.down.remove(&id);
+        changes.push(Change::Removed(slot.target));
+    }
+
+    /// Changes a target, and updates its place in the queue unless its probe is running.
+    pub(crate) fn requeue(&mut self, id: SlotId, change: impl FnOnce(&mut Slot)) {
+        let Some(slot) = self.slots.get_mut(&id) else { return };
+        let before = slot.due;
+        if slot.running {
+            change(slot);
+            slot.due = before;
+        } else {
+            self.queue.remove(&(before, id));
+            change(slot);
+            self.queue.insert((slot.due, id));
+        }
+    }
+
+    /// The time at which the next target is due.
+    pub(crate) fn next_due(&self) -> Option<Instant> {
+        self.queue.first().map(|(due, _)| *due)
+    }
+
+    /// Removes the next target that is due from the queue, and marks it as running.
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<(SlotId, &mut Slot)> {
+        let &(due, id) = self.queue.first()?;
+        if due > now {
+            return None;
+        }
+        self.queue.pop_first();
+        let slot = self.slots.get_mut(&id).expect("what is queued has a slot");
+        slot.running = true;
+        Some((id, slot))
+    }
+
+    /// Puts a target whose probe has ended back into the queue.
+    pub(crate) fn put_back(&mut self, id: SlotId) {
+        if let Some(slot) = self.slots.get(&id) {
+            self.queue.insert((slot.due, id));
+            match slot.down {
+                true => self.down.insert(id),
+                false => self.down.remove(&id),
+            };
+        }
+    }
+
+    pub(crate) fn id_of(&self, target: &Target) -> Option<SlotId> {
+        self.ids.get(target).copied()
+    }
+
+    pub(crate) fn slot(&self, id: SlotId) -> Option<&Slot> {
+        self.slots.get(&id).map(Box::as_ref)
+    }
+
+    pub(crate) fn slot_mut(&mut self, id: SlotId) -> Option<&mut Slot> {
+        self.slots.get_mut(&id).map(Box::as_mut)
+    }
+
+    /// The targets whose sampler says down.
+    pub(crate) fn down(&self) -> impl Iterator<Item = &Slot> {
+        self.down.iter().filter_map(|id| self.slot(*id))
+    }
+
+    /// The number of targets that are probed, and of those that are refused for lack of room.
+    pub(crate) fn counts(&self) -> (usize, usize) {
+        (self.slots.len(), self.refused.values().sum())
+    }
+}
+
+/// The targets of a service: every endpoint under every check that is probed.
+fn targets_of(status: &ServiceStatus) -> BTreeMap<Target, TargetSpec> {
+    let service = &status.spec;
+    let mut targets = BTreeMap::new();
+    let known: BTreeMap<_, _> =
+        status.endpoints.iter().map(|known| (&known.endpoint, &known.checks)).collect();
+    for (_, endpoint) in service.endpoints() {
+        for marked in known.get(&endpoint.name).copied().into_iter().flatten() {
+            let check = service.checks.iter().find(|check| check.name == marked.check);
+            let probed = |check: &&Check| !matches!(check.kind, CheckKind::Heartbeat(_));
+            let Some(check) = check.filter(probed) else { continue };
+            let target = Target {
+                service: service.id.clone(),
+                endpoint: endpoint.name.clone(),
+                check: check.name.clone(),
+            };
+            let asked = TargetSpec {
+                service: service.dns.name.clone(),
+                endpoint: endpoint.clone(),
+                needs_ipv4: !status.allows_cname,
+                check: check.clone(),
+                fingerprint: marked.fingerprint,
+            };
+            targets.insert(target, asked);
+        }
+    }
+    targets
+}

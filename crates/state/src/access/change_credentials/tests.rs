@@ -1,0 +1,231 @@
+//! Revocations and tokens in virtual time.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec;
+
+use holdfast_ops::alert::Severity;
+use holdfast_ops::incident::{IncidentChange, NewIncident};
+use holdfast_types::id::{GroupId, IncidentId};
+
+use super::*;
+use crate::access::elevation::AccessChange;
+use crate::audit::retention::{HoldScope, RetentionChange};
+use crate::cluster::membership::Member;
+use crate::log::command::{Actor, ActorKind, Command, Entry};
+
+const HOUR: Duration = Duration::from_secs(3600);
+
+struct World {
+    state: State,
+    at: Timestamp,
+    kinds: Vec<&'static str>,
+}
+
+fn member(number: u8) -> Member {
+    Member {
+        name: format!("a{number}"),
+        region: "eu".into(),
+        peer_address: format!("192.0.2.{number}:7443"),
+        api_address: format!("192.0.2.{number}:7444"),
+        directory: 0,
+    }
+}
+
+impl World {
+    /// A group of `a1`.
+    fn new() -> Self {
+        let mut world =
+            Self { state: State::new(GroupId(1)), at: Timestamp(1 << 40), kinds: Vec::new() };
+        world.members(&[1]);
+        let raise = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };
+        world.apply(Actor::system(), raise).expect("possible");
+        world.kinds.clear();
+        world
+    }
+
+    fn members(&mut self, numbers: &[u8]) {
+        let all: BTreeMap<_, _> =
+            numbers.iter().map(|one| (AgentId((*one).into()), member(*one))).collect();
+        self.state.take_membership(self.state.index() + 1, all, [AgentId(1)].into(), false);
+    }
+
+    fn apply(&mut self, actor: Actor, command: Command) -> Result<Reply, Rejection> {
+        let entry = Entry { at: self.at, actor, request_id: None, command, digest: None };
+        let applied = self.state.apply(self.state.index() + 1, &entry);
+        self.kinds.extend(applied.records.iter().map(|record| record.content.event.kind()));
+        applied.outcome.result
+    }
+
+    fn change(&mut self, change: CredentialChange) -> Result<Reply, Rejection> {
+        self.apply(Actor::new(ActorKind::Person, "ada"), Command::ChangeCredentials(change))
+    }
+
+    fn invite(&mut self, number: u8, secret: u8) -> Result<Reply, Rejection> {
+        self.change(CredentialChange::Invite(Invitation {
+            member: member(number),
+            voter: true,
+            digest: Hash::of(&[secret]),
+            parcel: vec![1],
+            serial: format!("c{secret}"),
+            certificate_ends: self.at + HOUR * 1000,
+            lasting: HOUR,
+        }))
+    }
+
+    fn claim(&mut self, secret: u8, machine: u8) -> Result<Reply, Rejection> {
+        let claim =
+            CredentialChange::Claim { digest: Hash::of(&[secret]), claim: Hash::of(&[machine]) };
+        self.apply(Actor::new(ActorKind::Workload, "join:a"), Command::ChangeCredentials(claim))
+    }
+
+    fn lost(&self, serial: &str) -> Revocation {
+        Revocation {
+            serial: serial.into(),
+            holder: String::new(),
+            until: self.at + HOUR,
+            reason: "lost".into(),
+        }
+    }
+
+    fn revoke(&mut self, serial: &str, if_revision: Option<u64>) -> Result<Reply, Rejection> {
+        self.change(CredentialChange::Revoke { certificates: vec![self.lost(serial)], if_revision })
+    }
+
+    fn wait(&mut self, time: Duration) {
+        self.at = self.at + time;
+        self.apply(Actor::system(), Command::AdvanceTime).expect("possible");
+    }
+
+    /// Leaves changes to `ada`.
+    fn lock_down(&mut self) {
+        let id = IncidentId(self.state.index() + 1);
+        let (title, services) = ("orders fail".into(), BTreeSet::new());
+        let new = NewIncident { title, severity: Severity::Error, services, began_at: None };
+        let change = IncidentChange::Assign { role: "commander".into(), person: "ada".into() };
+        let lock = AccessChange::Lock { incident: id, lasting: HOUR, reason: "why".into() };
+        for command in [
+            Command::OpenIncident(new),
+            Command::ChangeIncident { id, change },
+            Command::ChangeAccess(lock),
+        ] {
+            self.apply(Actor::new(ActorKind::Person, "ada"), command).expect("possible");
+        }
+    }
+
+    fn known(&self) -> &Credentials {
+        &self.state.snapshot().credentials
+    }
+}
+
+#[test]
+fn a_token_serves_one_machine_until_it_has_joined() {
+    let mut world = World::new();
+    assert_eq!(world.invite(2, 7), Ok(Reply::Stored { revision: 2, changed: true }));
+    assert!(matches!(world.claim(8, 1), Err(Rejection::NotFound { .. })));
+    assert_eq!(world.claim(7, 1), Ok(Reply::Done));
+    assert!(matches!(world.claim(7, 2), Err(Rejection::Membership { .. })));
+    world.wait(HOUR * 2);
+    assert_eq!(world.claim(7, 1), Ok(Reply::Done), "a join that died is finished");
+    world.members(&[1, 2]);
+    let finish = CredentialChange::Finish { digest: Hash::of(&[7]), problem: String::new() };
+    world.change(finish).expect("possible");
+    assert!(matches!(world.claim(7, 1), Err(Rejection::NotFound { .. })));
+    assert_eq!(*world.known(), Credentials::default());
+    world.kinds.retain(|kind| kind.starts_with("join."));
+    assert_eq!(world.kinds, ["join.invited", "join.claimed", "join.completed"]);
+}
+
+#[test]
+fn a_token_that_has_expired_is_refused_before_anybody_advances_the_time() {
+    let mut world = World::new();
+    world.invite(2, 7).expect("possible");
+    world.at = world.at + HOUR;
+    assert!(world.state.next_deadline().is_some_and(|deadline| deadline.at <= world.at));
+    assert!(matches!(world.claim(7, 1), Err(Rejection::NotFound { .. })));
+    assert!(world.kinds.contains(&"join.ended"), "{:?}", world.kinds);
+}
+
+#[test]
+fn invited_agents_get_ids_of_their_own_and_no_name_of_a_member() {
+    let mut world = World::new();
+    assert!(matches!(world.invite(1, 6), Err(Rejection::NameInUse { .. })));
+    for (number, id) in [(5, 2), (6, 3)] {
+        assert_eq!(world.invite(number, number), Ok(Reply::Stored { revision: id, changed: true }));
+    }
+    let results: Vec<_> = (10..50).map(|number| world.invite(number, number)).collect();
+    assert!(matches!(results.last(), Some(Err(Rejection::LimitReached { .. }))));
+    assert_eq!(world.known().tokens.len(), Credentials::MOST_TOKENS);
+}
+
+#[test]
+fn a_token_that_is_taken_back_revokes_what_it_gave_to_no_member() {
+    let mut world = World::new();
+    world.invite(2, 7).expect("possible");
+    world.invite(2, 8).expect("it replaces the other");
+    assert!(world.claim(7, 1).is_err() && world.known().revoked.is_empty());
+    world.claim(8, 1).expect("possible");
+    world.change(CredentialChange::Cancel { name: "a2".into() }).expect("possible");
+    world.invite(2, 9).expect("possible");
+    world.claim(9, 1).expect("possible");
+    world.members(&[1, 2]);
+    world.change(CredentialChange::Cancel { name: "a2".into() }).expect("possible");
+    assert_eq!(world.known().revoked.keys().collect::<Vec<_>>(), ["c8"]);
+}
+
+#[test]
+fn a_revocation_is_recorded_once_and_ends_a_day_after_its_certificate() {
+    let mut world = World::new();
+    assert!(matches!(world.revoke("a1", Some(0)), Ok(Reply::Stored { changed: true, .. })));
+    assert!(matches!(world.revoke("a1", None), Ok(Reply::Stored { changed: false, .. })));
+    assert_eq!(world.kinds, ["certificate.revoked"]);
+    assert!(matches!(world.revoke("a2", Some(0)), Err(Rejection::StaleRevision { .. })));
+    assert!(matches!(world.revoke("0A2", None), Err(Rejection::InvalidSpec(_))));
+    let revoke =
+        CredentialChange::Revoke { certificates: vec![world.lost("a3")], if_revision: None };
+    let program =
+        world.apply(Actor::new(ActorKind::Workload, "ci"), Command::ChangeCredentials(revoke));
+    assert!(matches!(program, Err(Rejection::Denied { .. })), "{program:?}");
+    world.wait(HOUR * 24);
+    assert_eq!(world.known().revoked.len(), 1);
+    world.wait(HOUR);
+    assert_eq!((world.known().revoked.len(), world.known().due), (0, None));
+}
+
+#[test]
+fn revocations_are_bounded() {
+    let mut world = World::new();
+    let results: Vec<_> = (1..=41)
+        .map(|batch| {
+            let certificates =
+                (0..100).map(|one| world.lost(&format!("{batch}{one:02}"))).collect();
+            world.change(CredentialChange::Revoke { certificates, if_revision: None })
+        })
+        .collect();
+    assert!(matches!(results.last(), Some(Err(Rejection::LimitReached { .. }))));
+    assert_eq!(world.known().revoked.len(), 4000);
+}
+
+#[test]
+fn a_lockdown_lets_in_only_the_machines_that_its_commander_invites() {
+    let mut world = World::new();
+    world.invite(2, 7).expect("possible");
+    world.lock_down();
+    world.wait(Duration::from_secs(1));
+    world.invite(3, 8).expect("ada commands");
+    assert!(matches!(world.claim(7, 1), Err(Rejection::Denied { .. })));
+    assert_eq!(world.claim(8, 1), Ok(Reply::Done));
+    assert!(matches!(world.claim(8, 2), Err(Rejection::Membership { .. })));
+}
+
+#[test]
+fn in_a_lockdown_others_place_legal_holds_and_release_none() {
+    let mut world = World::new();
+    world.lock_down();
+    let id = world.state.index() + 1;
+    let mut by_ben = |change| {
+        let command = Command::ChangeRetention { change, reason: "case 7".into() };
+        world.apply(Actor::new(ActorKind::Person, "ben"), command)
+    };
+    by_ben(RetentionChange::PlaceHold(HoldScope::default())).expect("pruning goes on");
+    assert!(matches!(by_ben(RetentionChange::ReleaseHold(id)), Err(Rejection::Denied { .. })));
+}

@@ -1,0 +1,221 @@
+//! Revoked certificates, and the one-time tokens by which agents join.
+//!
+//! ```text
+//! Invite ─▶ open ──Claim──▶ claimed ──the leader adds the agent; Finish──▶ gone
+//!            └──── Cancel, a new token for the name, or its end ─────────▶ gone
+//! ```
+//!
+//! The state has no secret. It knows a token by a hash, and keeps a parcel that only the token
+//! opens. The first claim binds the token to one machine, which may repeat it until it has joined.
+//! A revocation is never taken back; it ends a day after its certificate.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use holdfast_types::hash::Hash;
+use holdfast_types::id::AgentId;
+use holdfast_types::logic_version::MANAGED_CREDENTIALS;
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::cluster::membership::Member;
+
+/// Revoked certificates and open tokens.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Credentials {
+    /// Revoked certificates by serial.
+    pub revoked: BTreeMap<String, Revocation>,
+    /// Log index of the last revocation.
+    pub revision: u64,
+    /// Open tokens by the name of their agent.
+    pub tokens: BTreeMap<String, JoinToken>,
+    /// No entry ends before this time; `None` without entries.
+    pub due: Option<Timestamp>,
+}
+
+impl Credentials {
+    /// First logic version that has them.
+    pub const FROM: u32 = MANAGED_CREDENTIALS;
+    /// Most revoked certificates.
+    pub const MOST_REVOKED: usize = 4096;
+    /// Most certificates in one revocation.
+    pub const MOST_AT_ONCE: usize = 100;
+    /// Most open tokens.
+    pub const MOST_TOKENS: usize = 32;
+
+    /// Returns the token with this hash.
+    pub fn token(&self, digest: &Hash) -> Option<&JoinToken> {
+        self.tokens.values().find(|token| token.invitation.digest == *digest)
+    }
+}
+
+/// A certificate that nobody accepts any more.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revocation {
+    /// Serial of the certificate, as [`canonical_serial`] writes it.
+    pub serial: String,
+    /// Holder of the certificate, such as `user ada`; empty if it is not known.
+    pub holder: String,
+    /// End of the certificate, or a later time.
+    pub until: Timestamp,
+    /// Reason for the revocation.
+    pub reason: String,
+}
+
+impl Revocation {
+    /// Time for which it outlasts its certificate, because a clock may be behind.
+    const OUTLASTS: Duration = Duration::from_secs(86_400);
+
+    /// Returns the time at which it is forgotten.
+    pub fn forgotten_at(&self) -> Timestamp {
+        self.until + Self::OUTLASTS
+    }
+}
+
+/// Writes a serial in lower-case hexadecimal, without colons and leading zeros.
+///
+/// Returns `None` if the text is no serial.
+pub fn canonical_serial(text: &str) -> Option<String> {
+    let text = text.trim();
+    let text = text.strip_prefix("serial=").or(text.strip_prefix("0x")).unwrap_or(text);
+    let digits = text.replace(':', "").to_ascii_lowercase();
+    let is_serial =
+        (1..=64).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_hexdigit());
+    is_serial.then(|| match digits.trim_start_matches('0') {
+        "" => "0".into(),
+        rest => rest.into(),
+    })
+}
+
+/// What an administrator allows with a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    /// Name, region and addresses of the new agent.
+    pub member: Member,
+    /// `true` if the agent gets a vote, as far as the rules for members allow.
+    pub voter: bool,
+    /// Hash of the proof that the token's holder shows.
+    pub digest: Hash,
+    /// Certificate and key of the agent, encrypted under the token.
+    pub parcel: Vec<u8>,
+    /// Serial of that certificate.
+    pub serial: String,
+    /// End of that certificate.
+    pub certificate_ends: Timestamp,
+    /// Time within which the token must be claimed.
+    pub lasting: Duration,
+}
+
+impl Invitation {
+    /// Longest time within which a token can be claimed.
+    pub const LONGEST: Duration = Duration::from_secs(7 * 86_400);
+    /// Largest parcel in bytes.
+    pub const LARGEST_PARCEL: usize = 8192;
+}
+
+/// A token that has not ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinToken {
+    /// Id that the agent gets.
+    pub id: AgentId,
+    /// What the token allows.
+    pub invitation: Invitation,
+    /// End of the token.
+    pub expires_at: Timestamp,
+    /// Hash of a secret of the machine that has claimed the token.
+    pub claim: Option<Hash>,
+}
+
+impl JoinToken {
+    /// Time that a machine has from its claim until its agent must run.
+    pub const TO_FINISH: Duration = Duration::from_secs(86_400);
+}
+
+/// A change of revocations or tokens.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum CredentialChange {
+    /// Revokes certificates.
+    Revoke {
+        /// The certificates.
+        certificates: Vec<Revocation>,
+        /// Required [`Credentials::revision`], by which the sender judged the quorum.
+        if_revision: Option<u64>,
+    },
+    /// Opens a token in place of any other for its name; the revision in the reply is the agent's id.
+    Invite(Invitation),
+    /// Ends the token of an agent, and revokes a certificate that it has given out in vain.
+    Cancel {
+        /// Name of the agent.
+        name: String,
+    },
+    /// Binds a token to one machine.
+    Claim {
+        /// Hash by which the state knows the token.
+        digest: Hash,
+        /// Hash of a secret of the machine.
+        claim: Hash,
+    },
+    /// Ends a claimed token, because the leader has done all that it can for the agent.
+    Finish {
+        /// Hash by which the state knows the token.
+        digest: Hash,
+        /// Why the agent is no member, or got no vote; empty if all went well.
+        problem: String,
+    },
+}
+
+impl CredentialChange {
+    /// Name of the change in metrics, logs and the audit log.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Revoke { .. } => "revoke_certificates",
+            Self::Invite(_) => "create_join_token",
+            Self::Cancel { .. } => "cancel_join_token",
+            Self::Claim { .. } => "claim_join_token",
+            Self::Finish { .. } => "finish_join",
+        }
+    }
+}
+
+/// What happened to a token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JoinStep {
+    /// An administrator made it.
+    Invited,
+    /// A machine claimed it.
+    Claimed,
+    /// Its agent is a member.
+    Joined,
+    /// It ended without a new member.
+    Ended,
+}
+
+impl JoinStep {
+    /// Name of the event.
+    pub fn kind(self) -> &'static str {
+        match self {
+            Self::Invited => "join.invited",
+            Self::Claimed => "join.claimed",
+            Self::Joined => "join.completed",
+            Self::Ended => "join.ended",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_serial_is_read_as_tools_print_it() {
+        for text in ["a1b", "0A1B", "00:0a:1b", "serial=0A1B\r\n", "0x0a1b"] {
+            assert_eq!(canonical_serial(text).as_deref(), Some("a1b"), "{text}");
+        }
+        assert_eq!(canonical_serial("00").as_deref(), Some("0"));
+        for text in ["", ":", "ada.pem", "-1", &"1".repeat(65)] {
+            assert_eq!(canonical_serial(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,16 @@
+//! Access control: roles and bindings, temporary access, credentials, sealing keys and quotas.
+
+mod announcements;
+mod authorize;
+pub(crate) mod breakglass;
+mod change_access;
+mod change_credentials;
+mod change_sealing;
+pub mod credentials;
+pub mod elevation;
+mod lockdown;
+mod privileged_declarations;
+mod quotas;
+pub mod rbac;
+pub mod sealed_parts;
+pub mod sealing;

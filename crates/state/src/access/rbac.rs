@@ -1,0 +1,685 @@
+//! Access control: derives rights from roles and bindings, and checks actors against them.
+//!
+//! ```text
+//! Role ─┐
+//!       ├─▶ Rights: by subject, what is allowed and where ─▶ may(actor, ask)? ─▶ the binding that allows it, or a denial
+//! Binding ┘
+//! ```
+//!
+//! A request is denied unless a binding allows it. Places limit changes, and with `limit_reads`
+//! also reads. Agents and the group itself are not checked, because an agent's key is stored beside
+//! the state. Without any binding, people may do everything, and programs everything
+//! but [`Verb::Administer`] and [`Verb::Approve`]. The same holds before logic version `RBAC`.
+//!
+//! `apply` judges changes in the log's order, so a right that was withdrawn is gone everywhere at
+//! once.
+
+mod reads;
+mod teams;
+
+pub use reads::ReadScope;
+pub(crate) use teams::is_of_other_team;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+use core::time::Duration;
+
+use holdfast_failover::pauses::PausedPart;
+use holdfast_ops::incident::ChangeReport;
+use holdfast_ops::resource::{
+    ResourceKey, ResourceKind, ResourceSpec, Resources, Role, RoleBinding, Verb,
+};
+use holdfast_types::id::{EndpointName, ResourceName, ServiceId};
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::access::credentials::CredentialChange;
+use crate::access::elevation::AccessChange;
+use crate::access::sealing::SealingChange;
+use crate::audit::retention::RetentionChange;
+use crate::log::command::{Actor, ActorKind, Command, Rejection};
+use crate::recovery::drill::DrillChange;
+use crate::recovery::run::RunChange;
+use crate::resources::revision::DeclarationKey;
+
+/// Prefix of the actor's name for a dynamic update, which the zone's own rules judge.
+const SIGNED: &str = "tsig:";
+/// Precision with which the last use of a binding is recorded.
+const A_DAY: Duration = Duration::from_secs(86_400);
+/// Kind that people on call declare with `order`, and programs that send alerts with `declare`.
+const SILENCE: &str = "silence";
+/// The only object that the verb `audit` changes.
+const HOLDS: &str = "cluster/holds";
+/// Kinds that need `order` beside `declare`.
+const ARMED: [ResourceKind; 4] =
+    [ResourceKind::Plan, ResourceKind::Hook, ResourceKind::SafetyRule, ResourceKind::Drill];
+/// Number of administrators that a denial names.
+const MOST_ADMINS: usize = 3;
+/// End of a denial's stored next step, with a command that lacks its verb.
+const INCOMPLETE_COMMAND: &str = "; `holdfast access can-i` says what is allowed";
+
+/// Returns the part of a denial's next step that clients get.
+///
+/// `apply` stores the whole text with the result of a request, so every agent must write the same.
+pub fn shown_step(stored: &str) -> &str {
+    stored.strip_suffix(INCOMPLETE_COMMAND).unwrap_or(stored)
+}
+
+/// The right that a request needs: a verb, and the object that it concerns.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ask {
+    /// Verb of the request.
+    pub verb: Verb,
+    /// Object of the request, such as `service/eu/shop`; empty if any object will do.
+    ///
+    /// The record of a denied change adds the method: `service/eu/shop (DeleteService)`.
+    pub on: String,
+}
+
+impl Ask {
+    /// Creates the right to do something with the object of this kind and name.
+    pub fn new(verb: Verb, kind: &str, name: impl fmt::Display) -> Self {
+        Self { verb, on: format!("{kind}/{name}") }
+    }
+
+    /// Creates the right to declare or delete the object of this kind and name.
+    pub fn to_declare(kind: &str, name: impl fmt::Display) -> Self {
+        let verb = match kind {
+            "role" | "binding" | "quota" | "cluster" => Verb::Administer,
+            "tsig" => Verb::Keys,
+            // Whoever deploys must not lift the freeze that refuses it.
+            "maintenance" | "freeze" | "switch" | SILENCE => Verb::Order,
+            _ => Verb::Declare,
+        };
+        Self::new(verb, kind, name)
+    }
+
+    /// Returns the second right that declarations need which call hooks, move clients or brake that.
+    pub fn also(&self) -> Option<Self> {
+        let (kind, _) = self.on.split_once('/')?;
+        let arms = self.verb == Verb::Declare && ARMED.iter().any(|one| one.noun() == kind);
+        arms.then(|| Self { verb: Verb::Order, on: self.on.clone() })
+    }
+
+    /// Creates the right that a person means by a verb and an object, such as `declare role/x`.
+    ///
+    /// For some kinds, `declare` stands for another verb. Errors: the object is not `KIND/NAME`, or
+    /// there is no such kind.
+    pub fn meant_by(verb: Verb, on: &str) -> Result<Self, String> {
+        if on.is_empty() {
+            return Ok(Self { verb, on: String::new() });
+        }
+        let parts = on.split_once('/').filter(|(_, name)| !name.is_empty());
+        let (kind, name) = parts.ok_or("it is not KIND/NAME, such as service/shop")?;
+        let kind = kind_named(kind)?;
+        Ok(match verb {
+            Verb::Declare => Self::to_declare(kind, name),
+            _ => Self::new(verb, kind, name),
+        })
+    }
+
+    /// Creates the right to place and release legal holds.
+    pub(crate) fn to_hold() -> Self {
+        Self { verb: Verb::Audit, on: HOLDS.into() }
+    }
+
+    fn of_service(verb: Verb, id: &ServiceId) -> Self {
+        Self::new(verb, "service", id)
+    }
+
+    /// Creates the right to say that an endpoint has stopped writing: a workload reports that of
+    /// itself, and a person orders it. Errors: the actor is another workload.
+    pub fn to_release(
+        actor: &Actor,
+        service: &ServiceId,
+        endpoint: &EndpointName,
+    ) -> Result<Self, Rejection> {
+        match actor.kind {
+            ActorKind::Workload if actor.name == endpoint.as_str() => {
+                Ok(Self::of_service(Verb::Report, service))
+            }
+            ActorKind::Workload => Err(Rejection::Denied {
+                problem: format!("workload:{} cannot speak for endpoint {endpoint}", actor.name),
+                next_step: format!(
+                    "use the endpoint's own certificate (`holdfast ca issue workload {endpoint}`)"
+                ),
+            }),
+            _ => Ok(Self::of_service(Verb::Order, service)),
+        }
+    }
+
+    fn of_drill(change: &DrillChange) -> Self {
+        match change {
+            DrillChange::Start { drill, .. } => Self::new(Verb::Order, "drill", drill),
+            // The services of the run are checked later.
+            DrillChange::Abort { .. } => Self { verb: Verb::Order, on: String::new() },
+            DrillChange::Sign { run, .. } => Self::new(Verb::Approve, "drill", run),
+        }
+    }
+
+    /// Returns the right that a client needs for a command.
+    ///
+    /// `None` means that only the group itself proposes the command, or that other rules judge it.
+    /// `service_of` finds the service of an override.
+    #[expect(clippy::too_many_lines, reason = "one alternative each")]
+    pub fn of(
+        command: &Command,
+        service_of: impl FnOnce(holdfast_types::OverrideId) -> Option<ServiceId>,
+    ) -> Option<Self> {
+        use Command as C;
+        use Verb::{Administer, Keys, Order, Report};
+        Some(match command {
+            C::ApplyZone { zone, .. } => Self::to_declare("zone", &zone.name),
+            C::PatchZone { patch, .. } => Self::to_declare("zone", &patch.head.name),
+            C::DeleteZone { name } => Self::to_declare("zone", name),
+            C::ApplyTsigKey { name, .. } | C::RemoveTsigKey { name } => {
+                Self::to_declare("tsig", name)
+            }
+            C::ChangeSigning { zone, .. } => Self::new(Keys, "zone", zone),
+            C::ApplyService { service, .. } => Self::to_declare("service", &service.id),
+            C::DeleteService { id, .. } => Self::to_declare("service", id),
+            C::RegisterEndpoint { service, .. } | C::DeregisterEndpoint { service, .. } => {
+                Self::of_service(Report, service)
+            }
+            C::SetOverride { service, .. } | C::Steer { service, .. } => {
+                Self::of_service(Order, service)
+            }
+            C::ReleaseAuthorization { service, .. } => Self::of_service(Order, service),
+            C::ClearOverride { id, .. } => Self::of_service(Order, &service_of(*id)?),
+            C::SetPause { part: Some(PausedPart::Service(id)), .. }
+            | C::EndPause { part: PausedPart::Service(id), .. } => Self::of_service(Order, id),
+            C::Pause { .. }
+            | C::Resume { .. }
+            | C::ResumeMonitoring { .. }
+            | C::SetPause { .. }
+            | C::EndPause { .. } => Self::new(Order, "cluster", "automation"),
+            C::AcknowledgeAlert { key, .. } => match key.service() {
+                Some(service) => Self::of_service(Order, &service),
+                None => Self::new(Order, "cluster", "alerts"),
+            },
+            C::TestHook(_) => Self::new(Order, "cluster", "hooks"),
+            C::ChangeOutbox { .. } => Self::new(Order, "cluster", "alerts"),
+            C::ChangeIncident { change, .. } if change.is_public() => {
+                Self::new(Order, "cluster", "incidents")
+            }
+            // The services of an incident need rights of their own.
+            C::OpenIncident(_) | C::ChangeIncident { .. } => {
+                Self { verb: Order, on: String::new() }
+            }
+            C::ChangeRetention {
+                change: RetentionChange::PlaceHold(_) | RetentionChange::ReleaseHold(_),
+                ..
+            } => Self::to_hold(),
+            C::ChangeRetention { .. } => Self::new(Administer, "cluster", "retention"),
+            C::ChangeDrill(change) => Self::of_drill(change),
+            C::ChangeAccess(AccessChange::Lock { .. }) => Self::new(Order, "cluster", "lockdown"),
+            C::ChangeAccess(_) | C::ChangeSealing(SealingChange::Hold { .. }) => return None,
+            C::ChangeSealing(_) => Self::new(Keys, "cluster", "secrets"),
+            C::ReportChange(ChangeReport::Begin { service: Some(service), .. }) => {
+                Self::of_service(Report, service)
+            }
+            C::ReportChange(_) => Self { verb: Report, on: String::new() },
+            C::ReportAlerts { .. } => Self::new(Report, "cluster", "alerts"),
+            C::RecordEvents { slo, term: None, .. } => Self::new(Report, "slo", slo),
+            C::ReportHeadroom { service, .. } => Self::of_service(Report, service),
+            // Each service of the run needs a right of its own.
+            C::ChangeRun { change: RunChange::Approve, .. } => {
+                Self { verb: Verb::Read, on: String::new() }
+            }
+            C::StartRun(_) | C::ChangeRun { .. } => Self { verb: Order, on: String::new() },
+            C::Noted { change, .. } => return Self::of(change, service_of),
+            // Each declaration that it is about needs a right of its own.
+            C::SettleChange { .. } => Self { verb: Verb::Read, on: String::new() },
+            C::CheckRight(ask) => ask.clone(),
+            C::ApplyResource { resource, .. } => {
+                Self::to_declare(resource.spec.kind().noun(), &resource.name)
+            }
+            C::DeleteResource { key, .. } => Self::to_declare(key.kind.noun(), &key.name),
+            C::RequestMembership(_) => Self::new(Administer, "cluster", "members"),
+            C::ChangeRegion(_) | C::MoveZone(_) => Self::new(Administer, "cluster", "regions"),
+            // The token is the right.
+            C::ChangeCredentials(CredentialChange::Claim { .. }) => return None,
+            C::ChangeCredentials(CredentialChange::Revoke { .. }) => {
+                Self::new(Administer, "cluster", "certificates")
+            }
+            C::ChangeCredentials(_) => Self::new(Administer, "cluster", "members"),
+            C::ChangeSettings(_) => Self::new(Administer, "cluster", "settings"),
+            C::RaiseLogicVersion { .. } => Self::new(Administer, "cluster", "upgrade"),
+            C::UpdateZone(_)
+            | C::ReportBackup { .. }
+            | C::RecordDrillSight { .. }
+            | C::RecordZoneCopy { .. }
+            | C::RecordZoneSource { .. }
+            | C::RecordObservations(_)
+            | C::RecordHeartbeats { .. }
+            | C::AcknowledgeWithdrawals { .. }
+            | C::ExpireLeases { .. }
+            | C::ReportRetention(_)
+            | C::RecordConvergence { .. }
+            | C::SilenceObserver { .. }
+            | C::AdmitAgent { .. }
+            | C::RemoveAgent { .. }
+            | C::BeginTerm { .. }
+            | C::AdvanceTime
+            | C::ReplaySpool(_)
+            | C::KeepWatch
+            | C::Inherit(_)
+            | C::Attest(_)
+            | C::ChangeCall { .. }
+            | C::ReportConditions { .. }
+            | C::RecordAddresses { .. }
+            | C::DeclareRoles { .. }
+            | C::RecordPlan { .. }
+            | C::RecordSeen { .. }
+            | C::RecordEvents { term: Some(_), .. }
+            | C::RecoverGroup { .. } => return None,
+        })
+    }
+
+    /// Returns the right that a change of this declaration needs.
+    pub(crate) fn of_declaration(key: &DeclarationKey) -> Self {
+        match key {
+            DeclarationKey::Zone(name) => Self::to_declare("zone", name),
+            DeclarationKey::Service(id) => Self::to_declare("service", id),
+            DeclarationKey::Resource(key) => Self::to_declare(key.kind.noun(), &key.name),
+        }
+    }
+}
+
+/// Finds the kind of object that this text names, in either case and also in the plural.
+///
+/// Errors: there is none.
+fn kind_named(text: &str) -> Result<&'static str, String> {
+    let plain = ResourceKind::ALL.iter().map(|kind| kind.noun());
+    let others = plain.filter(|kind| !RoleBinding::PLACES.contains(kind));
+    let known: Vec<&'static str> = RoleBinding::PLACES.into_iter().chain(others).collect();
+    let wanted = text.to_ascii_lowercase();
+    let is_it = |kind: &&str| matches!(wanted.strip_prefix(*kind), Some("" | "s"));
+    known
+        .iter()
+        .copied()
+        .find(is_it)
+        .ok_or_else(|| format!("there is no kind {text:?}; there are {}", known.join(", ")))
+}
+
+impl fmt::Display for Ask {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.on.as_str() {
+            "" => write!(f, "{}", self.verb),
+            on => write!(f, "{} {on}", self.verb),
+        }
+    }
+}
+
+/// Verbs that a binding grants, and the places where they hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Grant {
+    binding: ResourceName,
+    allow: Vec<Verb>,
+    given: RoleBinding,
+    /// `true` if each use has to be reported.
+    is_breakglass: bool,
+}
+
+/// Rights of every subject, derived from roles and bindings.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Rights {
+    by_subject: BTreeMap<String, Vec<Arc<Grant>>>,
+    /// Bindings to the role breakglass.
+    breakglass: BTreeSet<ResourceName>,
+    /// Bindings that reserve receivers for their subjects.
+    of_receivers: Vec<Arc<Grant>>,
+}
+
+impl Rights {
+    /// Derives the rights from these roles and bindings.
+    pub fn of(resources: &Resources) -> Self {
+        let mut rights = Self::default();
+        for (key, state) in ResourceKind::Binding.among(resources) {
+            let ResourceSpec::Binding(given) = &state.spec else { continue };
+            let own_role = declared_role(resources, &given.role);
+            let is_breakglass = given.role.as_str() == Role::BREAKGLASS && own_role.is_none();
+            if is_breakglass {
+                rights.breakglass.insert(key.name.clone());
+            }
+            let mut allow = allowed_by(own_role, &given.role);
+            // Exports and proofs cover the whole audit log.
+            allow.retain(|verb| *verb != Verb::Audit || !given.limit_reads);
+            let grant = Arc::new(Grant {
+                binding: key.name.clone(),
+                allow,
+                given: given.clone(),
+                is_breakglass,
+            });
+            if given.on.iter().any(|place| place.starts_with("receiver/")) {
+                rights.of_receivers.push(grant.clone());
+            }
+            for subject in &given.subjects {
+                rights.by_subject.entry(subject.clone()).or_default().push(grant.clone());
+            }
+        }
+        rights
+    }
+
+    /// Returns the binding that allows an actor's request; `None` if it needs none. Errors: the
+    /// denial, with the people who can allow it.
+    pub fn check(&self, actor: &Actor, ask: &Ask) -> Result<Option<&ResourceName>, Rejection> {
+        let Some(subject) = subject_of(actor) else { return Ok(None) };
+        let is_open = self.by_subject.is_empty();
+        let is_for_people = matches!(ask.verb, Verb::Administer | Verb::Approve);
+        if is_open && (actor.kind == ActorKind::Person || !is_for_people) {
+            return Ok(None);
+        }
+        if let Some(binding) = self.binding_for(actor, ask) {
+            return Ok(Some(binding));
+        }
+        let place = if ask.on.is_empty() { String::new() } else { format!(" on {}", ask.on) };
+        let roles: Vec<&str> = Role::suggested(ask.verb).collect();
+        let next_step = match is_open {
+            true => "use a person's certificate (`holdfast ca issue user NAME`)".into(),
+            false => format!(
+                "ask an admin ({}) to bind {subject} to a role with `{}`, such as \
+                 {}{INCOMPLETE_COMMAND}",
+                self.admins().join(", "),
+                ask.verb,
+                roles.join(" or ")
+            ),
+        };
+        let problem = format!("{subject} has no role that allows `{}`{place}", ask.verb);
+        Err(Rejection::Denied { problem, next_step })
+    }
+
+    /// Returns the binding that allows an actor to recover the cluster by force; `None` if it needs
+    /// none. Errors: see [`Rights::check`].
+    ///
+    /// The role breakglass allows it, too, and no other change of members.
+    pub fn check_recovery(&self, actor: &Actor) -> Result<Option<&ResourceName>, Rejection> {
+        let members = Ask::new(Verb::Administer, "cluster", "members");
+        self.check(actor, &members).or_else(|denied| {
+            let mut breakglass = self.grants_of(actor).filter(|grant| grant.is_breakglass);
+            let grant = breakglass.find(|grant| grant.given.covers(&members.on));
+            grant.map(|grant| Some(&grant.binding)).ok_or(denied)
+        })
+    }
+
+    /// Returns `true` if a binding gives the role breakglass, so each use has to be reported.
+    pub fn is_breakglass(&self, binding: &ResourceName) -> bool {
+        self.breakglass.contains(binding)
+    }
+
+    /// Returns the binding to the role breakglass that allows a request, whatever others allow.
+    pub(crate) fn breakglass_for(&self, actor: &Actor, ask: &Ask) -> Option<&ResourceName> {
+        let mut grants = self.grants_of(actor).filter(|grant| grant.is_breakglass);
+        let covers = |grant: &Grant| ask.on.is_empty() || grant.given.covers(&ask.on);
+        grants.find(|grant| allows(&grant.allow, ask) && covers(grant)).map(|grant| &grant.binding)
+    }
+
+    /// Returns the rights that are left without some bindings.
+    #[must_use]
+    pub fn without(&self, is_gone: impl Fn(&ResourceName, &RoleBinding) -> bool) -> Self {
+        let mut left = self.clone();
+        // Subjects stay, because everything is allowed where there is none.
+        for grants in left.by_subject.values_mut() {
+            grants.retain(|grant| !is_gone(&grant.binding, &grant.given));
+        }
+        left
+    }
+
+    /// Returns the time at which the first binding of an actor ends, if one does.
+    pub fn first_end(&self, actor: &Actor) -> Option<Timestamp> {
+        self.grants_of(actor).filter_map(|grant| grant.given.until).map(|until| until.0).min()
+    }
+
+    /// Returns the verbs that a role allows.
+    pub(crate) fn verbs_of(resources: &Resources, role: &ResourceName) -> Vec<Verb> {
+        allowed_by(declared_role(resources, role), role)
+    }
+
+    /// Returns the binding that allows the request.
+    ///
+    /// One to the role breakglass only counts if no other does.
+    fn binding_for(&self, actor: &Actor, ask: &Ask) -> Option<&ResourceName> {
+        let anywhere =
+            |grant: &Grant| ask.on.is_empty() || !(is_placed(ask) || grant.given.limit_reads);
+        let first = |is_breakglass: bool| {
+            self.grants_of(actor).find(|grant| {
+                grant.is_breakglass == is_breakglass
+                    && allows(&grant.allow, ask)
+                    && (anywhere(grant) || grant.given.covers(&ask.on))
+            })
+        };
+        first(false).or_else(|| first(true)).map(|grant| &grant.binding)
+    }
+
+    /// Returns what the bindings of an actor grant.
+    fn grants_of(&self, actor: &Actor) -> impl Iterator<Item = &Arc<Grant>> {
+        let everybody = match actor.kind {
+            ActorKind::Workload => "workload:*",
+            _ => "user:*",
+        };
+        let groups = actor.groups.iter().map(|group| format!("group:{group}"));
+        let any_group = (!actor.groups.is_empty()).then(|| String::from("group:*"));
+        let subjects = subject_of(actor).into_iter().chain([String::from(everybody)]);
+        let subjects = subjects.chain(groups).chain(any_group);
+        subjects.filter_map(move |subject| self.by_subject.get(&subject)).flatten()
+    }
+
+    /// Returns the first subjects that may administer the cluster.
+    fn admins(&self) -> Vec<&str> {
+        let is_admin = |(_, grants): &(&String, &Vec<Arc<Grant>>)| {
+            grants.iter().any(|grant| grant.given.is_lasting_admin())
+        };
+        let admins = self.by_subject.iter().filter(is_admin);
+        admins.map(|(subject, _)| subject.as_str()).take(MOST_ADMINS).collect()
+    }
+}
+
+/// Returns the name by which bindings know an actor; `None` if its rights are not checked.
+fn subject_of(actor: &Actor) -> Option<String> {
+    match actor.kind {
+        ActorKind::Agent | ActorKind::System => None,
+        ActorKind::Workload if actor.name.starts_with(SIGNED) => None,
+        ActorKind::Person => Some(format!("user:{}", actor.name)),
+        ActorKind::Workload => Some(format!("workload:{}", actor.name)),
+    }
+}
+
+/// Returns `true` if the last recorded use of a binding is too old and has to be recorded anew.
+pub fn is_use_news(
+    used: &BTreeMap<ResourceName, Timestamp>,
+    binding: &ResourceName,
+    at: Timestamp,
+) -> bool {
+    used.get(binding).is_none_or(|used| at.since(*used) >= A_DAY)
+}
+
+/// Returns `true` if one of these verbs allows a request.
+fn allows(verbs: &[Verb], ask: &Ask) -> bool {
+    let is_silence = ask.on.split_once('/').is_some_and(|(kind, _)| kind == SILENCE);
+    let other = (is_silence && ask.verb == Verb::Order).then_some(Verb::Declare);
+    verbs.contains(&ask.verb) || other.is_some_and(|other| verbs.contains(&other))
+}
+
+/// Returns `true` if places limit this right in every binding, as they do for changes.
+fn is_placed(ask: &Ask) -> bool {
+    match ask.verb {
+        Verb::Read => false,
+        Verb::Audit => ask.on == HOLDS,
+        _ => true,
+    }
+}
+
+/// Returns the verbs that a role of this name allows, which the cluster may have declared.
+fn allowed_by(declared: Option<&Role>, name: &ResourceName) -> Vec<Verb> {
+    let declared = declared.map(|role| role.allow.as_slice());
+    let allow = Role::built_in(name).or(declared).or_else(|| Role::unless_declared(name));
+    allow.unwrap_or_default().to_vec()
+}
+
+fn declared_role<'a>(resources: &'a Resources, name: &ResourceName) -> Option<&'a Role> {
+    let key = ResourceKey { kind: ResourceKind::Role, name: name.clone() };
+    match &resources.get(&key)?.spec {
+        ResourceSpec::Role(role) => Some(role),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_ops::resource::ResourceState;
+    use holdfast_types::name::DnsName;
+
+    use super::*;
+
+    #[test]
+    fn whoever_asks_about_a_declaration_asks_for_the_right_that_its_change_needs() {
+        let resource = |key: &str| Command::DeleteResource {
+            key: key.parse().expect("a key"),
+            if_revision: None,
+        };
+        let dns = |name: &str| DnsName::new(name).expect("a name");
+        let id = "eu/shop".parse().expect("an id");
+        for (on, change, verb) in [
+            ("role/editor", resource("role/editor"), Verb::Administer),
+            ("Bindings/admins", resource("binding/admins"), Verb::Administer),
+            ("tsig/k.test", Command::RemoveTsigKey { name: dns("k.test") }, Verb::Keys),
+            ("zone/example.test", Command::DeleteZone { name: dns("example.test") }, Verb::Declare),
+            ("service/eu/shop", Command::DeleteService { id, if_revision: None }, Verb::Declare),
+        ] {
+            let asked = Ask::meant_by(Verb::Declare, on).expect("there is such a kind");
+            assert_eq!(asked.verb, verb, "{on}");
+            assert_eq!(Ask::of(&change, |_| None), Some(asked), "{on}");
+        }
+        let order = Ask::meant_by(Verb::Order, "service/shop").expect("there is such a kind");
+        assert_eq!(order, Ask::new(Verb::Order, "service", "shop"));
+        assert_eq!(Ask::meant_by(Verb::Read, "").expect("anything").on, "");
+        for wrong in ["role", "role/", "ghost/x", "/x"] {
+            assert!(Ask::meant_by(Verb::Declare, wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn people_on_call_and_programs_that_send_alerts_may_silence() {
+        for (role, silence, maintenance, receiver) in [
+            ("viewer", false, false, false),
+            ("operator", true, true, false),
+            (Role::DEPLOYER, true, false, true),
+        ] {
+            let rights = Rights::of(&bound(&[role]));
+            let actor = Actor::new(ActorKind::Person, role);
+            let may = |kind| rights.check(&actor, &Ask::to_declare(kind, "x")).is_ok();
+            let allowed = ["silence", "maintenance", "receiver"].map(may);
+            assert_eq!(allowed, [silence, maintenance, receiver], "{role}");
+        }
+    }
+
+    #[test]
+    fn places_limit_legal_holds_and_no_reading_of_the_audit_log() {
+        for (place, holds) in
+            [("service/shop", false), ("cluster/holds", true), ("cluster/*", true)]
+        {
+            let spec = ResourceSpec::Binding(RoleBinding {
+                role: "admin".parse().expect("a name"),
+                subjects: Vec::from([String::from("user:ann")]),
+                on: Vec::from([String::from(place)]),
+                until: None,
+                limit_reads: false,
+            });
+            let mut resources = Resources::new();
+            let key = "binding/team".parse().expect("a key");
+            resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
+            let (rights, ann) = (Rights::of(&resources), Actor::new(ActorKind::Person, "ann"));
+            let change = RetentionChange::ReleaseHold(7);
+            let release = Command::ChangeRetention { change, reason: "case 7".into() };
+            let ask = Ask::of(&release, |_| None).expect("it needs a right");
+            assert_eq!(rights.check(&ann, &ask).is_ok(), holds, "{place}");
+            let read = Ask::new(Verb::Audit, "service", "other");
+            assert!(rights.check(&ann, &read).is_ok(), "{place}");
+        }
+    }
+
+    /// Resources with a binding of each role to a user of the same name.
+    fn bound(roles: &[&str]) -> Resources {
+        let mut resources = Resources::new();
+        for role in roles {
+            let spec = ResourceSpec::Binding(RoleBinding {
+                role: role.parse().expect("a name"),
+                subjects: Vec::from([format!("user:{role}")]),
+                on: Vec::new(),
+                until: None,
+                limit_reads: false,
+            });
+            let key = format!("binding/{role}").parse().expect("a key");
+            resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
+        }
+        resources
+    }
+
+    #[test]
+    fn the_role_breakglass_allows_orders_and_a_recovery_and_no_change_of_members() {
+        let rights = Rights::of(&bound(&["breakglass", "operator", "admin"]));
+        let members = Ask::new(Verb::Administer, "cluster", "members");
+        let order = Ask::new(Verb::Order, "service", "shop");
+        for (name, orders, recovers, changes) in [
+            ("breakglass", true, true, false),
+            ("operator", true, false, false),
+            ("admin", true, true, true),
+        ] {
+            let actor = Actor::new(ActorKind::Person, name);
+            assert_eq!(rights.check(&actor, &order).is_ok(), orders, "{name}");
+            assert_eq!(rights.check_recovery(&actor).is_ok(), recovers, "{name}");
+            assert_eq!(rights.check(&actor, &members).is_ok(), changes, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_declared_role_keeps_its_meaning_under_the_name_of_a_later_one() {
+        let mut resources = bound(&["approver", "breakglass"]);
+        let [approve, order, keys] =
+            [Verb::Approve, Verb::Order, Verb::Keys].map(|verb| Ask { verb, on: String::new() });
+        let may = |resources: &Resources, name, ask| {
+            let actor = Actor::new(ActorKind::Person, name);
+            Rights::of(resources).check(&actor, ask).is_ok()
+        };
+        assert!(may(&resources, "approver", &approve) && may(&resources, "breakglass", &order));
+        for name in ["approver", "breakglass"] {
+            let spec = ResourceSpec::Role(Role { allow: Vec::from([Verb::Keys]) });
+            let key = format!("role/{name}").parse().expect("a key");
+            resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
+            assert!(may(&resources, name, &keys), "{name}");
+            assert!(!may(&resources, name, &approve) && !may(&resources, name, &order), "{name}");
+        }
+        let binding = ResourceName::new("breakglass").expect("a name");
+        assert!(!Rights::of(&resources).is_breakglass(&binding), "it is a role like others");
+    }
+
+    #[test]
+    fn clients_are_told_who_can_help_and_no_incomplete_command() {
+        let name = |name| ResourceName::new(name).expect("a name");
+        let spec = ResourceSpec::Binding(RoleBinding {
+            role: name(Role::ADMIN),
+            subjects: Vec::from([String::from("user:root")]),
+            on: Vec::new(),
+            until: None,
+            limit_reads: false,
+        });
+        let key = ResourceKey { kind: ResourceKind::Binding, name: name("admins") };
+        let mut resources = Resources::new();
+        resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
+        let rights = Rights::of(&resources);
+        let program = Actor::new(ActorKind::Workload, "batch-one");
+        let denied = rights.check(&program, &Ask::new(Verb::Report, "service", "batch"));
+        let Rejection::Denied { next_step, .. } = denied.expect_err("nobody bound it") else {
+            panic!("another rejection");
+        };
+        let told = "ask an admin (user:root) to bind workload:batch-one to a role with \
+            `report`, such as registrar or deployer or maintainer or admin";
+        assert_eq!(shown_step(&next_step), told);
+        // The stored text is part of the state that agents compare.
+        assert_eq!(next_step, format!("{told}; `holdfast access can-i` says what is allowed"));
+    }
+}

@@ -1,0 +1,385 @@
+//! Advice: what an alert means, and the command that an operator runs next.
+//!
+//! Both follow from the present view, so a later release may say them better. Nothing is stored.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::BlockReason;
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::sample::EndpointRole;
+use holdfast_failover::writer::Writer;
+use holdfast_ops::alert::{AlertFamily, AlertKey, OutsideReport};
+use holdfast_types::id::{EndpointName, ServiceId};
+
+use crate::rule_against_move;
+use crate::view::View;
+
+/// Meaning of an alert, with the next step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Advice {
+    /// Condition that holds, in one sentence.
+    pub summary: String,
+    /// Reason, as a program outside describes its alert; may be empty.
+    pub reason: String,
+    /// Command that an operator runs next.
+    pub next_step: String,
+    /// URL of the runbook, or a page of the manual; may be empty.
+    pub runbook: String,
+}
+
+impl Advice {
+    /// Returns `true` if the runbook is a URL.
+    pub fn has_link(&self) -> bool {
+        self.runbook.contains("://")
+    }
+
+    /// Makes a page of the manual a link, if people read the manual at a URL.
+    ///
+    /// The URL takes the place of the directory `docs`.
+    #[must_use]
+    pub fn with_manual_at(mut self, url: Option<&str>) -> Self {
+        if let (Some(url), Some(page)) = (url, self.runbook.strip_prefix("docs/")) {
+            self.runbook = format!("{}/{page}", url.trim_end_matches('/'));
+        }
+        self
+    }
+
+    /// Returns the advice as annotations under the names that Prometheus uses.
+    pub fn annotations(self) -> impl Iterator<Item = (String, String)> {
+        let runbook = if self.has_link() { "runbook_url" } else { "runbook" };
+        let all = [
+            ("summary", self.summary),
+            ("description", self.reason),
+            ("command", self.next_step),
+            (runbook, self.runbook),
+        ];
+        let all = all.into_iter().filter(|(_, text)| !text.is_empty());
+        all.map(|(name, text)| (name.to_string(), text))
+    }
+}
+
+/// Returns the advice for an alert.
+pub fn advice(view: &View, key: &AlertKey) -> Advice {
+    if let Some(alert) = view.alerts.get(key)
+        && let Some(report) = &alert.outside
+    {
+        return from_outside(key, alert.labels.get("alertname"), report);
+    }
+    let (_, subject) = key.as_str().split_once('/').unwrap_or_default();
+    let (summary, next_step) = (summary(view, key, subject), next_step(view, key, subject));
+    Advice { summary, reason: String::new(), next_step, runbook: runbook(view, key) }
+}
+
+/// Returns the runbook of the service that an alert is about, or else the one for its family.
+fn runbook(view: &View, key: &AlertKey) -> String {
+    let service = key.service().and_then(|id| view.services.get(&id));
+    let own = service.map_or("", |status| status.spec.context.owner.runbook.as_str());
+    let of_family = key.family().map_or("", AlertFamily::runbook);
+    if own.is_empty() { of_family.into() } else { own.into() }
+}
+
+/// Returns what the program says that reports an alert from outside.
+fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport) -> Advice {
+    let description = report.annotation("description");
+    let texts = [report.annotation("summary"), description, name];
+    let summary = texts.into_iter().find(|text| !text.is_empty());
+    let summary = summary.map_or_else(|| key.to_string(), ToString::to_string);
+    let reason = if description == summary { String::new() } else { description.into() };
+    let runbook = report.annotation("runbook_url").into();
+    Advice { summary, reason, next_step: format!("holdfast alert show {key}"), runbook }
+}
+
+/// Says what a service has left that has lost its redundancy.
+fn what_is_left(view: &View, key: &AlertKey, service: &str) -> String {
+    if let Some((name, why)) = writer_of(view, key).and_then(Writer::failed_rejoin) {
+        return format!("{name} of {service} cannot take over, because {why}");
+    }
+    let status = key.service().and_then(|id| view.services.get(&id));
+    let redundancy = status.map(|status| &status.spec.context.redundancy);
+    let endpoints = status.into_iter().flat_map(|status| &status.endpoints);
+    let has_role = |role| endpoints.clone().any(|one| one.role == Some(role));
+    if has_role(EndpointRole::Lagging) && !has_role(EndpointRole::Standby) {
+        return format!("every standby of {service} lags, so a failover would lose data");
+    }
+    let up: Vec<&EndpointName> =
+        endpoints.filter(|one| one.verdict == Verdict::Up).map(|one| &one.endpoint).collect();
+    if let Some((label, place)) = redundancy.and_then(|declared| declared.common_place(&up)) {
+        return format!("{service} is at risk: all endpoints that are up share {label} {place}");
+    }
+    match redundancy.and_then(|declared| Some((declared.policy?.label(), declared.wanted()))) {
+        Some((policy, wanted)) => {
+            format!("{service} is at risk: its policy {policy} asks for {wanted} endpoints up")
+        }
+        None => format!("a single endpoint of {service} is up"),
+    }
+}
+
+fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
+    use AlertFamily as F;
+    let (service, part) = subject.split_once(':').unwrap_or((subject, ""));
+    match key.family() {
+        Some(F::AllDown) => format!("every endpoint of {service} is out"),
+        Some(F::AlertsDropped) => "the state has no room for more alerts or notifications".into(),
+        Some(F::AuditAltered) => format!("the audit store of agent {subject} was altered on disk"),
+        Some(F::AuditStoreFails) => format!("agent {subject} cannot write its audit store"),
+        Some(F::AutomationPaused) => who_paused(view, subject),
+        Some(F::BackupFails) => format!("agent {subject} cannot store its backup"),
+        Some(F::BackupOverdue) => "the newest backup is too old".into(),
+        Some(F::RehearsalFailed) => "the rehearsal of a restore has failed".into(),
+        Some(F::BreakglassUsed) => {
+            let label = |name| view.alerts.get(key).map_or("", |alert| alert.labels.get(name));
+            let used =
+                if label("key").is_empty() { "the role breakglass" } else { "an offline key" };
+            format!("{} used {used}: {}", label("user"), label("command"))
+        }
+        Some(F::BudgetBurnsFast) => format!("{service} burns the budget of objective {part} fast"),
+        Some(F::BudgetBurnsSlowly) => {
+            format!("{service} burns more budget than objective {part} allows")
+        }
+        Some(F::CertificateEnds) => format!("the certificate of agent {subject} ends soon"),
+        Some(F::CheckUnjudged) => format!("too few observers can judge check {part} of {service}"),
+        Some(F::ClockOff) => format!("the clock of agent {subject} is wrong"),
+        Some(F::DiskFull) => format!("the disk of agent {subject} is nearly full"),
+        Some(F::DiskHangs) => format!("the disk of agent {subject} takes no data"),
+        Some(F::SealingKeysFail) => format!("agent {subject} has trouble with its sealing keys"),
+        Some(F::DrillFailed) => format!("drill {subject} has failed"),
+        Some(F::DrillOverdue) => format!("the drill of {service} is overdue"),
+        Some(F::DrillRunning) => format!("drill {subject} is under way"),
+        Some(F::EndpointDown) => format!("endpoint {part} of {service} is down"),
+        Some(F::FailedOver) => where_clients_go(view, key, service, part),
+        Some(F::FailoverBlocked) => what_is_blocked(view, key, service),
+        Some(F::JourneyFails) => format!("too few services of journey {subject} work"),
+        Some(F::ObjectiveUnmeasured) => format!("objective {part} of {service} gets no data"),
+        Some(F::ObserverSilent) => format!("the group does not hear agent {subject}"),
+        Some(F::OverrideEnds) => format!("override {part} of {service} ends soon"),
+        Some(F::PanicThreshold) => "so many endpoints are down that none leaves its answer".into(),
+        Some(F::PauseEnds) => match subject.split_once(':') {
+            Some((kind, name)) => format!("the pause of {kind} {name} ends soon"),
+            None => "the pause of automatic moves ends soon".into(),
+        },
+        Some(F::PlanNotReady) => why_not_ready(view, subject),
+        Some(F::PoolDown) => format!("pool {part} of {service} is down, and cannot take over"),
+        Some(F::QuorumAtRisk) => "without one more voter, the group cannot decide".into(),
+        Some(F::ReceiverFails) => format!("receiver {subject} accepts no notifications"),
+        Some(F::RedundancyLost) => what_is_left(view, key, service),
+        Some(F::RegionQuorumLost) => format!("group {subject} has no quorum, or is cut off"),
+        Some(F::RegionDown) => format!("almost every endpoint in region {subject} is down"),
+        Some(F::RegionEvacuated) => {
+            format!("region {subject} is evacuated, until somebody ends that")
+        }
+        Some(F::ResolutionLate) => format!("incident {subject} is open for too long"),
+        Some(F::ResponseLate) => format!("nobody has responded to incident {subject} in time"),
+        Some(F::RunFailed | F::RunNotice | F::RunWaits) => about_run(view, service, part),
+        Some(F::ServiceDegraded) => what_is_degraded(service, part),
+        Some(F::ServiceDown) => what_is_down(view, key, service),
+        Some(F::SilenceEnds) => {
+            let name = view.alerts.get(key).map_or("", |alert| alert.labels.get("silence"));
+            format!("silence {name} ends soon, and {subject} still fires")
+        }
+        Some(F::ZoneStale) => format!("the primaries of {subject} give no newer copy"),
+        None => match key.tested() {
+            Some(receiver) => format!("test of receiver {receiver}, and nothing is wrong"),
+            None => key.to_string(),
+        },
+    }
+}
+
+/// Returns the message of a run's step; without a step, why the run waits or has failed.
+fn about_run(view: &View, id: &str, step: &str) -> String {
+    let run = id.parse().ok().and_then(|id| view.runs.get(&holdfast_types::id::RunId(id)));
+    let Some(run) = run else { return format!("run {id} is over") };
+    let step = run.spec.steps.iter().find(|one| one.name() == step);
+    let text = step.and_then(|step| step.message.as_deref()).unwrap_or(&run.note);
+    let text = if text.is_empty() { run.state.label() } else { text };
+    format!("run {id} of plan {}: {text}", run.plan)
+}
+
+/// Says that a pool has failed, and which one serves.
+fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> String {
+    let status = key.service().and_then(|id| view.services.get(&id));
+    let serving = status.and_then(|status| status.selection.active.as_ref());
+    if let Some(answer) = status.and_then(|status| status.selection.family.as_ref())
+        && let Some(other) = &answer.pool
+        && serving.is_some_and(|serving| serving.as_str() == pool)
+    {
+        return format!(
+            "{} has failed in pool {pool} of {service}, and its clients go to pool {other}",
+            answer.family
+        );
+    }
+    let serving = serving.filter(|serving| serving.as_str() != pool);
+    let other = serving.map(|other| format!(", and clients go to pool {other}"));
+    format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
+}
+
+/// Says that a plan is not ready, with its first finding.
+fn why_not_ready(view: &View, plan: &str) -> String {
+    let check = plan.parse().ok().and_then(|name| view.readiness.plans.get(&name));
+    let why =
+        check.and_then(|check| check.findings.first()).map(|one| format!(": {}", one.problem));
+    format!("plan {plan} is not ready{}", why.unwrap_or_default())
+}
+
+/// Returns who paused automatic moves, or those of a part such as `region:eu`, and until when.
+fn who_paused(view: &View, subject: &str) -> String {
+    let Some((kind, name)) = subject.split_once(':') else {
+        let pause = view.pause.as_ref();
+        return pause.map_or_else(
+            || "automatic moves are paused".into(),
+            |pause| format!("{} paused automatic moves until {}", pause.actor, pause.expires_at),
+        );
+    };
+    let part = format!("{kind} {name}");
+    let pause = view.pauses.iter().find(|(one, _)| one.to_string() == part);
+    pause.map_or_else(
+        || format!("{part} is paused"),
+        |(_, pause)| format!("{} paused {part} until {}", pause.actor, pause.expires_at),
+    )
+}
+
+/// Says that a service is down, and why it does not move if a brake is the reason.
+fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
+    if let Some(outage) = writer_of(view, key).and_then(|it| it.outage.as_ref()) {
+        return format!("{service} accepts no writes, because {}", outage.cause);
+    }
+    let why = key.service().filter(|id| is_held(view, id)).and_then(|id| who_blocks(view, &id));
+    let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
+    if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
+        return format!("{service} has no primary: only standbys are up");
+    }
+    let is_ipv4 = view.alerts.get(key).is_some_and(|alert| alert.labels.get("family") == "ipv4");
+    let clients = if is_ipv4 { "IPv4 clients" } else { "clients" };
+    format!("{clients} of {service} get no endpoint that is up{why}")
+}
+
+/// Returns `true` if a brake holds a move of the service; observe mode wants none.
+///
+/// People hear only of `ServiceDown` then, so that alert has to say what they can do.
+fn is_held(view: &View, id: &ServiceId) -> bool {
+    let blocked = view.services.get(id).and_then(|status| status.blocked.as_ref());
+    blocked.is_some_and(|blocked| blocked.reason != BlockReason::ObserveMode)
+}
+
+fn what_is_degraded(service: &str, part: &str) -> String {
+    match part {
+        "unresolved" => {
+            format!("{service} answers old addresses, because no agent can resolve an endpoint")
+        }
+        "primaries" => format!("{service} has several primaries, whose data may diverge"),
+        "ipv6" => format!("{service} is down for IPv6 clients"),
+        _ => format!("{service} is served, but most of the endpoints are down"),
+    }
+}
+
+fn writer_of<'a>(view: &'a View, key: &AlertKey) -> Option<&'a Writer> {
+    view.services.get(&key.service()?)?.writer.as_deref()
+}
+
+/// Says what clients of a service get while its move is blocked.
+fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
+    let id = key.service();
+    let grant = id.as_ref().and_then(|id| view.authorizations.get(id));
+    if grant.and_then(|grant| grant.withdrawal.as_ref()).is_some_and(|open| open.restored) {
+        return format!("clients of {service} get SERVFAIL, because a restore left no writer");
+    }
+    if let Some(former) = id.as_ref().and_then(|id| unfenced(view, id)) {
+        return format!("clients of {service} get SERVFAIL, because {former} is not fenced yet");
+    }
+    if let Some(writer) =
+        writer_of(view, key).filter(|it| it.switchover.is_some() && !it.refusal.is_empty())
+    {
+        return format!("{service} does not switch over, because {}", writer.refusal);
+    }
+    let why = id.and_then(|id| who_blocks(view, &id));
+    let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
+    format!("clients of {service} stay on an endpoint that is down{why}")
+}
+
+/// Returns the former writer of a service, if its fence is overdue.
+fn unfenced<'a>(view: &'a View, id: &ServiceId) -> Option<&'a str> {
+    let grant = view.authorizations.get(id)?;
+    grant.withdrawal.as_ref()?.overdue.then_some(grant.holder.endpoint.as_str())
+}
+
+/// Returns the reason for which a service does not move, with the person who can change it.
+fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
+    let blocked = view.services.get(id)?.blocked.as_ref()?;
+    Some(match (blocked.reason, view.pause_of(id)) {
+        (BlockReason::Paused, Some((part, pause))) => {
+            let what = part.map_or_else(|| "automatic moves".into(), ToString::to_string);
+            format!("{} paused {what} until {}", pause.actor, pause.expires_at)
+        }
+        (BlockReason::Approval, _) => "the move waits for an approval".into(),
+        (BlockReason::ManualMode, _) => "only people move it".into(),
+        (BlockReason::CrossRegion, _) => "a move to another region waits for an approval".into(),
+        (BlockReason::Switchover, _) => {
+            match view.services.get(id)?.writer.as_ref()?.refusal.as_str() {
+                "" => "the switchover has just begun".into(),
+                refusal => refusal.into(),
+            }
+        }
+        (BlockReason::AwaitsPlan, _) => "only its plan moves it".into(),
+        (BlockReason::SafetyRule, _) => match rule_against_move(view, id) {
+            Some(refusal) => {
+                format!("safety rule {} holds the move: {}", refusal.rule, refusal.problem)
+            }
+            None => "a safety rule holds the move".into(),
+        },
+        (reason, _) => format!("the brake {} holds the move back", reason.label()),
+    })
+}
+
+fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
+    use AlertFamily as F;
+    if key.tested().is_some() {
+        return "holdfast alert list".into();
+    }
+    let service = key.service();
+    let status = service.as_ref().and_then(|id| view.services.get(id));
+    let blocked = status.and_then(|status| status.blocked.as_ref());
+    let blocked = blocked.filter(|_| service.as_ref().and_then(|id| unfenced(view, id)).is_none());
+    if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
+        && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
+    {
+        return view.lifts(id, blocked.reason).replace("SERVICE", &id.to_string());
+    }
+    match (key.family(), service) {
+        (Some(F::JourneyFails | F::RegionDown), _) => "holdfast status".into(),
+        (Some(F::AutomationPaused), _) => match subject.split_once(':') {
+            Some((kind, name)) => format!("holdfast resume --{kind} {name}"),
+            None => "holdfast resume".into(),
+        },
+        (Some(F::BackupFails | F::BackupOverdue | F::RehearsalFailed), _) => {
+            "holdfast backup status".into()
+        }
+        (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
+        (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
+        (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {
+            format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
+        }
+        (Some(F::DrillFailed | F::DrillRunning), _) => format!("holdfast drill report {subject}"),
+        (Some(F::DrillOverdue), _) => "holdfast drill overdue".into(),
+        (Some(F::OverrideEnds), _) => "holdfast override list".into(),
+        (Some(F::PanicThreshold), _) => "holdfast status --by-region".into(),
+        (Some(F::PauseEnds), _) => match subject.split_once(':') {
+            Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),
+            None => "holdfast pause --for 1h --reason …".into(),
+        },
+        (Some(F::PlanNotReady), _) => format!("holdfast plan check {subject}"),
+        (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
+        (Some(F::RegionEvacuated), _) => format!("holdfast region return {subject} --dry-run"),
+        (Some(F::RegionQuorumLost), _) => format!("holdfast cluster status --in {subject}"),
+        (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
+        (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),
+        (Some(F::RunFailed | F::RunNotice | F::RunWaits), _) => {
+            format!("holdfast plan status {}", subject.split(':').next().unwrap_or(subject))
+        }
+        (Some(F::SilenceEnds), _) => format!("holdfast alert show {subject}"),
+        (Some(F::ZoneStale), _) => format!("holdfast zone get {subject}"),
+        (_, Some(id)) => format!("holdfast service explain {id}"),
+        (Some(F::ObserverSilent | F::QuorumAtRisk), _) => "holdfast cluster status".into(),
+        _ => "holdfast doctor".into(),
+    }
+}

@@ -1,0 +1,72 @@
+//! Explains what the clients of each address family get, and what host names resolve to.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::Basis;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_types::logic_version::CNAME_FLATTENING;
+use holdfast_types::spec::AddressFamily;
+
+use super::{Reason, agent_name};
+use crate::view::View;
+
+/// Returns a node for each family, if the service has both or one fails.
+pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
+    let (selection, hosts) = (&status.selection, &status.hosts);
+    let is_declared =
+        |family| status.spec.endpoints().any(|(_, one)| hosts.has(&one.address, family));
+    let is_resolved = selection.served.iter().any(|one| !hosts.ips(&one.address).is_empty());
+    if selection.family.is_none()
+        && !(is_resolved && AddressFamily::ALL.into_iter().all(is_declared))
+    {
+        return Vec::new();
+    }
+    let failing = status.failing_family();
+    let reason = |family: AddressFamily| {
+        let served = selection.served_to(family, hosts);
+        let served: Vec<String> =
+            served.map(|one| format!("{}/{}", one.pool, one.endpoint)).collect();
+        let (outcome, why) = match selection.separate(family) {
+            _ if served.is_empty() && failing == Some(family) => {
+                ("down", "no address: no endpoint can answer them")
+            }
+            _ if served.is_empty() => ("none", "no address: no served endpoint has one"),
+            _ if failing == Some(family) || selection.basis == Basis::AllDown => {
+                ("down", ", found down")
+            }
+            Some(answer) if answer.pool.is_some() => {
+                ("failed_over", ", because the pool in charge cannot answer them")
+            }
+            Some(_) => ("last_resort", ", because nothing else can answer them"),
+            None => ("served", ""),
+        };
+        let text = format!("{family} clients get {}{why}", served.join(", "));
+        Reason::new("family", outcome, text).fact("family", family.label())
+    };
+    AddressFamily::ALL.map(reason).into()
+}
+
+/// Returns a node for each host name.
+pub(super) fn hosts(view: &View, status: &ServiceStatus) -> Vec<Reason> {
+    let names = status.spec.host_names().filter(|_| view.answers.logic_version >= CNAME_FLATTENING);
+    let reason = |name| {
+        let Some(host) = status.hosts.0.get(name) else {
+            let text =
+                format!("no agent has resolved {name}; check the name and the agents' resolvers");
+            return Reason::new("host_name", "unresolved", text);
+        };
+        let addresses = Vec::from_iter(host.addresses.iter().map(ToString::to_string)).join(", ");
+        let (outcome, text) = match host.agent.map(|agent| agent_name(view, agent)) {
+            Some(agent) => ("resolved", format!("{name} resolves to {addresses} at {agent}")),
+            None => (
+                "stale",
+                format!("no agent can resolve {name}; its last addresses are {addresses}"),
+            ),
+        };
+        Reason::new("host_name", outcome, text)
+    };
+    BTreeSet::from_iter(names).into_iter().map(reason).collect()
+}

@@ -1,0 +1,55 @@
+//! Explains the predicted recovery of clients: its parts, the longest one, and what makes that
+//! shorter.
+//!
+//! [`holdfast_failover::recovery_time`] computes the times.
+
+use alloc::format;
+use alloc::string::String;
+
+use holdfast_failover::recovery_time::{GroupTimes, Part, Recovery, Term, predict};
+use holdfast_failover::status::ServiceStatus;
+use holdfast_types::time::{Timestamp, spelled};
+
+use super::Reason;
+
+/// Predicts how long clients would be without the service if its served endpoints died at `now`.
+pub fn predicted_recovery(status: &ServiceStatus, group: GroupTimes, now: Timestamp) -> Reason {
+    let recovery = predict(&status.spec, status.ttl.longest_at(now), group);
+    let (total, longest) = (recovery.total(), recovery.dominant());
+    let part = |(part, term): (Part, &Term)| {
+        let text = format!("{}: {}{}", part.label(), in_words(term), why(part, &recovery));
+        Reason::new("recovery_part", part.label(), text)
+            .fact("worst_ms", term.worst.as_millis())
+            .fact("median_ms", term.median.as_millis())
+    };
+    let mut text = format!(
+        "clients recover within {}; {} takes longest, and {} makes it shorter",
+        in_words(&total),
+        longest.label(),
+        recovery.remedy()
+    );
+    if !group.doubt.is_zero() {
+        let later = spelled(group.doubt);
+        text += &format!(
+            "; up to {later} later where every anchor and every agent elsewhere dies with the endpoint"
+        );
+    }
+    Reason::new("recovery", longest.label(), text)
+        .fact("worst_ms", total.worst.as_millis())
+        .fact("median_ms", total.median.as_millis())
+        .with(Part::ALL.into_iter().zip(&recovery.terms).map(part))
+}
+
+fn in_words(term: &Term) -> String {
+    let (worst, median) = (spelled(term.worst), spelled(term.median));
+    format!("{worst} at the worst, {median} in the median")
+}
+
+fn why(part: Part, recovery: &Recovery) -> String {
+    match (part, &recovery.check) {
+        (Part::Detection, Some(check)) => format!(", by check {check}"),
+        (Part::Commit, _) => ", with an election at the worst".into(),
+        (Part::Ttl, _) => ", for resolvers that keep to it".into(),
+        (Part::Detection | Part::Publish, _) => String::new(),
+    }
+}

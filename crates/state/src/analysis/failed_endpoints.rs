@@ -1,0 +1,78 @@
+//! The endpoints behind an alert, and what their checks saw.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::sample::{Failure, FailureKind};
+use holdfast_failover::status::EndpointStatus;
+use holdfast_ops::alert::{AlertFamily as F, AlertKey};
+
+use crate::view::View;
+
+/// Most endpoints that a text names.
+const MOST_NAMED: usize = 5;
+
+/// Names the endpoints that are down for an alert, with their causes; `None` if there are none.
+pub fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
+    let (family, labels) = (key.family()?, &view.alerts.get(key)?.labels);
+    let mut services: Vec<_> = match family {
+        F::JourneyFails | F::RegionDown => {
+            let effects =
+                view.alerts.iter().filter(|(_, it)| it.is_firing() && it.causes.contains(key));
+            effects.filter_map(|(key, _)| key.service()).collect()
+        }
+        F::AllDown
+        | F::EndpointDown
+        | F::FailedOver
+        | F::FailoverBlocked
+        | F::PoolDown
+        | F::RedundancyLost
+        | F::ServiceDegraded
+        | F::ServiceDown => key.service().into_iter().collect(),
+        _ => return None,
+    };
+    services.sort();
+    services.dedup();
+    let fits = |label: &str, value: &str| ["", value].contains(&labels.get(label));
+    let (mut named, mut more) = (Vec::new(), 0_usize);
+    for service in services.iter().filter_map(|id| view.services.get(id)) {
+        for (pool, endpoint) in service.spec.endpoints() {
+            let is_meant = fits("endpoint", endpoint.name.as_str())
+                && fits("pool", pool.name.as_str())
+                && fits("region", pool.region.as_ref().map_or("", |name| name.as_str()));
+            let status = service.endpoints.iter().find(|it| it.endpoint == endpoint.name);
+            let Some(status) = status.filter(|it| is_meant && it.verdict == Verdict::Down) else {
+                continue;
+            };
+            if named.len() == MOST_NAMED {
+                more += 1;
+                continue;
+            }
+            let (name, id, why) = (&endpoint.name, &service.spec.id, cause(status));
+            named.push(format!(
+                "{name} of {id} ({} port {}) {why}",
+                endpoint.address, endpoint.port
+            ));
+        }
+    }
+    named.extend((more > 0).then(|| format!("and {more} more")));
+    (!named.is_empty()).then(|| named.join("; "))
+}
+
+/// Says which check fails, with the failure that most observers report.
+fn cause(status: &EndpointStatus) -> String {
+    let Some(check) = status.checks.iter().find(|it| it.verdict == Verdict::Down) else {
+        return "is down".into();
+    };
+    let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure.as_ref());
+    let usual = failures().max_by_key(|one| failures().filter(|it| it.kind == one.kind).count());
+    match usual {
+        Some(Failure { kind: kind @ (FailureKind::Refused | FailureKind::Reset), .. }) => {
+            format!("fails check {}: connection {}", check.check, kind.label())
+        }
+        Some(failure) => format!("fails check {}: {failure}", check.check),
+        None => format!("fails check {}", check.check),
+    }
+}

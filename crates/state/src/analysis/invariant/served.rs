@@ -1,0 +1,106 @@
+//! S4: each DNS answer equals a committed epoch that its server had applied, and a server's answers
+//! never go back.
+//!
+//! Source: the safety page, "answer divergence". Agents may differ for a moment, but each shows
+//! only decided answers, in their order. An answer does not contain its epoch. So the check assumes
+//! the oldest matching epoch that is not before the server's last one. If that fails, every choice
+//! fails.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::{Basis, Selection};
+use holdfast_types::id::{AgentId, Epoch, ServiceId};
+use holdfast_types::spec::Address;
+
+use super::{Property, Violation, broken};
+use crate::view::View;
+
+/// Answer to a query for a service's name, as a client saw it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Observed {
+    /// Id of the server that answered.
+    pub server: AgentId,
+    /// Service whose name was queried.
+    pub service: ServiceId,
+    /// Addresses in the answer.
+    ///
+    /// They are empty if `refused` is set, and for an address family that the service lacks.
+    pub addresses: Vec<Address>,
+    /// `true` if the answer was SERVFAIL.
+    pub refused: bool,
+}
+
+/// Committed selections, and the epoch that each server's answers have reached.
+#[derive(Debug, Default)]
+pub struct Served {
+    /// The selection of each epoch, and after it the routes of regions.
+    committed: BTreeMap<ServiceId, BTreeMap<Epoch, Vec<Selection>>>,
+    applied: BTreeMap<(AgentId, ServiceId), Epoch>,
+    answered: BTreeMap<(AgentId, ServiceId), Epoch>,
+}
+
+impl Served {
+    /// Records the selections that a node has applied.
+    pub fn commit(&mut self, node: AgentId, view: &View) {
+        for (id, status) in view.services.iter() {
+            let epochs = self.committed.entry(id.clone()).or_default();
+            epochs.entry(status.epoch).or_insert_with(|| {
+                let usual = &status.selection;
+                let routes = status.rerouting.routes.values();
+                let routes =
+                    routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
+                core::iter::once(usual.clone()).chain(routes).collect()
+            });
+            self.applied.insert((node, id.clone()), status.epoch);
+        }
+    }
+
+    /// Checks an answer. Errors: it matches no epoch that its server may serve.
+    pub fn check(&mut self, observed: &Observed) -> Result<(), Violation> {
+        let key = (observed.server, observed.service.clone());
+        let from = self.answered.get(&key).copied().unwrap_or(Epoch(0));
+        let to = self.applied.get(&key).copied().unwrap_or(Epoch(u64::MAX));
+        let epochs = self.committed.get(&observed.service);
+        let mut open = epochs.into_iter().flat_map(|epochs| epochs.range(from..=to.max(from)));
+        match open.find(|(_, all)| all.iter().any(|selection| stems_from(observed, selection))) {
+            Some((epoch, _)) => {
+                self.answered.insert(key, *epoch);
+                Ok(())
+            }
+            None => Err(broken(
+                Property::S4,
+                format!("{observed:?} is no committed selection from epoch {from} to {to}"),
+            )),
+        }
+    }
+}
+
+/// Returns `true` if an answer can come from this selection.
+///
+/// For failover without a split it has all addresses of one family, otherwise a part of them.
+fn stems_from(observed: &Observed, selection: &Selection) -> bool {
+    if observed.refused || selection.refused {
+        return observed.refused && selection.refused;
+    }
+    let served = |address: &Address| selection.served.iter().any(|one| one.address == *address);
+    if !observed.addresses.iter().all(served) {
+        return false;
+    }
+    let Some(first) = observed.addresses.first() else { return selection.served.is_empty() };
+    let of_family = |address: &Address| family(address) == family(first);
+    let all = selection.served.iter().map(|one| &one.address).filter(|address| of_family(address));
+    let whole = selection.active.is_some()
+        && selection.basis != Basis::Split
+        && !matches!(first, Address::Name(_));
+    !whole || all.into_iter().all(|address| observed.addresses.contains(address))
+}
+
+fn family(address: &Address) -> u8 {
+    match address {
+        Address::Ip(core::net::IpAddr::V4(_)) => 4,
+        Address::Ip(core::net::IpAddr::V6(_)) => 6,
+        Address::Name(_) => 0,
+    }
+}

@@ -1,0 +1,16 @@
+//! Reads a view: explains it in sentences, predicts what follows, and checks its invariants.
+
+pub mod advice;
+pub mod agent_placement;
+pub mod alert_recipients;
+pub mod dependencies;
+pub mod explain;
+pub mod failed_endpoints;
+pub mod history;
+pub mod impact;
+pub mod invariant;
+pub mod muting;
+pub mod policy_replay;
+pub mod run_progress;
+pub mod steering_windows;
+pub mod timeline;

@@ -1,0 +1,53 @@
+//! Maintenance windows under way that lead clients elsewhere, for an overview of all services.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use holdfast_ops::alert::{Matchers, labels_of_endpoint};
+use holdfast_ops::resource::{Effect, Maintenance, ResourceSpec};
+use holdfast_types::id::ResourceName;
+use holdfast_types::spec::Service;
+
+use crate::resources::window_schedule::under_way;
+use crate::view::View;
+
+/// Maintenance windows under way that drain endpoints, or hold returns back.
+#[derive(Debug, Clone)]
+pub struct SteeringWindows<'a> {
+    view: &'a View,
+    windows: Vec<(&'a ResourceName, Matchers)>,
+}
+
+impl<'a> SteeringWindows<'a> {
+    /// Finds the windows that are under way at the time of a view.
+    pub fn of(view: &'a View) -> Self {
+        let present = view.plans.iter().filter_map(|(key, plan)| {
+            under_way(&plan.spans, view.answers.at)?;
+            match &view.resources.get(key)?.spec {
+                ResourceSpec::Maintenance(window) if steers(window) => {
+                    Some((&key.name, window.covers().ok()?))
+                }
+                _ => None,
+            }
+        });
+        Self { view, windows: present.collect() }
+    }
+
+    /// Returns the names of the windows that cover an endpoint of a service.
+    pub fn covering(&self, service: &Service) -> Vec<&'a ResourceName> {
+        if self.windows.is_empty() {
+            return Vec::new();
+        }
+        let owner = self.view.owners.get(&format!("service/{}", service.id));
+        let labels = service.endpoints().map(|one| labels_of_endpoint(service, owner, one));
+        let labels: Vec<_> = labels.collect();
+        let covers = |matchers: &Matchers| labels.iter().any(|one| matchers.matches(one));
+        let covering = self.windows.iter().filter(|(_, matchers)| covers(matchers));
+        covering.map(|(name, _)| *name).collect()
+    }
+}
+
+fn steers(window: &Maintenance) -> bool {
+    let mut effects = window.effects.iter();
+    effects.any(|effect| matches!(effect, Effect::Drain | Effect::HoldFailback))
+}

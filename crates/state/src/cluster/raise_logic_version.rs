@@ -1,0 +1,81 @@
+//! `RaiseLogicVersion`: brings newer rules into force at one place in the log, once every member
+//! knows them.
+//!
+//! So equal logs give equal state on every version of the program. Every service is decided again
+//! by the new rules, the serials of zones with changed records grow, and alerts are compared once.
+
+use alloc::collections::BTreeSet;
+
+use holdfast_types::logic_version::{
+    ALERTING, CNAME_FLATTENING, DURABLE_WRITERS, EARLY_WARNINGS, ENDPOINT_EXCLUSIONS, RBAC,
+    RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
+};
+use holdfast_types::name::DnsName;
+use holdfast_types::stored;
+
+use crate::State;
+use crate::log::command::{Rejection, Reply};
+use crate::log::event::Event;
+use crate::pipeline::ApplyContext;
+use crate::view::publish::zone_of;
+
+impl State {
+    /// Newest logic version that this program knows.
+    pub const LOGIC_VERSION: u32 = stored::LOGIC_VERSION;
+
+    pub(crate) fn raise_logic_version(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        version: u32,
+    ) -> Result<Reply, Rejection> {
+        if version <= self.data.logic_version {
+            return Err(Rejection::Superseded(alloc::format!(
+                "logic version {} is in force",
+                self.data.logic_version
+            )));
+        }
+        let before = self.data.logic_version;
+        *self.data.unindexed().logic_version = version;
+        let comes = |rule: u32| (before + 1..=version).contains(&rule);
+        if comes(RBAC) {
+            self.bind_everybody(work, before);
+        }
+        if comes(UNIQUE_HTTPS_HINTS) {
+            self.touch_zones_with(work.index, |service| service.dns.https.is_some());
+        }
+        if comes(CNAME_FLATTENING) {
+            self.touch_zones_with(work.index, |service| service.host_names().next().is_some());
+        }
+        if comes(DURABLE_WRITERS) {
+            self.adopt_writers();
+        }
+        if comes(RECOVERY_SERIAL_SKIP) && self.data.generation > 0 {
+            // By older rules, a recovery skips no serials.
+            self.skip_serials(work.index);
+        }
+        if comes(ALERTING) || comes(EARLY_WARNINGS) {
+            self.uncheck_all();
+        }
+        if comes(EARLY_WARNINGS) {
+            // By older rules, causes hid alerts from people whom they do not reach.
+            self.touch_groups();
+        }
+        self.unchecked.exclusions |= comes(ENDPOINT_EXCLUSIONS);
+        work.emit(None, Event::LogicVersionRaised { version });
+        self.touch_all(work);
+        Ok(Reply::Done)
+    }
+
+    /// Raises the serials of zones with services whose records the new rules may change, so that
+    /// secondaries fetch them.
+    fn touch_zones_with(
+        &mut self,
+        index: u64,
+        changes: fn(&holdfast_types::spec::Service) -> bool,
+    ) {
+        let services = self.data.services.values().map(|service| &service.spec);
+        let names = services.filter(|spec| changes(spec)).map(|spec| &spec.dns.name);
+        let zones: BTreeSet<DnsName> = names.filter_map(|name| zone_of(&self.data, name)).collect();
+        zones.iter().for_each(|apex| self.touch_zone(apex, index));
+    }
+}

@@ -1,0 +1,101 @@
+//! `RequestMembership`: accepts a change of members, which the leader carries out; also takes over
+//! Raft's members.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+
+use holdfast_types::id::AgentId;
+
+use crate::State;
+use crate::cluster::membership::{Member, MembershipChange, Requested};
+use crate::log::command::{Rejection, Reply};
+use crate::log::event::Event;
+use crate::pipeline::ApplyContext;
+
+impl State {
+    pub(crate) fn request_membership(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        change: &MembershipChange,
+    ) -> Result<Reply, Rejection> {
+        let is_silent = matches!(change, MembershipChange::Remove(id) if self.is_silent(*id));
+        let rules = (self.data.logic_version, is_silent);
+        let open = self.data.membership.check(change, rules)? && !self.leads_already(change);
+        if !open {
+            return Ok(Reply::Done);
+        }
+        self.check_no_drill(change)?;
+        self.check_may_vote(change)?;
+        let requested = Requested {
+            index: work.index,
+            request_id: work.entry.request_id,
+            change: change.clone(),
+        };
+        let earlier = self.data.unindexed().membership.requested.replace(requested);
+        if let Some(earlier) = earlier {
+            self.supersede(&earlier, work.index);
+        }
+        work.emit(None, Event::MembershipRequested(change.clone()));
+        Ok(Reply::Done)
+    }
+
+    /// Takes over the members that Raft's own entry at `index` names.
+    ///
+    /// It names all members, the voters from then on, and whether the voters before still count.
+    /// Like [`State::apply`], this is total and depends only on the log.
+    pub fn take_membership(
+        &mut self,
+        index: u64,
+        members: BTreeMap<AgentId, Member>,
+        voters: BTreeSet<AgentId>,
+        joint: bool,
+    ) {
+        // Not `<=`: the entry that forms the group has index 0.
+        if index < self.data.index {
+            return;
+        }
+        *self.data.unindexed().index = index;
+        if self.data.membership.voters != voters {
+            // How many have to agree is told with each verdict.
+            self.published.mark_services(&self.data);
+        }
+        let at = self.data.at;
+        let logic_version = self.data.logic_version;
+        let requested =
+            self.data.unindexed().membership.take(members, voters, joint, at, logic_version);
+        if let Some(requested) = requested {
+            self.supersede(&requested, index);
+        }
+    }
+
+    /// Completes a requested transfer of leadership, if this leader is the requested one.
+    pub(super) fn settle_transfer(&mut self, leader: AgentId) {
+        let requested = &mut self.data.unindexed().membership.requested;
+        requested.take_if(|open| open.change == MembershipChange::TransferLeadership(leader));
+    }
+
+    /// Returns `true` if the agent sends reports and is not heard.
+    pub(crate) fn is_silent(&self, id: AgentId) -> bool {
+        let known = self.data.agents.get(&id);
+        known.is_some_and(|known| known.reports() && known.agent.heard.is_none())
+    }
+
+    fn leads_already(&self, change: &MembershipChange) -> bool {
+        match (change, self.data.term) {
+            (MembershipChange::TransferLeadership(to), Some((_, leader))) => *to == leader,
+            _ => false,
+        }
+    }
+
+    /// Marks a request as void, so that a repetition of it gets this result.
+    fn supersede(&mut self, requested: &Requested, by: u64) {
+        let replies = self.data.unindexed().replies;
+        let answer = requested.request_id.and_then(|id| replies.get_mut(&id));
+        if let Some(answer) = answer {
+            answer.result = Err(Rejection::Superseded(format!(
+                "to {} was agreed on, and the change at index {by} came before it was carried out",
+                requested.change
+            )));
+        }
+    }
+}

@@ -1,0 +1,292 @@
+//! `ApplyService`: creates or replaces a service.
+//!
+//! Unchanged parts keep their verdicts and the selection.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::Selection;
+use holdfast_failover::host_names::Hosts;
+use holdfast_failover::observation::fingerprint;
+use holdfast_failover::placement::Guidance;
+use holdfast_failover::reroute::Rerouting;
+use holdfast_failover::selection::Automatic;
+use holdfast_failover::ttl::{Ttl, calm_ttl};
+use holdfast_types::id::{EndpointName, Epoch};
+use holdfast_types::logic_version::{CHECK_MARK_BY_INDEX, CNAME_FLATTENING, SEALING_KEEPS_CHECKS};
+use holdfast_types::small_map::SmallMap;
+use holdfast_types::spec::{Check, Endpoint, Service};
+use holdfast_types::stored;
+use holdfast_types::time::Timestamp;
+
+use crate::log::command::{Rejection, Reply};
+use crate::log::event::Event;
+use crate::pipeline::{ApplyContext, Touch};
+use crate::resources::revision::{Declaration, DeclarationKey};
+use crate::store::index::have_same_names;
+use crate::validate::{Declared, check_revision};
+use crate::{CheckState, EndpointState, ServiceState, State};
+
+/// Most services of a group.
+pub(crate) const MAX_SERVICES: usize = 100_000;
+
+impl State {
+    pub(crate) fn apply_service(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        service: &Service,
+        if_revision: Option<u64>,
+    ) -> Result<Reply, Rejection> {
+        let declared = match work.is_revert() {
+            true => self.check_service_without_quota(service, if_revision)?,
+            false => self.check_service(service, if_revision)?,
+        };
+        if !declared.changed {
+            return Ok(declared.into());
+        }
+        let digest = stored::hash(service, self.data.logic_version).to_string();
+        work.emit(Some(&service.id), Event::ServiceApplied { digest });
+        let before = self.data.services.get(&service.id);
+        let before = before.map(|state| (state.revision, Declaration::Service(state.spec.clone())));
+        self.store_service(work, service.clone());
+        self.record_revision(work, &DeclarationKey::Service(service.id.clone()), before);
+        Ok(Reply::Stored { revision: work.index, changed: true })
+    }
+
+    /// Checks a declared service and returns its effect, without changing the state.
+    pub fn check_service(
+        &self,
+        service: &Service,
+        if_revision: Option<u64>,
+    ) -> Result<Declared, Rejection> {
+        let declared = self.check_service_without_quota(service, if_revision)?;
+        if declared.changed {
+            self.check_service_quotas(&[service])?;
+        }
+        Ok(declared)
+    }
+
+    fn check_service_without_quota(
+        &self,
+        service: &Service,
+        if_revision: Option<u64>,
+    ) -> Result<Declared, Rejection> {
+        service.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
+        let stored = self.data.services.get(&service.id);
+        let revision = stored.map_or(0, |state| state.revision);
+        check_revision(&service.id, if_revision, revision)?;
+        if stored.is_some_and(|stored| *stored.spec == *service) {
+            return Ok(Declared { revision, changed: false });
+        }
+        self.check_service_unfrozen(&service.id)?;
+        self.check_decides(&service.dns.name)?;
+        self.check_service_names(service)?;
+        self.check_exclusive(service)?;
+        self.check_writer_kept(service)?;
+        if stored.is_none() && self.data.services.len() >= MAX_SERVICES {
+            return Err(Rejection::LimitReached {
+                what: "services".into(),
+                limit: MAX_SERVICES as u64,
+            });
+        }
+        Ok(Declared { revision, changed: true })
+    }
+
+    /// Stores a service that was checked.
+    pub(crate) fn store_service(&mut self, work: &mut ApplyContext<'_>, service: Service) {
+        let id = service.id.clone();
+        let former = self.data.services.get(&id).cloned();
+        let old = former.as_ref().map(|state| state.spec.clone());
+        let same_names = old.as_ref().is_some_and(|old| have_same_names(old, &service));
+        if let Some(old) = &old {
+            let former = calm_ttl(&old.dns, self.data.settings.ttl_floor);
+            self.keep_former_ttl(&old.dns.name, former);
+        }
+        if let Some(old) = old.as_ref().filter(|_| !same_names) {
+            self.touch_zone(&old.dns.name, work.index);
+        }
+        self.touch_zone(&service.dns.name, work.index);
+        let spec = Arc::new(service);
+        let at = self.data.at;
+        if old.is_none() {
+            self.put_service(ServiceState {
+                spec: spec.clone(),
+                revision: work.index,
+                epoch: Epoch(self.entry_number()),
+                selection: Selection::default(),
+                selected_at: at,
+                last_good: None,
+                automatic: Automatic::default(),
+                blocked: None,
+                moves: Vec::new(),
+                steps: Vec::new(),
+                decided_at: at,
+                endpoints: BTreeMap::new(),
+                ttl: Ttl::declared(calm_ttl(&spec.dns, self.data.settings.ttl_floor)),
+                convergence: None,
+                departures: BTreeMap::new(),
+                recheck: None,
+                unjudged: BTreeSet::new(),
+                guidance: Guidance::default(),
+                rerouting: Rerouting::default(),
+                hosts: Hosts::default(),
+                writer: None,
+            });
+        }
+        let mark = (self.data.logic_version >= CHECK_MARK_BY_INDEX).then_some(work.index);
+        let is_alike = self.data.logic_version >= SEALING_KEEPS_CHECKS;
+        let flattens = self.data.logic_version >= CNAME_FLATTENING;
+        self.change_service(&id, |state, _| {
+            state.revision = work.index;
+            if is_alike {
+                seal_alike(&mut state.spec, &spec);
+            }
+            fit_endpoints(state, &spec, at, mark);
+            if flattens {
+                state.hosts.inherit(&state.selection.served, &spec);
+            }
+            state.hosts.0.retain(|name, _| spec.host_names().any(|declared| declared == name));
+            state.spec = spec;
+        });
+        if let Some(former) = former {
+            self.note_forgotten(&former);
+        }
+        self.fit_writer(work, &id, old.as_deref());
+        work.touch(&id, Touch::Declared);
+    }
+}
+
+/// Seals the secrets in the old checks that the new ones have sealed.
+fn seal_alike(former: &mut Arc<Service>, spec: &Service) {
+    if former.checks == spec.checks {
+        return;
+    }
+    for check in &mut Arc::make_mut(former).checks {
+        if let Some(later) = spec.checks.iter().find(|later| later.name == check.name) {
+            check.kind = check.kind.sealed_as(&later.kind);
+        }
+    }
+}
+
+/// Keeps the data of endpoints and checks that are declared as before, and forgets the rest.
+///
+/// New and changed checks get the mark, or their fingerprint if there is none.
+fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: Option<u64>) {
+    let old = state.spec.clone();
+    let declared: BTreeMap<&EndpointName, &Endpoint> =
+        old.endpoints().map(|(_, endpoint)| (&endpoint.name, endpoint)).collect();
+    let same_checks = old.checks == spec.checks;
+    let mut known = core::mem::take(&mut state.endpoints);
+    for (_, endpoint) in spec.endpoints() {
+        let before = declared.get(&endpoint.name);
+        let learnt = known.remove(&endpoint.name);
+        let after = match learnt {
+            Some(learnt) if same_checks && before == Some(&endpoint) => learnt,
+            learnt => {
+                let marks = spec.checks.iter().map(|check| {
+                    let before = before.zip(old.checks.iter().find(|old| old.name == check.name));
+                    let stays = before.is_some_and(|before| asks_the_same(before, endpoint, check));
+                    let kept = learnt.as_ref().and_then(|learnt| learnt.checks.get(&check.name));
+                    match (mark, kept) {
+                        (None, _) => fingerprint(endpoint, check),
+                        (Some(_), Some(kept)) if stays => kept.fingerprint,
+                        (Some(mark), _) => mark,
+                    }
+                });
+                let marks = marks.collect();
+                fit_endpoint(learnt, spec, marks, at)
+            }
+        };
+        state.endpoints.insert(endpoint.name.clone(), after);
+        if before.is_some_and(|before| is_elsewhere(before, endpoint)) {
+            state.automatic.admission.remove(&endpoint.name);
+        }
+    }
+    let endpoints = &state.endpoints;
+    state.automatic.admission.retain(|name, _| endpoints.contains_key(name));
+}
+
+/// Keeps the opinions on unchanged checks.
+///
+/// `judge` counts the verdict over all checks again.
+fn fit_endpoint(
+    learnt: Option<EndpointState>,
+    spec: &Service,
+    marks: Vec<u64>,
+    at: Timestamp,
+) -> EndpointState {
+    let mut learnt = learnt.unwrap_or(EndpointState { since: at, ..EndpointState::default() });
+    let mut checks = SmallMap::default();
+    for (check, fingerprint) in spec.checks.iter().zip(marks) {
+        let state =
+            learnt.checks.remove(&check.name).filter(|state| state.fingerprint == fingerprint);
+        let fresh = CheckState { fingerprint, ..CheckState::default() };
+        checks.insert(check.name.clone(), state.unwrap_or(fresh));
+    }
+    EndpointState { checks, ..learnt }
+}
+
+/// Returns `true` if the check asks the same question of the same address, with the same timing.
+fn asks_the_same(before: (&&Endpoint, &Check), endpoint: &Endpoint, check: &Check) -> bool {
+    !is_elsewhere(before.0, endpoint) && before.0.probe == endpoint.probe && before.1 == check
+}
+
+/// Returns `true` if the endpoint has another address than before, so it must first be found up.
+fn is_elsewhere(before: &Endpoint, endpoint: &Endpoint) -> bool {
+    before.address != endpoint.address || before.port != endpoint.port
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+
+    use data_encoding::BASE64;
+    use holdfast_types::id::GroupId;
+    use holdfast_types::sealed::{Sealed, SealingKeyId};
+    use holdfast_types::spec::CheckKind;
+    use holdfast_types::spec::fixtures::{service, zone};
+
+    use super::*;
+    use crate::log::command::{Actor, Command, Entry};
+
+    fn apply(state: &mut State, command: Command) {
+        let index = state.index() + 1;
+        let at = Timestamp(index);
+        let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
+        state.apply(index, &entry).outcome.result.expect("possible");
+    }
+
+    /// Returns the mark of a check that sends this secret.
+    fn mark(state: &mut State, secret: &str) -> u64 {
+        let mut service = service();
+        if let CheckKind::Http(http) = &mut service.checks[0].kind {
+            http.headers.push(("Authorization".into(), secret.into()));
+        }
+        apply(state, Command::ApplyService { service, if_revision: None });
+        let stored = state.data.services.values().next().expect("declared");
+        let endpoint = stored.endpoints.values().next().expect("declared");
+        endpoint.checks.values().next().expect("declared").fingerprint
+    }
+
+    /// Returns a text that seals a secret of this many bytes, which become `byte`.
+    fn sealed(byte: u8, length: usize) -> String {
+        let tag = Sealed::MAX_CIPHERTEXT - Sealed::MAX_SECRET;
+        let bytes = [byte].repeat(Sealed::NONCE + length + tag);
+        alloc::format!("{}{}:{}", Sealed::TEXT, SealingKeyId([7; 8]), BASE64.encode(&bytes))
+    }
+
+    #[test]
+    fn a_check_keeps_its_mark_when_its_secret_is_sealed() {
+        for length in [0, 6, 7, 8, 30] {
+            let mut state = State::new(GroupId(1));
+            apply(&mut state, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+            apply(&mut state, Command::ApplyZone { zone: zone(), if_revision: None });
+            let first = mark(&mut state, "hunter2");
+            let after = mark(&mut state, &sealed(1, length));
+            assert_eq!(after == first, length == "hunter2".len(), "{length} bytes");
+            assert_ne!(mark(&mut state, &sealed(2, length)), after, "another secret");
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Failover: stores observations, derives verdicts (`verdicts`), and selects the endpoints to serve
+//! (`evaluate`).
+
+pub(crate) mod commands;
+mod endpoint_roles;
+mod evaluate;
+mod missing_quorum;
+pub mod offline_override;
+pub(crate) mod opinion_history;
+pub(crate) mod outages;
+pub(crate) mod preview;
+mod removals;
+mod replay_spool;
+pub(crate) mod reroutes;
+mod ttl;
+pub(crate) mod verdicts;
+pub(crate) mod vote_signatures;
+mod writer_leases;
+pub(crate) mod writers;

@@ -1,0 +1,67 @@
+//! Records for how long each service fails its clients.
+
+use alloc::sync::Arc;
+
+use holdfast_failover::outages::{Outage, Outages};
+use holdfast_failover::quorum::Verdict;
+use holdfast_types::id::{EndpointName, ServiceId};
+use holdfast_types::logic_version::DUAL_STACK;
+use holdfast_types::spec::{AddressFamily, Pool};
+
+use crate::monitoring::monitor::Monitor;
+use crate::{ServiceState, Snapshot};
+
+impl ServiceState {
+    fn is_down(&self, endpoint: &EndpointName) -> bool {
+        self.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
+    }
+
+    /// Returns the address family whose clients get no working address, unless all is down.
+    pub(crate) fn failing_family(&self, data: &Snapshot) -> Option<AddressFamily> {
+        let failing = self.selection.failing_family(&self.spec, &self.hosts, |name| {
+            self.is_down(name) || self.excludes_by_role(name)
+        });
+        failing.filter(|_| data.logic_version >= DUAL_STACK)
+    }
+
+    /// Returns `true` if a pool has IPv4 endpoints, and all of them are down.
+    pub(crate) fn has_lost_ipv4(&self, pool: &Pool) -> bool {
+        let own =
+            pool.endpoints.iter().filter(|one| self.hosts.has(&one.address, AddressFamily::Ipv4));
+        own.clone().next().is_some() && own.clone().all(|one| self.is_down(&one.name))
+    }
+}
+
+/// Returns the outage that clients of a service have. Most clients of IPv6 can fall back to IPv4.
+pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
+    let (served, family) = (&service.selection.served, service.failing_family(data));
+    let fails = |name| service.is_down(name) || service.excludes_by_role(name);
+    let dead = served.iter().filter(|one| fails(&one.endpoint)).count();
+    let is_whole = service.selection.refused || dead > 0 && dead == served.len();
+    if is_whole
+        || service.write_outage().is_some_and(|it| it.alerts)
+        || family == Some(AddressFamily::Ipv4)
+    {
+        Outage::Major
+    } else if dead > 0 || family.is_some() {
+        Outage::Partial
+    } else {
+        Outage::None
+    }
+}
+
+impl Monitor<'_> {
+    /// Records the outage of a service, if it changed.
+    pub(crate) fn note_outage(&mut self, id: &ServiceId) {
+        let at = self.data.at;
+        let present = self.data.services.get(id).map(|service| outage_of(&self.data, service));
+        let outages = self.data_mut().outages;
+        let Some(present) = present else {
+            outages.remove(id);
+            return;
+        };
+        if let Some(next) = Outages::noted(outages.get(id), present, at) {
+            outages.insert(id.clone(), Arc::new(next));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Keeps what the brakes on removals need: the panic, and the removals of the window.
+//!
+//! With a brake on, an entry judges all its services before it decides for one. So the report that
+//! finds most endpoints down meets the panic threshold before any of them leaves.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::BlockReason;
+use holdfast_failover::removals::{RemovalRoom, is_panic};
+use holdfast_types::id::{EndpointName, ServiceId};
+
+use crate::State;
+use crate::pipeline::{ApplyContext, Touch};
+
+impl State {
+    /// Judges the touched services ahead of their decisions, if a brake on removals is on.
+    ///
+    /// Returns the stale endpoints of each service that it judged. A panic that ends touches the
+    /// services that it held.
+    pub(super) fn judge_ahead(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+    ) -> BTreeMap<ServiceId, BTreeSet<EndpointName>> {
+        let data = self.data.unindexed();
+        data.removals.forget(data.settings, *data.at);
+        let (settings, since) = (&self.data.settings, self.data.removals.panic_since);
+        if settings.panic_percent.or(settings.max_removed_percent).is_none() && since.is_none() {
+            return BTreeMap::new();
+        }
+        let touched: Vec<ServiceId> = work.touched.keys().cloned().collect();
+        let stale = touched.into_iter().map(|id| (id.clone(), self.judge(work, &id))).collect();
+        for id in self.unchecked.services.clone() {
+            self.count_endpoints(&id);
+        }
+        let census = &self.index.census;
+        let panics = is_panic(&self.data.settings, census.down, census.all);
+        let at = self.data.at;
+        self.data.unindexed().removals.panic_since = panics.then(|| since.unwrap_or(at));
+        if panics != since.is_some() {
+            self.touch_unremoved(work);
+        }
+        stale
+    }
+
+    /// Touches the services in whose answers these brakes keep dead endpoints.
+    pub(crate) fn touch_unremoved(&self, work: &mut ApplyContext<'_>) {
+        for (id, state) in &self.data.services {
+            let brake = state.blocked.as_ref().map(|blocked| blocked.reason);
+            if matches!(brake, Some(BlockReason::Panic | BlockReason::RemovalBudget)) {
+                work.touch(id, Touch::Observed);
+            }
+        }
+    }
+
+    /// Returns how many dead endpoints may leave an answer; `None` if nothing limits it.
+    pub(super) fn removal_room(&self) -> Option<RemovalRoom> {
+        self.data.removals.room(&self.data.settings, self.index.census.all, self.data.at)
+    }
+
+    /// Counts endpoints that left an answer against the budget, if there is one.
+    pub(super) fn count_removals(&mut self, endpoints: usize) {
+        let data = self.data.unindexed();
+        if data.settings.max_removed_percent.is_some() {
+            data.removals.times.extend(core::iter::repeat_n(*data.at, endpoints));
+        }
+    }
+}

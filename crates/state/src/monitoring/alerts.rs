@@ -1,0 +1,447 @@
+//! Keeps the stored alerts equal to the conditions that hold.
+//!
+//! ```text
+//! a command changes services and zones ─▶ Unchecked ─▶ their conditions ─▶ alerts begin and end
+//! ```
+//!
+//! Each entry compares what it changed, and the group with its agents. Alerts that ended are kept
+//! for [`Alert::SAME_WITHIN`], so that one that returns keeps its acknowledgement.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use holdfast_ops::alert::{Alert, AlertFamily, AlertKey, GroupKey, OutsideAlert, Severity};
+use holdfast_types::id::{RegionName, ResourceName, ServiceId};
+use holdfast_types::logic_version::{ALERTING, OUTAGE_PAGES};
+use holdfast_types::name::DnsName;
+use holdfast_types::time::Timestamp;
+
+use super::monitor::Monitor;
+use crate::State;
+use crate::log::event::Event;
+use crate::monitoring::conditions::{
+    Condition, Conditions, conditions, near_end, of_group, of_service, of_zone, override_ends,
+    reminded_at,
+};
+use crate::monitoring::journeys::alerts_above;
+use crate::monitoring::region_outages::region_of;
+use crate::monitoring::slos::of_objectives;
+use crate::pipeline::ApplyContext;
+use crate::store::index::weight;
+
+/// What changed in the entry at hand, and is still to be checked.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Unchecked {
+    /// Services whose alerts are to be compared with their conditions.
+    pub(crate) services: BTreeSet<ServiceId>,
+    /// Zones, likewise.
+    zones: BTreeSet<DnsName>,
+    /// Journeys, likewise.
+    pub(crate) journeys: BTreeSet<ResourceName>,
+    /// Regions, likewise.
+    pub(crate) regions: BTreeSet<RegionName>,
+    /// Parts of the state with a changed alert, such as `service/shop`.
+    pub(crate) parts: BTreeSet<String>,
+    /// Alerts that changed.
+    pub(crate) alerts: BTreeSet<AlertKey>,
+    /// Alerts that a silence or a window begins or ends to mute.
+    pub(crate) muted: BTreeSet<AlertKey>,
+    /// Groups of alerts that changed.
+    pub(crate) groups: BTreeSet<GroupKey>,
+    /// A silence came, changed or went.
+    pub(crate) silences: bool,
+    /// Objectives whose declaration came, changed or went.
+    pub(crate) objectives: BTreeSet<ResourceName>,
+    /// An exclusion or a maintenance window came, changed, turned or went.
+    pub(crate) exclusions: bool,
+}
+
+impl Unchecked {
+    pub(crate) fn add_service(&mut self, id: &ServiceId) {
+        if !self.services.contains(id) {
+            self.services.insert(id.clone());
+        }
+    }
+
+    pub(crate) fn add_zone(&mut self, apex: &DnsName) {
+        if !self.zones.contains(apex) {
+            self.zones.insert(apex.clone());
+        }
+    }
+}
+
+impl Monitor<'_> {
+    /// Begins and ends the alerts of everything that the entry changed.
+    pub(crate) fn evaluate_alerts(&mut self, work: &mut ApplyContext<'_>) {
+        #[cfg(debug_assertions)]
+        holdfast_types::failpoint::ALERTING.panic_if(|| work.has_failover());
+        if self.data.logic_version >= OUTAGE_PAGES {
+            // Expired alerts make room for dropped ones in the same entry.
+            self.end_unrepeated(work);
+        }
+        self.forget_alerts();
+        let mut services = core::mem::take(&mut self.data_mut().unchecked.services);
+        let zones = core::mem::take(&mut self.data_mut().unchecked.zones);
+        if self.data.logic_version < ALERTING {
+            return;
+        }
+        self.end_unrepeated(work);
+        services.extend(self.near_their_end());
+        for id in &services {
+            self.note_outage(id);
+            let service = self.data.services.get(id);
+            let above = alerts_above(&self.data, self.index.journeys.of_service(id));
+            let (orders, regions) = (self.orders_of(id), &self.index.regions);
+            let holding =
+                service.map(|state| of_service(&self.data, regions, state, orders, above));
+            let mut holding = holding.unwrap_or_default();
+            holding.extend(of_objectives(&self.data, self.index.objectives.of_service(id)));
+            self.compare(work, &format!("service/{id}"), holding);
+        }
+        self.compare_journeys(work, &services);
+        self.compare_regions(work);
+        for apex in zones {
+            let holding = self.data.zones.get(&apex).map(|zone| of_zone(&self.data, zone));
+            self.compare(work, &format!("zone/{apex}"), holding.unwrap_or_default());
+        }
+        self.confirm_failures();
+        let holding = of_group(&self.data);
+        self.compare(work, "", holding);
+        self.compare_hidden(work);
+        // What made room since has changed the alerts of no region.
+        self.data_mut().unchecked.regions.clear();
+    }
+
+    /// Catches up after a stop: ends the alerts that no longer hold, whose subjects may be deleted,
+    /// and begins those of plans, which are otherwise compared only when a plan is checked.
+    pub(super) fn reconcile_alerts(&mut self, work: &mut ApplyContext<'_>) {
+        let (stored, holding) = (self.data.alerts.clone(), conditions(&self.data));
+        for (key, alert) in &stored {
+            if alert.is_firing() && !holding.contains_key(key) {
+                self.end_alert(work, key, alert);
+            }
+        }
+        for (key, condition) in holding {
+            if key.family() == Some(AlertFamily::PlanNotReady) {
+                self.compare(work, &key.about(), Conditions::from([(key, condition)]));
+            }
+        }
+    }
+
+    /// Removes the alerts that ended too long ago to be the same if they return.
+    fn forget_alerts(&mut self) {
+        let at = self.data.at;
+        while let Some((ended_at, key)) = self.index.alerts.first_ended()
+            && at.since(*ended_at) >= Alert::SAME_WITHIN
+        {
+            let key = key.clone();
+            self.remove_alert(&key);
+        }
+        let has_room = if self.data.logic_version >= OUTAGE_PAGES {
+            self.data.alerts.len() - self.index.alerts.ended_count() <= Alert::MOST / 10 * 9
+        } else {
+            self.data.alerts.len() <= Alert::MOST / 2
+        };
+        if self.data.alerts_dropped > 0 && has_room {
+            *self.data_mut().alerts_dropped = 0;
+            // What was dropped may still fire.
+            self.uncheck_all();
+        }
+    }
+
+    /// Compares the alerts about a part of the state with the conditions that hold for it.
+    pub(crate) fn compare(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        part: &str,
+        mut holding: Conditions,
+    ) {
+        let alerts = &self.data.alerts;
+        let stored = self.index.alerts.about(part);
+        let stored = stored.filter_map(|key| Some((key.clone(), alerts.get(key)?.clone())));
+        for (key, alert) in stored.collect::<Vec<_>>() {
+            match holding.remove(&key) {
+                Some(condition) => self.keep_alert(work, &key, &alert, condition),
+                None if alert.is_firing() => self.end_alert(work, &key, &alert),
+                None => {}
+            }
+        }
+        for (key, condition) in holding {
+            self.begin_alert(work, &key, condition);
+        }
+    }
+
+    /// Stores a new alert, if there is room for it.
+    pub(crate) fn begin_alert(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        key: &AlertKey,
+        condition: Condition,
+    ) {
+        let Condition { severity, labels, causes, outside } = condition;
+        let new = Alert::new(severity, labels, (self.data.at, work.index));
+        let alert = Alert { causes, outside, ..new };
+        if self.make_room(key, &alert) {
+            self.put_alert(key, alert);
+            let event = Event::AlertBegan { key: key.clone(), severity };
+            work.emit_as_group(key.service().as_ref(), event);
+        }
+    }
+
+    /// Takes over what a condition says of its stored alert, which may have ended.
+    fn keep_alert(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        key: &AlertKey,
+        stored: &Arc<Alert>,
+        condition: Condition,
+    ) {
+        let Condition { severity, labels, causes, outside } = condition;
+        let returns = !stored.is_firing();
+        let is_same = stored.labels == labels && stored.causes == causes;
+        if !returns && is_same && stored.outside == outside {
+            return;
+        }
+        let mut alert = Alert { severity, labels, causes, outside, ..Alert::clone(stored) };
+        alert.resume(self.data.at);
+        let pages = self.data.logic_version >= OUTAGE_PAGES;
+        let is_urgent = pages && severity == Severity::Critical;
+        if severity > stored.severity && (is_urgent || region_of(key).is_some()) {
+            // It is worse than before, or hides a worse alert, so it is sent again.
+            alert.unmuted_at = Some(self.data.at);
+        }
+        if returns && pages {
+            self.reopen(key, &mut alert, work.index);
+        } else if returns && self.was_told_as_over(key) {
+            alert.acknowledged = None;
+        }
+        self.put_alert(key, alert);
+        if returns {
+            let event = Event::AlertBegan { key: key.clone(), severity };
+            work.emit_as_group(key.service().as_ref(), event);
+        }
+    }
+
+    pub(crate) fn end_alert(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        key: &AlertKey,
+        stored: &Arc<Alert>,
+    ) {
+        let mut alert = Alert::clone(stored);
+        alert.end(self.data.at);
+        self.put_alert(key, alert);
+        work.emit_as_group(key.service().as_ref(), Event::AlertEnded { key: key.clone() });
+    }
+
+    /// Records what a program outside reports of its alert.
+    pub(super) fn take_outside(&mut self, work: &mut ApplyContext<'_>, alert: OutsideAlert) {
+        let (key, is_over) = (alert.key(), alert.report.until <= self.data.at);
+        let stored = self.data.alerts.get(&key).cloned();
+        match stored {
+            Some(stored) if !is_over => self.keep_alert(work, &key, &stored, alert.into()),
+            Some(stored) if stored.is_firing() => self.end_alert(work, &key, &stored),
+            None if !is_over => self.begin_alert(work, &key, alert.into()),
+            _ => {}
+        }
+    }
+
+    /// Ends the alerts from outside that nobody has repeated in time.
+    fn end_unrepeated(&mut self, work: &mut ApplyContext<'_>) {
+        while let Some((at, key)) = self.index.alerts.first_expiring()
+            && *at <= self.data.at
+        {
+            let key = key.clone();
+            let Some(stored) = self.data.alerts.get(&key).cloned() else { return };
+            self.end_alert(work, &key, &stored);
+        }
+    }
+
+    /// Makes room for an alert. Returns `false` if all others are heavier.
+    ///
+    /// The alert about dropped alerts always has room.
+    fn make_room(&mut self, key: &AlertKey, alert: &Alert) -> bool {
+        if self.data.alerts.len() < Alert::MOST || key.family() == Some(AlertFamily::AlertsDropped)
+        {
+            return true;
+        }
+        let (index, is_own) = (&self.index.alerts, !key.is_external());
+        // Within their reserve, Holdfast's own alerts outweigh all external ones.
+        let reserves = self.data.logic_version >= OUTAGE_PAGES
+            && index.ended_count() == 0
+            && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
+        let lightest = if reserves { index.lightest_external() } else { index.lightest() };
+        let lightest =
+            lightest.filter(|it| reserves && is_own || **it < weight(key, alert)).cloned();
+        if lightest.as_ref().is_none_or(|(is_firing, ..)| *is_firing) {
+            *self.data_mut().alerts_dropped += 1;
+        }
+        let Some((.., lightest)) = lightest else { return false };
+        self.remove_alert(&lightest);
+        true
+    }
+}
+
+impl State {
+    /// Marks every service, every zone and every region that is down for a comparison.
+    pub(crate) fn uncheck_all(&mut self) {
+        self.unchecked.services.extend(self.data.services.keys().cloned());
+        self.unchecked.zones.extend(self.data.zones.keys().cloned());
+        self.unchecked.silences = true;
+        self.uncheck_regions();
+    }
+
+    /// Returns the next time at which people are reminded of a pause.
+    pub(crate) fn next_reminder(&self) -> Option<Timestamp> {
+        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
+        let reminded = pauses.filter_map(|pause| reminded_at(&self.data, pause));
+        reminded.filter(|reminded| *reminded > self.data.at).min()
+    }
+
+    /// Returns the next time at which an override or a pause gets near its end.
+    pub(crate) fn next_warning(&self) -> Option<Timestamp> {
+        if self.data.logic_version < ALERTING {
+            return None;
+        }
+        let at = self.data.at;
+        let pauses = self.data.pause.iter().chain(self.data.pauses.values());
+        let pauses = pauses.filter_map(|pause| near_end(pause.set_at, pause.expires_at));
+        let order = self.index.orders.next_near_end(at);
+        order.into_iter().chain(pauses.filter(|near| *near > at)).min()
+    }
+
+    /// Returns the services whose overrides are near their end, unless an alert says so already.
+    ///
+    /// Alerts begin in the order in which overrides get there. So the first one that is told ends
+    /// the search, however many there are.
+    fn near_their_end(&self) -> Vec<ServiceId> {
+        let near = self.index.orders.near_end(self.data.at);
+        let near = near.filter_map(|id| self.data.overrides.get(&id));
+        let is_told = |key: &AlertKey| self.data.alerts.get(key).is_some_and(|one| one.is_firing());
+        let untold = near.take_while(|order| !is_told(&override_ends(order)));
+        untold.map(|order| order.service.clone()).collect()
+    }
+
+    /// Returns `true` if everybody who hears of an ended alert believes that it is over.
+    fn was_told_as_over(&self, key: &AlertKey) -> bool {
+        let mut groups = self.index.groups.of(key).peekable();
+        groups.peek().is_some() && !groups.any(|group| self.has_notified(group, key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_ops::alert::Labels;
+    use holdfast_types::id::GroupId;
+    use holdfast_types::spec::fixtures::{service, zone};
+
+    use super::*;
+    use crate::log::command::{Actor, Command, Entry};
+
+    fn apply(state: &mut State, command: Command) {
+        let entry = Entry {
+            at: Timestamp(1),
+            actor: Actor::system(),
+            request_id: None,
+            command,
+            digest: None,
+        };
+        state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
+    }
+
+    fn new() -> State {
+        let mut state = State::new(GroupId(1));
+        apply(&mut state, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        state
+    }
+
+    fn alert(severity: Severity) -> Alert {
+        Alert::new(severity, Labels::default(), (Timestamp(1), 1))
+    }
+
+    fn key(number: usize) -> AlertKey {
+        AlertKey::new("EndpointDown", &format!("shop:e{number}"))
+    }
+
+    /// A state with as many warnings as it has room for.
+    fn full() -> State {
+        let mut state = new();
+        for number in 0..Alert::MOST {
+            state.put_alert(&key(number), alert(Severity::Warning));
+        }
+        state
+    }
+
+    #[test]
+    fn a_full_state_drops_what_is_over_before_what_fires() {
+        let mut state = full();
+        state.put_alert(&key(7), Alert { ended_at: Some(Timestamp(1)), ..alert(Severity::Error) });
+        assert!(Monitor::new(&mut state).make_room(&key(Alert::MOST), &alert(Severity::Info)));
+        assert!(!state.data.alerts.contains_key(&key(7)));
+        assert_eq!(state.data.alerts_dropped, 0, "nobody misses it");
+    }
+
+    #[test]
+    fn a_dropped_alert_that_still_fires_returns_when_there_is_room() {
+        let (mut state, service) = (new(), service());
+        let unjudged = AlertKey::new("CheckUnjudged", "shop:web");
+        let (id, check) = (service.id.clone(), service.checks[0].name.clone());
+        apply(&mut state, Command::ApplyZone { zone: zone(), if_revision: None });
+        apply(&mut state, Command::ApplyService { service, if_revision: None });
+        state.change_service(&id, |service, _| service.unjudged.insert(check));
+        apply(&mut state, Command::AdvanceTime);
+        assert!(state.data.alerts.contains_key(&unjudged));
+        state.remove_alert(&unjudged);
+        apply(&mut state, Command::AdvanceTime);
+        assert!(!state.data.alerts.contains_key(&unjudged));
+        *state.data.unindexed().alerts_dropped = 1;
+        apply(&mut state, Command::AdvanceTime);
+        assert!(state.data.alerts.contains_key(&unjudged));
+    }
+
+    #[test]
+    fn a_full_state_drops_the_mildest_alert_and_says_so() {
+        let mut state = full();
+        let next = key(Alert::MOST);
+        assert!(
+            !Monitor::new(&mut state).make_room(&next, &alert(Severity::Info)),
+            "all others are heavier"
+        );
+        assert_eq!(state.data.alerts.len(), Alert::MOST);
+        assert!(Monitor::new(&mut state).make_room(&next, &alert(Severity::Error)));
+        assert_eq!(state.data.alerts.len(), Alert::MOST - 1);
+        assert_eq!(state.data.alerts_dropped, 2);
+        apply(&mut state, Command::AdvanceTime);
+        let told = AlertKey::new("AlertsDropped", "cluster");
+        assert!(state.data.alerts.get(&told).is_some_and(|alert| alert.is_firing()));
+    }
+
+    fn external(number: usize) -> AlertKey {
+        AlertKey::new("Outside", &format!("Slow:{number}"))
+    }
+
+    #[test]
+    fn a_flood_displaces_no_own_alert_and_its_end_makes_room_at_once() {
+        let mut state = new();
+        for number in 0..Alert::MOST {
+            state.put_alert(&external(number), alert(Severity::Error));
+        }
+        assert!(Monitor::new(&mut state).make_room(&key(1), &alert(Severity::Info)));
+        state.put_alert(&key(1), alert(Severity::Info));
+        assert!(
+            Monitor::new(&mut state).make_room(&external(Alert::MOST), &alert(Severity::Critical))
+        );
+        assert!(state.data.alerts.contains_key(&key(1)));
+        apply(&mut state, Command::AdvanceTime);
+        assert_eq!(state.data.alerts_dropped, 2);
+        let ended = Alert { ended_at: Some(Timestamp(1)), ..alert(Severity::Error) };
+        for number in 2000..4000 {
+            state.put_alert(&external(number), ended.clone());
+        }
+        apply(&mut state, Command::AdvanceTime);
+        assert_eq!(state.data.alerts_dropped, 0, "all conditions are compared again");
+    }
+}

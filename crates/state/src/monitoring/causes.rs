@@ -1,0 +1,62 @@
+//! Causes: which alerts explain those of a service.
+//!
+//! ```text
+//! EndpointDown ─▶ PoolDown, ServiceDegraded, FailedOver … ─▶ ServiceDown ─▶ RegionDown
+//! ```
+//!
+//! The alert of a service that it needs explains each of them, too. People hear of the last one.
+
+use alloc::format;
+use alloc::string::ToString;
+use alloc::vec::Vec;
+
+use holdfast_ops::alert::{AlertFamily, AlertKey, Labels};
+use holdfast_types::id::RegionName;
+
+use super::conditions::{needed, service_down};
+use super::region_outages::region_down;
+use crate::ServiceState;
+use crate::store::index::RegionIndex;
+
+/// Returns the alerts of the service itself that explain one with these labels.
+pub(super) fn own_causes(
+    service: &ServiceState,
+    family: AlertFamily,
+    labels: &Labels,
+    warns_early: bool,
+) -> Vec<AlertKey> {
+    use AlertFamily as F;
+    let id = service.spec.id.to_string();
+    let whole: &[F] = match family {
+        // Diverging data is worse than a missing standby.
+        F::ServiceDegraded if labels.get("cause") == "several_primaries" => &[],
+        F::EndpointDown | F::PoolDown | F::ServiceDegraded => &[F::ServiceDown, F::RedundancyLost],
+        F::AllDown | F::FailoverBlocked | F::RedundancyLost => &[F::ServiceDown],
+        _ => &[],
+    };
+    let mut causes: Vec<AlertKey> =
+        whole.iter().map(|cause| AlertKey::new(cause.label(), &id)).collect();
+    if family == F::EndpointDown && warns_early {
+        let pool = labels.get("pool");
+        if service.selection.active.as_ref().is_none_or(|active| active.as_str() == pool) {
+            causes.push(AlertKey::new(F::ServiceDegraded.label(), &id));
+        }
+        let pool = format!("{id}:{pool}");
+        causes.extend([F::FailedOver, F::PoolDown].map(|one| AlertKey::new(one.label(), &pool)));
+    }
+    causes
+}
+
+/// Returns the alerts outside the service that explain one of it with these labels.
+pub(super) fn outer_causes(
+    service: &ServiceState,
+    labels: &Labels,
+    regions: Option<&RegionIndex>,
+) -> impl Iterator<Item = AlertKey> {
+    let region = match labels.get("pool") {
+        "" => regions.and_then(|regions| regions.behind(service)).map_or("", RegionName::as_str),
+        _ => regions.map_or("", |_| labels.get("region")),
+    };
+    let region = (!region.is_empty()).then(|| region_down(region));
+    region.into_iter().chain(needed(&service.spec).map(service_down))
+}

@@ -1,0 +1,519 @@
+//! Conditions: what holds in a snapshot, and so has an alert.
+//!
+//! Each function looks at one part of the state: a service, a zone, or the group with its agents.
+//! `journeys.rs` looks at journeys, and `regions.rs` at regions. So an entry costs only what it
+//! touched.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use holdfast_failover::decision::{Basis, BlockReason};
+use holdfast_failover::outages::Outage;
+use holdfast_failover::overrides::{Order, Override, Pause};
+use holdfast_failover::pauses::PausedPart;
+use holdfast_failover::quorum::Verdict;
+use holdfast_ops::alert::{
+    AgentTrouble, AlertFamily, AlertKey, Labels, Outbox, OutsideAlert, OutsideReport, Severity,
+    labels_of_service, owner_of,
+};
+use holdfast_ops::incident::Incident;
+use holdfast_ops::resource::alert_rules;
+use holdfast_types::id::{
+    AgentId, EndpointName, IncidentId, RegionName, ResourceName, RunId, ServiceId,
+};
+use holdfast_types::logic_version::{EARLY_WARNINGS, REDUNDANCY_BY_LOCATION};
+use holdfast_types::spec::{AddressFamily, Pool, Service};
+use holdfast_types::time::Timestamp;
+use holdfast_types::zone::copied::Problem;
+
+use super::causes::{outer_causes, own_causes};
+use super::journeys::{alerts_above, journey_of, of_journey};
+use super::region_outages::{of_region, region_down};
+use super::silence_expiry::of_hidden;
+use super::slos::of_objectives;
+use crate::access::breakglass;
+use crate::failover::outages::outage_of;
+use crate::store::index::{JourneyIndex, RegionIndex};
+use crate::{AgentState, ServiceState, Snapshot, ZoneState};
+
+/// Time before the end of an order at which people are warned.
+const WARNED_BEFORE: Duration = Duration::from_secs(3600);
+/// Time after the begin of a pause at which people are reminded of it.
+const REMINDED_AFTER: Duration = Duration::from_secs(3600);
+/// Subject of alerts about the whole group.
+const CLUSTER: &str = "cluster";
+
+/// A condition that holds, from which an alert follows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Condition {
+    /// Severity of the alert.
+    pub severity: Severity,
+    /// Labels of the alert.
+    pub labels: Labels,
+    /// Keys of the alerts that explain this one while they fire, the likeliest first.
+    pub causes: Vec<AlertKey>,
+    /// The last report, if the condition comes from outside.
+    pub outside: Option<OutsideReport>,
+}
+
+/// Conditions that hold, by the keys of their alerts.
+pub type Conditions = BTreeMap<AlertKey, Condition>;
+
+impl Condition {
+    pub(crate) fn new<'a>(
+        family: AlertFamily,
+        severity: Severity,
+        labels: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Self {
+        let named = [("alertname", family.label()), ("severity", severity.label())];
+        let labels = Labels::fitting(named.into_iter().chain(labels));
+        Self { severity, labels, causes: Vec::new(), outside: None }
+    }
+}
+
+impl From<OutsideAlert> for Condition {
+    fn from(alert: OutsideAlert) -> Self {
+        let severity = alert.severity();
+        let OutsideAlert { labels, report } = alert;
+        Self { severity, labels, causes: Vec::new(), outside: Some(report) }
+    }
+}
+
+/// Returns all conditions that hold in a state.
+///
+/// `apply` compares only what an entry touched; this is the reference for it.
+pub fn conditions(data: &Snapshot) -> Conditions {
+    let mut all = of_group(data);
+    let journeys = JourneyIndex::of(&data.resources);
+    let regions = RegionIndex::of(&data.services);
+    let rules = alert_rules(&data.resources);
+    for service in data.services.values() {
+        let id = &service.spec.id;
+        let orders = data.overrides.values().filter(|order| order.service == *id);
+        let above = alerts_above(data, journeys.of_service(id));
+        all.extend(of_service(data, &regions, service, orders, above));
+    }
+    for name in journeys.names() {
+        let journey = journey_of(data, name);
+        let holding = journey.map(|journey| of_journey(data, &regions, name, journey));
+        all.extend(holding.unwrap_or_default());
+    }
+    for region in regions.troubled().filter(|_| data.logic_version >= EARLY_WARNINGS) {
+        let key = region_down(region.as_str());
+        let below = all.values().filter(|condition| condition.causes.contains(&key));
+        let worst = below.map(|condition| condition.severity).max().unwrap_or_default();
+        all.extend(of_region(&regions, region, worst, &rules.route));
+    }
+    all.extend(data.zones.values().flat_map(|zone| of_zone(data, zone)));
+    all.extend(of_objectives(data, data.objectives.keys()));
+    all.extend(crate::recovery::check_readiness::conditions(data));
+    all.extend(from_outside(data));
+    all.extend(data.alerts.keys().filter_map(|key| of_hidden(data, &rules.silences, key)));
+    all
+}
+
+/// Returns the conditions that programs outside report, which hold until they end.
+fn from_outside(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
+    data.alerts.iter().filter(|(_, alert)| alert.is_firing()).filter_map(|(key, alert)| {
+        let report = alert.outside.clone().filter(|report| report.until > data.at)?;
+        Some((key.clone(), OutsideAlert { labels: alert.labels.clone(), report }.into()))
+    })
+}
+
+/// Returns the time from which an order or a pause counts as near its end.
+///
+/// Whoever gives an order for a short time remembers it, so there is none.
+pub(crate) fn near_end(set_at: Timestamp, expires_at: Timestamp) -> Option<Timestamp> {
+    let near = expires_at.before(WARNED_BEFORE);
+    (near.since(set_at) > WARNED_BEFORE).then_some(near)
+}
+
+/// Returns the time from which people are reminded of a pause, if it lasts for so long.
+pub(super) fn reminded_at(data: &Snapshot, pause: &Pause) -> Option<Timestamp> {
+    let at = pause.set_at + REMINDED_AFTER;
+    (data.logic_version >= EARLY_WARNINGS && at < pause.expires_at).then_some(at)
+}
+
+/// Returns the key of the alert that an override ends soon.
+pub(crate) fn override_ends(order: &Override) -> AlertKey {
+    let subject = format!("{}:{}", order.service, order.id);
+    AlertKey::new(AlertFamily::OverrideEnds.label(), &subject)
+}
+
+/// A service, with the conditions that hold for it so far.
+struct OfService<'a> {
+    data: &'a Snapshot,
+    regions: &'a RegionIndex,
+    service: &'a ServiceState,
+    /// Alerts of journeys that people get in place of those of the service.
+    above: Vec<AlertKey>,
+    holding: Conditions,
+}
+
+/// Returns the alerts that say that clients of a service do not get what they should.
+pub(crate) fn failures(
+    data: &Snapshot,
+    service: &ServiceState,
+) -> impl Iterator<Item = AlertFamily> {
+    let outage = outage_of(data, service);
+    // A service without endpoints has nothing that could be up.
+    let chose = service.selection.refused || !service.selection.served.is_empty();
+    let blocked = service.blocked.as_ref();
+    // A brake can keep the answer of an outage that is over.
+    let is_over = blocked.is_some()
+        && service.endpoints.values().any(|endpoint| endpoint.verdict == Verdict::Up);
+    // Whoever declares observe mode wants no moves, and a switchover goes on by itself.
+    let is_held = blocked.is_some_and(|blocked| {
+        !matches!(blocked.reason, BlockReason::ObserveMode | BlockReason::Switchover)
+    });
+    let all = [
+        (AlertFamily::ServiceDown, outage == Outage::Major),
+        (AlertFamily::AllDown, chose && service.selection.basis == Basis::AllDown && !is_over),
+        (AlertFamily::FailoverBlocked, outage != Outage::None && is_held),
+    ];
+    all.into_iter().filter(|(_, holds)| *holds).map(|(family, _)| family)
+}
+
+/// Returns the conditions that hold for a service with these orders and [`alerts_above`] it.
+pub(crate) fn of_service<'a>(
+    data: &Snapshot,
+    regions: &RegionIndex,
+    service: &ServiceState,
+    orders: impl Iterator<Item = &'a Override>,
+    above: Vec<AlertKey>,
+) -> Conditions {
+    let mut about = OfService { data, regions, service, above, holding: Conditions::new() };
+    let orders: Vec<&Override> = orders.collect();
+    let failing = service.failing_family(data);
+    let label = failing.map(|family| ("family", family.label()));
+    let cause = service.lacks_primary().then_some(("cause", "no_primary")).or(label);
+    for family in failures(data, service) {
+        about.holds(family, "", cause.as_slice());
+    }
+    if failing == Some(AddressFamily::Ipv6) {
+        about.holds(AlertFamily::ServiceDegraded, "ipv6", label.as_slice());
+    }
+    let names = service.selection.served.iter().filter_map(|one| one.address.host_name());
+    let mut hosts = names.filter_map(|name| service.hosts.0.get(name));
+    if hosts.any(|host| host.agent.is_none()) && !service.allows_cname(data) {
+        about.holds(AlertFamily::ServiceDegraded, "unresolved", &[]);
+    }
+    let grant = data.authorizations.get(&service.spec.id);
+    let is_unfenced = grant.and_then(|it| it.withdrawal.as_ref()).is_some_and(|open| open.overdue);
+    let placed = grant.and(service.guidance.placement.as_ref());
+    let run = placed.and_then(|placed| data.runs.get(&RunId(placed.run)));
+    if service.has_several_primaries() {
+        about.holds(AlertFamily::ServiceDegraded, "primaries", &[("cause", "several_primaries")]);
+    }
+    if service.has_only_lagging_standbys()
+        || service.writer.as_ref().is_some_and(|it| it.failed_rejoin().is_some())
+    {
+        about.holds(AlertFamily::RedundancyLost, "", &[]);
+    }
+    let is_half_moved = service.spec.switchover().is_none()
+        && run.is_some_and(|run| run.left_undone(&service.spec.id).is_some());
+    if is_unfenced || is_half_moved || service.switchover_refusal().is_some() {
+        about.holds(AlertFamily::FailoverBlocked, "", &[]);
+    }
+    if crate::recovery::drill_runner::lacks_drill(data, &service.spec) {
+        about.holds(AlertFamily::DrillOverdue, "", &[]);
+    }
+    about.judge_endpoints();
+    if data.logic_version >= EARLY_WARNINGS {
+        about.judge_pools(&orders);
+    }
+    for check in &service.unjudged {
+        let check = check.as_str();
+        about.holds(AlertFamily::CheckUnjudged, check, &[("check", check)]);
+    }
+    let is_near = |order: &&Override| {
+        near_end(order.set_at, order.expires_at).is_some_and(|near| near <= data.at)
+    };
+    for order in orders.into_iter().filter(is_near) {
+        let (id, what) = (order.id.to_string(), order.order.label());
+        about.holds(AlertFamily::OverrideEnds, &id, &[("order", what)]);
+    }
+    about.holding
+}
+
+impl OfService<'_> {
+    /// Judges each endpoint, and how many are left.
+    fn judge_endpoints(&mut self) {
+        let service = self.service;
+        let (mut up, mut down) = (Vec::new(), 0_usize);
+        for (pool, endpoint) in service.spec.endpoints() {
+            match self.verdict(&endpoint.name) {
+                Verdict::Up => up.push(&endpoint.name),
+                Verdict::Unknown => {}
+                Verdict::Down => {
+                    down += 1;
+                    let name = endpoint.name.as_str();
+                    let region = pool.region.as_ref().map_or("", RegionName::as_str);
+                    let place =
+                        [("endpoint", name), ("pool", pool.name.as_str()), ("region", region)];
+                    self.holds(AlertFamily::EndpointDown, name, &place);
+                }
+            }
+        }
+        if down == 0 || up.len() + down != service.endpoints.len() {
+            return;
+        }
+        let redundancy = &service.spec.context.redundancy;
+        let is_in_one_place = self.data.logic_version >= REDUNDANCY_BY_LOCATION
+            && redundancy.common_place(&up).is_some();
+        if (1..redundancy.wanted()).contains(&up.len()) || is_in_one_place {
+            self.holds(AlertFamily::RedundancyLost, "", &[]);
+        }
+    }
+
+    /// Judges the pools that serve no clients because they failed, and what is left of the others.
+    fn judge_pools(&mut self, orders: &[&Override]) {
+        let service = self.service;
+        let (pools, selection) = (&service.spec.pools, &service.selection);
+        let serving = pools.iter().find(|pool| Some(&pool.name) == selection.active.as_ref());
+        let (mut up, mut down) = (0, 0);
+        for pool in pools {
+            let (living, failed) = self.count(pool, orders);
+            let Some(serving) = serving.filter(|serving| serving.name != pool.name) else {
+                (up, down) = (up + living, down + failed);
+                continue;
+            };
+            if failed == 0 || living >= usize::from(pool.min_up) {
+                continue;
+            }
+            let was_better = pool.priority < serving.priority;
+            let family = match selection.basis {
+                Basis::Healthy if was_better => AlertFamily::FailedOver,
+                _ => AlertFamily::PoolDown,
+            };
+            let name = pool.name.as_str();
+            let region = pool.region.as_ref().map_or("", RegionName::as_str);
+            self.holds(family, name, &[("pool", name), ("region", region)]);
+        }
+        if let Some(pool) = serving {
+            self.judge_family(pool, orders);
+        }
+        if up > 0 && up < down {
+            self.holds(AlertFamily::ServiceDegraded, "", &[]);
+        }
+    }
+
+    /// Judges an address family that has left the pool in charge because its endpoints failed.
+    fn judge_family(&mut self, pool: &Pool, orders: &[&Override]) {
+        let service = self.service;
+        let Some(answer) = service.selection.family.as_ref().filter(|it| it.pool.is_some()) else {
+            return;
+        };
+        let mut own = pool.clone();
+        own.endpoints.retain(|one| service.hosts.has(&one.address, answer.family));
+        if let (0, 1..) = self.count(&own, orders) {
+            let name = pool.name.as_str();
+            let region = pool.region.as_ref().map_or("", RegionName::as_str);
+            let labels = [("pool", name), ("region", region), ("family", answer.family.label())];
+            self.holds(AlertFamily::FailedOver, name, &labels);
+        }
+    }
+
+    /// Returns how many endpoints of a pool are up, and how many have failed.
+    ///
+    /// An endpoint that an operator or a plan drained may go down: the clients left it before.
+    fn count(&self, pool: &Pool, orders: &[&Override]) -> (usize, usize) {
+        let is_drained = |name: &EndpointName| {
+            self.service.guidance.drains(&pool.name)
+                || orders.iter().any(|order| match &order.order {
+                    Order::Drain(scope) => scope.covers(name, Some(&pool.name)),
+                    _ => false,
+                })
+        };
+        let names = || pool.endpoints.iter().map(|endpoint| &endpoint.name);
+        let up = names().filter(|name| self.verdict(name) == Verdict::Up);
+        let down = names().filter(|name| self.verdict(name) == Verdict::Down && !is_drained(name));
+        (up.count(), down.count())
+    }
+
+    fn verdict(&self, endpoint: &EndpointName) -> Verdict {
+        self.service.endpoints.get(endpoint).map_or(Verdict::Unknown, |state| state.verdict)
+    }
+
+    /// Adds a condition of the service, or of a part of it.
+    fn holds(&mut self, family: AlertFamily, part: &str, more: &[(&str, &str)]) {
+        let spec = &self.service.spec;
+        let id = spec.id.to_string();
+        let owner = self.data.owners.get(&["service/", id.as_str()].concat());
+        let tier = spec.dns.tier.map(|tier| tier.number().to_string()).unwrap_or_default();
+        let labels = [
+            ("namespace", spec.id.namespace()),
+            ("service", spec.id.name()),
+            ("tier", tier.as_str()),
+            ("owner", owner_of(spec, owner)),
+        ];
+        let follows = !matches!(
+            family,
+            AlertFamily::CheckUnjudged | AlertFamily::DrillOverdue | AlertFamily::OverrideEnds
+        );
+        let mut severity = family.severity(spec.dns.tier);
+        if follows && !self.above.is_empty() {
+            severity = severity.min(Severity::Warning);
+        }
+        let labels = labels.into_iter().chain(more.iter().copied());
+        let mut condition = Condition::new(family, severity, labels);
+        let warns_early = self.data.logic_version >= EARLY_WARNINGS;
+        condition.causes = own_causes(self.service, family, &condition.labels, warns_early);
+        if matches!(
+            family,
+            AlertFamily::AllDown | AlertFamily::FailoverBlocked | AlertFamily::ServiceDown
+        ) {
+            condition.causes.extend(self.above.iter().cloned());
+        }
+        if follows {
+            let regions = warns_early.then_some(self.regions);
+            condition.causes.extend(outer_causes(self.service, &condition.labels, regions));
+        }
+        let subject = if part.is_empty() { id } else { format!("{id}:{part}") };
+        self.holding.insert(AlertKey::new(family.label(), &subject), condition);
+    }
+}
+
+/// Returns the services without which this one does not work.
+pub(crate) fn needed(service: &Service) -> impl Iterator<Item = &ServiceId> {
+    let needed = service.context.depends_on.iter().filter(|needed| !needed.soft);
+    needed.map(|needed| &needed.service)
+}
+
+/// Returns the key of the alert that a service is down.
+pub(super) fn service_down(id: &ServiceId) -> AlertKey {
+    AlertKey::new(AlertFamily::ServiceDown.label(), &id.to_string())
+}
+
+/// Returns the conditions that hold for a zone.
+pub(crate) fn of_zone(data: &Snapshot, zone: &ZoneState) -> Conditions {
+    let mut holding = Conditions::new();
+    if Problem::of(zone.stale.as_deref()).failure.is_some() {
+        let (family, name) = (AlertFamily::ZoneStale, zone.zone.name.to_string());
+        let owner = data.owners.get(&format!("zone/{name}"));
+        let labels = [("zone", name.as_str()), ("owner", owner.map_or("", String::as_str))];
+        let condition = Condition::new(family, family.severity(None), labels);
+        holding.insert(AlertKey::new(family.label(), &name), condition);
+    }
+    holding
+}
+
+/// Returns the conditions that hold for the group, its agents and receivers.
+pub(crate) fn of_group(data: &Snapshot) -> Conditions {
+    let mut holding = Conditions::new();
+    // The global group has the same agents, and tells people of their troubles.
+    for state in data.agents.values().filter(|_| data.inheritance.is_none()) {
+        if state.fell_silent() {
+            let family = AlertFamily::ObserverSilent;
+            let (key, condition) = of_agent(state, family, family.severity(None));
+            holding.insert(key, condition);
+            // By older rules, its silence ends its troubles.
+            if data.logic_version < EARLY_WARNINGS {
+                continue;
+            }
+        }
+        let reported = state.conditions.iter().flat_map(|reported| &reported.conditions);
+        // A quorum at risk has one alert, whoever reports it.
+        let reported = reported.filter(|one| {
+            !matches!(one.trouble, AgentTrouble::Quorum | AgentTrouble::RegionQuorum)
+        });
+        holding.extend(reported.map(|one| of_agent(state, one.trouble.family(), one.severity)));
+    }
+    let pause = data.pause.as_ref();
+    let pause_ends = pause.and_then(|pause| near_end(pause.set_at, pause.expires_at));
+    let is_reminded =
+        |pause: &Pause| reminded_at(data, pause).is_some_and(|reminded| reminded <= data.at);
+    let is_full = data.alerts_dropped > 0 || data.outbox.places.len() >= Outbox::MOST;
+    for (family, holds) in [
+        (AlertFamily::AlertsDropped, is_full),
+        (AlertFamily::AutomationPaused, pause.is_some_and(is_reminded)),
+        (AlertFamily::PanicThreshold, data.removals.panic_since.is_some()),
+        (AlertFamily::PauseEnds, pause_ends.is_some_and(|near| near <= data.at)),
+        (AlertFamily::QuorumAtRisk, is_quorum_at_risk(data)),
+    ] {
+        if holds {
+            let condition = Condition::new(family, family.severity(None), []);
+            holding.insert(AlertKey::new(family.label(), CLUSTER), condition);
+        }
+    }
+    let is_near = |pause: &Pause| {
+        near_end(pause.set_at, pause.expires_at).is_some_and(|near| near <= data.at)
+    };
+    let near = data.pauses.iter().filter(|(_, pause)| is_near(pause));
+    holding.extend(near.map(|(part, _)| of_pause(part, AlertFamily::PauseEnds)));
+    let reminded = data.pauses.iter().filter(|(_, pause)| is_reminded(pause));
+    holding.extend(reminded.map(|(part, _)| of_pause(part, AlertFamily::AutomationPaused)));
+    let failing = data.outbox.failing.iter().filter(|(_, one)| one.confirmed);
+    holding.extend(failing.map(|(receiver, _)| of_receiver(data, receiver)));
+    holding.extend(data.incidents.iter().flat_map(|(id, one)| of_incident(data, *id, one)));
+    holding.extend(breakglass::conditions(data));
+    holding.extend(crate::recovery::plan_runner::conditions(data));
+    holding.extend(crate::backup::report_backup::conditions(data));
+    holding.extend(crate::regions::ownership::quorum::conditions(data));
+    holding.extend(crate::recovery::drill_runner::conditions(data));
+    holding
+}
+
+/// Returns the conditions that an incident has missed a deadline.
+///
+/// Their labels are those of the service that failed first, so its team is told.
+fn of_incident(
+    data: &Snapshot,
+    id: IncidentId,
+    incident: &Incident,
+) -> impl Iterator<Item = (AlertKey, Condition)> {
+    let missed = incident.deadlines(&data.resources).filter(|(_, due)| *due <= data.at);
+    missed.map(move |(family, _)| {
+        let service = incident.first_service().and_then(|id| data.services.get(&id));
+        let labels = service.map(|service| {
+            let owner = data.owners.get(&format!("service/{}", service.spec.id));
+            labels_of_service(&service.spec, owner)
+        });
+        let (labels, id) = (labels.unwrap_or_default(), id.to_string());
+        let labels = labels.iter().chain([("incident", id.as_str())]);
+        let condition = Condition::new(family, incident.severity, labels);
+        (AlertKey::new(family.label(), &id), condition)
+    })
+}
+
+/// Returns the condition that a receiver accepts nothing.
+fn of_receiver(data: &Snapshot, receiver: &ResourceName) -> (AlertKey, Condition) {
+    let (family, name) = (AlertFamily::ReceiverFails, receiver.as_str());
+    let owner = data.owners.get(&format!("receiver/{name}"));
+    let labels = [("receiver", name), ("owner", owner.map_or("", String::as_str))];
+    let condition = Condition::new(family, family.severity(None), labels);
+    (AlertKey::new(family.label(), name), condition)
+}
+
+/// Returns the condition of this family about the pause of a region or a service.
+fn of_pause(part: &PausedPart, family: AlertFamily) -> (AlertKey, Condition) {
+    let (subject, [region, namespace, service]) = match part {
+        PausedPart::Region(name) => (format!("region:{name}"), [name.as_str(), "", ""]),
+        PausedPart::Service(id) => (format!("service:{id}"), ["", id.namespace(), id.name()]),
+    };
+    let labels = [("region", region), ("namespace", namespace), ("service", service)];
+    let condition = Condition::new(family, family.severity(None), labels);
+    (AlertKey::new(family.label(), &subject), condition)
+}
+
+fn of_agent(state: &AgentState, family: AlertFamily, severity: Severity) -> (AlertKey, Condition) {
+    let (name, region) = (state.agent.name.as_str(), state.agent.region.as_str());
+    let condition = Condition::new(family, severity, [("agent", name), ("region", region)]);
+    (AlertKey::new(family.label(), name), condition)
+}
+
+/// Returns `true` if some voters are silent, and the others have no voter to spare.
+///
+/// A voter can report its probes and yet not vote. Only the leader knows that, and reports it.
+fn is_quorum_at_risk(data: &Snapshot) -> bool {
+    let voters = &data.membership.voters;
+    let is_silent = |id: &AgentId| data.agents.get(id).is_some_and(AgentState::fell_silent);
+    let silent = voters.iter().filter(|id| is_silent(id)).count();
+    let heard = data.agents.values().filter(|state| !state.fell_silent());
+    let mut reported = heard.flat_map(|state| &state.conditions).flat_map(|one| &one.conditions);
+    silent > 0 && voters.len() - silent <= voters.len() / 2 + 1
+        || reported.any(|one| one.trouble == AgentTrouble::Quorum)
+}

@@ -1,0 +1,117 @@
+//! What an objective sees of a service: the served endpoints, whether they work, and since when.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use holdfast_failover::decision::Basis;
+use holdfast_failover::latency::{UNMEASURED, band, micros};
+use holdfast_failover::observation::ObserverState;
+use holdfast_failover::quorum::Verdict;
+use holdfast_ops::resource::Slo;
+use holdfast_ops::slo::{Fitness, Sight, TrailTurn, Trails};
+use holdfast_types::id::{CheckName, RegionName};
+use holdfast_types::spec::{Pool, Service};
+use holdfast_types::time::Timestamp;
+
+use crate::failover::verdicts::{Observers, is_heartbeat, probed_at};
+use crate::{CheckState, EndpointState, OpinionState, ServiceState, Snapshot};
+
+/// Returns the state of each endpoint that is served or has a trail, by its name.
+pub(super) fn of_service<'a>(
+    data: &Snapshot,
+    service: &'a ServiceState,
+    slo: &Slo,
+    trails: &Trails,
+) -> BTreeMap<&'a str, Sight<'a>> {
+    let selection = &service.selection;
+    // Clients get SERVFAIL during a withdrawal.
+    let withdrawal = || data.authorizations.get(&service.spec.id)?.withdrawal.as_ref();
+    let refused = selection.refused
+        || service.write_outage().is_some()
+        || service.spec.is_exclusive() && withdrawal().is_some();
+    let of_family = |family| selection.served_to(family, &service.hosts);
+    // Clients that resolve a CNAME themselves may get any family.
+    let is_resolved =
+        selection.served.iter().any(|one| !service.hosts.ips(&one.address).is_empty());
+    let family = slo.family.filter(|_| is_resolved);
+    let served: Vec<_> =
+        family.map_or_else(|| selection.served.iter().collect(), |it| of_family(it).collect());
+    // A family without an answer counts as much as the one that has one.
+    let unanswered = family.or_else(|| service.failing_family(data));
+    let unanswered = unanswered.filter(|family| of_family(*family).next().is_none());
+    let unanswered =
+        unanswered.map(|_| served.iter().map(|one| one.weight).fold(0, u32::saturating_add));
+    let served = served.into_iter().filter(|_| !refused);
+    let mut served: BTreeMap<_, _> = served.map(|one| (&one.endpoint, one.weight)).collect();
+    let mut sights = BTreeMap::new();
+    for (pool, endpoint) in service.spec.endpoints() {
+        let (name, weight) = (endpoint.name.as_str(), served.remove(&endpoint.name));
+        let state = service.endpoints.get(&endpoint.name);
+        let state = state.filter(|_| weight.is_some() || trails.endpoints.contains_key(name));
+        if let Some(state) = state {
+            let (fitness, at) = fitness_of(data, &service.spec, state, slo);
+            let turn = TrailTurn { at, weight, fitness };
+            sights.insert(name, Sight { place: place_of(slo, pool), turn });
+        }
+    }
+    // A fallback is none of the endpoints. It tells clients that the service is down.
+    if refused || unanswered.is_some() || selection.basis == Basis::AllDown && !served.is_empty() {
+        let turn =
+            TrailTurn { at: data.at, weight: unanswered.max(Some(1)), fitness: Fitness::Bad };
+        sights.insert("", Sight { place: "", turn });
+    }
+    sights
+}
+
+/// Returns the name under which a pool has its weight.
+fn place_of<'a>(slo: &Slo, pool: &'a Pool) -> &'a str {
+    if slo.weights.is_empty() {
+        return "";
+    }
+    let names = [Some(pool.name.as_str()), pool.region.as_ref().map(RegionName::as_str)];
+    let weighed = names.into_iter().flatten().find(|name| slo.weights.contains_key(*name));
+    weighed.unwrap_or(pool.name.as_str())
+}
+
+/// Returns whether an endpoint works, with the time of the first probe that showed it.
+fn fitness_of(
+    data: &Snapshot,
+    spec: &Service,
+    endpoint: &EndpointState,
+    slo: &Slo,
+) -> (Fitness, Timestamp) {
+    let observers = Observers::of(data);
+    let is_fresh = |(name, check): &(&CheckName, &CheckState)| {
+        is_heartbeat(spec, name) || !observers.tally(spec, check).stale
+    };
+    let agreeing = || endpoint.checks.iter().filter(|(_, check)| check.verdict == endpoint.verdict);
+    let is_slow = || {
+        let is_over = |limit| endpoint.checks.values().any(|check| is_slower(check, limit));
+        slo.threshold.is_some_and(|threshold| is_over(threshold.0))
+    };
+    let fitness = match endpoint.verdict {
+        Verdict::Down if agreeing().any(|check| is_fresh(&check)) => Fitness::Bad,
+        Verdict::Up if agreeing().all(|check| is_fresh(&check)) => {
+            if is_slow() || endpoint.is_standby() && spec.follows_primary() {
+                return (Fitness::Bad, data.at);
+            }
+            Fitness::Good
+        }
+        _ => return (Fitness::Unknown, data.at),
+    };
+    // Only a new verdict says something about the past.
+    let began = (endpoint.since == data.at).then(|| probed_at(spec, endpoint, data.logic_version));
+    (fitness, began.flatten().unwrap_or(data.at))
+}
+
+/// Returns `true` if most observers that measure a check's latency have it above a threshold.
+fn is_slower(check: &CheckState, threshold: Duration) -> bool {
+    let up = check.opinions.values().filter(|opinion| opinion.state == ObserverState::Up);
+    let measured = up.filter(|opinion| opinion.band != UNMEASURED);
+    let is_over = |opinion: &&OpinionState| match opinion.latency_us {
+        Some(latency) => latency > micros(threshold),
+        None => opinion.band > band(threshold),
+    };
+    2 * measured.clone().filter(is_over).count() > measured.count()
+}

@@ -1,0 +1,135 @@
+//! `ChangeCall` and `TestHook`: agents claim calls of hooks and report on them; people test a hook.
+
+use alloc::format;
+use alloc::string::ToString;
+
+use holdfast_failover::writer::LAG;
+use holdfast_ops::resource::{Hook, HookType};
+use holdfast_types::id::{AgentId, PoolName};
+use holdfast_types::time::for_certain;
+
+use crate::State;
+use crate::log::command::{Command, Rejection, Reply};
+use crate::pipeline::ApplyContext;
+use crate::recovery::hook_call::{
+    Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, HookCalls,
+    HookTest, NewCall, PING, QUERY, only_reads,
+};
+use crate::recovery::hook_dispatch::REPORT_WITHIN;
+use crate::validate::not_found;
+
+impl Call {
+    /// Returns the commands by which an agent claims the call, and reports this result.
+    pub fn answered(&self, agent: AgentId, result: CallResult) -> [Command; 2] {
+        let claim = self.claims.saturating_add(1);
+        let changes = [CallChange::Claim { claim }, CallChange::Report { claim, result }];
+        changes.map(|change| Command::ChangeCall { agent, id: self.id, change })
+    }
+}
+
+impl State {
+    pub(crate) fn change_call(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        agent: AgentId,
+        id: CallId,
+        change: &CallChange,
+    ) -> Result<Reply, Rejection> {
+        let superseded = |what: &str| Rejection::Superseded(format!("call {id} {what}"));
+        let call = self.data.calls.open.get(&id).ok_or_else(|| superseded("has ended"))?;
+        let has = |claim: u32| call.phase == CallPhase::Claimed(agent) && call.claims == claim;
+        let is_next = |claim: u32| {
+            call.phase == CallPhase::Waiting && call.claims.checked_add(1) == Some(claim)
+        };
+        match change {
+            CallChange::Claim { claim } if is_next(*claim) => {
+                if !self.may_claim(call, agent) {
+                    return Err(superseded(&format!("is not for agent {agent}")));
+                }
+                let due = self.data.at + for_certain(call.timeout) + REPORT_WITHIN;
+                let phase = CallPhase::Claimed(agent);
+                self.put_call(Call { phase, due, claims: *claim, ..Call::clone(call) });
+            }
+            CallChange::Report { claim, result } if has(*claim) => {
+                let (call, result) = (Call::clone(call), judged(call, result));
+                self.end_attempt(work, call, result);
+            }
+            CallChange::Release { claim } if has(*claim) => {
+                self.release_call(work, Call::clone(call));
+            }
+            _ => return Err(superseded("has another claim")),
+        }
+        Ok(Reply::Done)
+    }
+
+    /// Returns `true` for the leader, or for an agent that may run the call's command.
+    fn may_claim(&self, call: &Call, agent: AgentId) -> bool {
+        let Some(hook) = Hook::named(&self.data.resources, &call.hook) else { return false };
+        if hook.r#type != HookType::Command {
+            return self.data.term.is_some_and(|(_, leader)| leader == agent);
+        }
+        let known = self.data.agents.get(&agent).map(|state| &state.agent);
+        known.is_some_and(|known| call.may_run_at(hook, &known.name, &known.region))
+    }
+
+    /// Opens a call with one attempt, whose result the view keeps.
+    pub(crate) fn test_hook(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        test: &HookTest,
+    ) -> Result<Reply, Rejection> {
+        let hook = Hook::named(&self.data.resources, &test.hook)
+            .ok_or_else(|| not_found("hook", &test.hook))?;
+        if !only_reads(&test.action) {
+            let problem = "a test may only ask for ping, lag or query; rehearse others with a plan";
+            return Err(Rejection::InvalidOrder(problem.into()));
+        }
+        if test.action != PING && !hook.is_harmless(&test.action) {
+            let HookTest { hook, action, .. } = test;
+            return Err(Rejection::InvalidOrder(format!(
+                "hook {hook} might act on {action}; if it changes nothing then, add {action} to its \
+                 answers"
+            )));
+        }
+        let tests = self.data.calls.open.values().filter(|call| call.owner == CallOwner::Test);
+        if tests.count() >= HookCalls::MOST_TESTS {
+            let (what, limit) = ("open tests of hooks".into(), HookCalls::MOST_TESTS as u64);
+            return Err(Rejection::LimitReached { what, limit });
+        }
+        let service = test.service.as_ref().map(|id| self.service(id)).transpose()?;
+        let side = |pool: Option<&PoolName>| match (pool, service) {
+            (None, _) => Ok(CallSide::default()),
+            (Some(pool), Some(state)) if state.spec.pools.iter().any(|one| one.name == *pool) => {
+                Ok(CallSide::of(&state.spec, pool))
+            }
+            (Some(pool), Some(_)) => Err(not_found("pool", pool)),
+            (Some(_), None) => Err(Rejection::InvalidOrder("a pool needs its service".to_string())),
+        };
+        let new = NewCall {
+            service: test.service.clone(),
+            from: side(test.from.as_ref())?,
+            to: side(test.to.as_ref())?,
+            attempts: Some(1),
+            ..NewCall::new(CallOwner::Test, test.hook.clone(), &test.action)
+        };
+        self.open_call(work, new).map(|_| Reply::Done).map_err(Rejection::InvalidOrder)
+    }
+}
+
+/// Returns a reported result within its bounds; a success without a needed number is a failure.
+fn judged(call: &Call, result: &CallResult) -> CallResult {
+    let needs_number = [LAG, QUERY].contains(&call.action.as_str());
+    if result.succeeded() && needs_number && result.value.is_none() {
+        let why = format!("the hook gave no number for {}\n{}", call.action, result.output);
+        return CallResult::new(CallStatus::Failed, &why);
+    }
+    let value = result.value.filter(|_| result.succeeded());
+    // Programs say -1 for a lag that they do not know, and that must pass no gate.
+    if let Some(lag) = value.filter(|lag| call.action == LAG && lag.0 < 0) {
+        return CallResult::new(
+            CallStatus::Failed,
+            &format!("the hook gave a negative lag, {lag}"),
+        );
+    }
+    CallResult { value, ..CallResult::new(result.status, &result.output) }
+}

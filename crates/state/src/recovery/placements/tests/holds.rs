@@ -1,0 +1,109 @@
+//! Modes that hold moves between pools.
+
+use holdfast_ops::alert::AlertKey;
+
+use super::*;
+
+#[test]
+fn an_approval_lets_one_move_happen() {
+    let mut shop = Shop::new(|service| service.failover.mode = Mode::Approve);
+    assert!(shop.approve("us", &[]).is_err(), "nothing is held");
+    shop.down("eu");
+    assert_eq!((shop.serves(), shop.brake()), ("eu".into(), Some(BlockReason::Approval)));
+    let view = shop.state.view();
+    for family in ["ServiceDown", "FailoverBlocked"] {
+        let key = AlertKey::new(family, "shop");
+        assert!(view.alerts.contains_key(&key));
+        let told = format!("{:?}", crate::analysis::advice::advice(&view, &key));
+        assert!(told.contains("holdfast service approve shop --to us --reason"), "{told}");
+    }
+    let refused = shop.approve("ap", &[]).expect_err("another pool").to_string();
+    assert_eq!(refused, "service shop would move to pool us, not to ap");
+    shop.pause();
+    assert!(shop.approve("us", &[]).is_err(), "a pause outranks it");
+    shop.pass(HOUR);
+    shop.approve("us", &[]).expect("it is held");
+    assert_eq!((shop.serves(), shop.brake()), ("us".into(), None));
+    shop.up("eu");
+    shop.pass(HOUR);
+    assert_eq!((shop.serves(), shop.brake()), ("us".into(), Some(BlockReason::Approval)));
+}
+
+#[test]
+fn a_blocked_recovery_pages_within_the_times_of_its_route_and_names_the_blocker() {
+    let ruled: fn(&mut Shop) = |shop| {
+        shop.switch(false);
+        shop.declare(ResourceKind::SafetyRule, "careful", json!({ "switch": "master" }));
+    };
+    for (block, blocker, command) in [
+        (
+            ruled,
+            "safety rule careful holds the move: switch master is off",
+            "--override-rule careful",
+        ),
+        (Shop::pause, "holdfast paused automatic moves until", "holdfast resume"),
+    ] {
+        let mut shop = Shop::new(|_| {});
+        for name in ["team", "boss"] {
+            let written = json!({ "type": "teams", "url": "https://teams.example/workflow" });
+            shop.declare(ResourceKind::Receiver, name, written);
+        }
+        let escalation = json!([{ "after": "2m", "receiver": "boss" }]);
+        let route = json!({ "receiver": "team", "group_wait": "10s", "escalation": escalation });
+        shop.declare(ResourceKind::AlertRoute, "main", route);
+        block(&mut shop);
+        shop.down("eu");
+        for (receiver, after) in [("team", Duration::from_secs(10)), ("boss", 2 * MINUTE)] {
+            let told = |shop: &mut Shop| {
+                let view = shop.state.view();
+                let places = view.outbox.places.iter();
+                let own = places.filter(|(to, _)| to.receiver.as_str() == receiver);
+                let keys = own.flat_map(|(_, place)| &place.letter).flat_map(|it| &it.firing);
+                keys.map(|key| crate::analysis::advice::advice(&view, key)).collect::<Vec<_>>()
+            };
+            assert_eq!(told(&mut shop), [], "{receiver}");
+            shop.pass(after);
+            let told = told(&mut shop);
+            let names = told
+                .iter()
+                .any(|it| it.summary.contains(blocker) && it.next_step.contains(command));
+            assert!(names, "{receiver}: {told:?}");
+        }
+    }
+}
+
+#[test]
+fn an_outage_is_no_way_around_a_manual_mode() {
+    let mut shop = Shop::new(|service| service.failover.mode = Mode::Manual);
+    shop.see(&POOLS, ObserverState::Down);
+    assert_eq!((shop.serves(), shop.service().selection.basis), ("eu".into(), Basis::AllDown));
+    shop.up("us");
+    assert_eq!((shop.serves(), shop.brake()), ("eu".into(), Some(BlockReason::ManualMode)));
+    assert!(shop.approve("us", &[]).is_err());
+    shop.order(Order::Pin(named("us"))).expect("possible");
+    shop.pass(2 * HOUR);
+    assert_eq!(shop.serves(), "us", "the end of the pin leads to no dead pool");
+}
+
+#[test]
+fn triggers_see_real_and_injected_failures_but_not_under_a_pause_or_on_silence() {
+    let mut shop = Shop::new(|service| service.failover.mode = Mode::Manual);
+    shop.down("ap");
+    assert!(shop.failed().is_empty());
+    shop.inject(&["eu"]).expect("possible");
+    assert_eq!((shop.serves(), shop.failed()), ("eu".into(), [("eu".into(), true)].into()));
+    shop.down("eu");
+    assert_eq!(shop.failed(), [("eu".into(), false)]);
+    shop.pause();
+    assert!(shop.failed().is_empty());
+    shop.see(&POOLS, ObserverState::Unknown);
+    shop.pass(HOUR);
+    assert!(shop.failed().is_empty());
+}
+
+#[test]
+fn only_the_policy_failover_has_moves_to_hold() {
+    let mut service = Service { policy: Policy::Weighted, ..service() };
+    service.failover.mode = Mode::Approve;
+    assert_eq!(service.validate().expect_err("it has none").field, "failover.mode");
+}

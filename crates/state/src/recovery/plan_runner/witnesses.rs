@@ -1,0 +1,37 @@
+//! Witnesses of an evacuation: whether most other regions see a region down.
+//!
+//! A verdict counts the vote of the endpoint's own region too. With `evacuate_by_others`, the plan
+//! of a region starts by itself only on the word of the others. All regions with observers count,
+//! so silence confirms nothing.
+
+use alloc::collections::BTreeMap;
+
+use holdfast_failover::quorum::Verdict;
+use holdfast_failover::region_health::Sight;
+use holdfast_types::id::RegionName;
+
+use crate::State;
+use crate::failover::reroutes::sights_on;
+
+impl State {
+    /// Returns `true` if more than half of the other regions see a region's dead endpoints down.
+    ///
+    /// A region confirms if it votes down on 90 % of those that are probed.
+    pub(super) fn others_see_down(&self, region: &RegionName) -> bool {
+        let services = self.index.regions.services(region);
+        let mut votes: BTreeMap<RegionName, (usize, usize)> = BTreeMap::new();
+        for service in services.filter_map(|id| self.data.services.get(id)) {
+            let all = service.spec.endpoints();
+            let there = all.filter(|(pool, _)| pool.region.as_ref() == Some(region));
+            let judged = there.filter_map(|(_, one)| service.endpoints.get(&one.name));
+            let dead = judged.filter(|one| one.verdict == Verdict::Down);
+            let sights = dead.flat_map(|one| sights_on(&self.data, &service.spec, one));
+            for one in sights.filter(|one| one.region != *region) {
+                let (down, all) = votes.entry(one.region).or_default();
+                (*down, *all) = (*down + usize::from(one.sight == Sight::Down), *all + 1);
+            }
+        }
+        let confirming = votes.values().filter(|(down, all)| down * 10 >= all * 9).count();
+        confirming * 2 > votes.len()
+    }
+}

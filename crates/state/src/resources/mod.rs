@@ -1,0 +1,10 @@
+//! Declarations of any kind: revisions, provisional changes, freezes and maintenance windows.
+
+mod apply_resource;
+mod freezes;
+mod history;
+mod maintenance;
+mod provisional;
+mod record_plan;
+pub mod revision;
+pub mod window_schedule;

@@ -1,0 +1,112 @@
+//! Index of services: their names, those that lead out of their zone, and due times.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use holdfast_ops::resource::ServiceUsage;
+use holdfast_types::name::DnsName;
+use holdfast_types::spec::Service;
+use holdfast_types::time::Timestamp;
+
+use super::{Index, reschedule};
+use crate::view::publish::zone_of;
+use crate::{ServiceState, Snapshot};
+
+/// Usage of each namespace that has a service.
+pub(super) type UsageByNamespace = BTreeMap<String, ServiceUsage>;
+
+/// Indexed parts of a service.
+pub(super) struct IndexedService {
+    pub(super) spec: Arc<Service>,
+    due: Option<Timestamp>,
+}
+
+impl IndexedService {
+    pub(super) fn of(state: &ServiceState) -> Self {
+        Self { spec: state.spec.clone(), due: due(state) }
+    }
+}
+
+/// Returns the time at which a service has something due: a brake or a fault ends, or its TTL
+/// changes.
+fn due(service: &ServiceState) -> Option<Timestamp> {
+    let held = service.blocked.as_ref().and_then(|blocked| blocked.until);
+    let lease = service.guidance.fault.as_ref().map(|fault| fault.until);
+    held.into_iter().chain(lease).chain(service.recheck).chain(service.ttl.next).min()
+}
+
+/// Returns the names that a service answers for: its own, its read name, and one per endpoint.
+pub(crate) fn names_of_service(service: &Service) -> Vec<DnsName> {
+    let own = core::iter::once(service.dns.name.clone()).chain(service.dns.read_name.clone());
+    own.chain(service.endpoints().filter_map(|(_, e)| service.dns.name.child(e.name.as_str()).ok()))
+        .collect()
+}
+
+/// Returns `true` if both declarations of a service have the same names.
+pub(crate) fn have_same_names(a: &Service, b: &Service) -> bool {
+    let same_endpoints =
+        a.endpoints().map(|(_, e)| &e.name).eq(b.endpoints().map(|(_, e)| &e.name));
+    same_endpoints && a.dns.name == b.dns.name && a.dns.read_name == b.dns.read_name
+}
+
+impl Index {
+    /// Records that a service comes, changes or goes, and returns `true` if names get another
+    /// owner.
+    pub(super) fn service_changed(
+        &mut self,
+        data: &Snapshot,
+        before: Option<&IndexedService>,
+        after: Option<&IndexedService>,
+    ) -> bool {
+        let Some(IndexedService { spec, .. }) = before.or(after) else { return false };
+        let due = |service: Option<&IndexedService>| service?.due;
+        reschedule(&mut self.due, &spec.id, [due(before), due(after)]);
+        let (before, after) = (before.map(|one| &one.spec), after.map(|one| &one.spec));
+        // All but what is due follows from the declaration.
+        if let (Some(before), Some(after)) = (before, after)
+            && Arc::ptr_eq(before, after)
+        {
+            return false;
+        }
+        let usage = self.usage.entry(spec.id.namespace().into()).or_default();
+        usage.replace(before.map(|one| &**one), after.map(|one| &**one));
+        if *usage == ServiceUsage::default() {
+            self.usage.remove(spec.id.namespace());
+        }
+        if let Some(before) = before
+            && let Some(apex) = zone_of(data, &before.dns.name)
+        {
+            self.led_away.end(&apex, &before.id);
+        }
+        if let Some(after) = after
+            && let Some(apex) = zone_of(data, &after.dns.name)
+        {
+            self.led_away.serve(&apex, after);
+        }
+        if let (Some(before), Some(after)) = (before, after)
+            && have_same_names(before, after)
+        {
+            return false;
+        }
+        if let Some(before) = before {
+            self.disown_service_names(before);
+        }
+        if let Some(after) = after {
+            self.own_service_names(after);
+        }
+        true
+    }
+
+    fn own_service_names(&mut self, service: &Service) {
+        let owner = &service.id;
+        self.names.extend(names_of_service(service).into_iter().map(|name| (name, owner.clone())));
+    }
+
+    fn disown_service_names(&mut self, service: &Service) {
+        for name in names_of_service(service) {
+            self.names.remove(&name);
+        }
+    }
+}

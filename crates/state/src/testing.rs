@@ -1,0 +1,53 @@
+//! For the tests of the state: a group whose alerts go to one receiver.
+
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
+use holdfast_types::id::{GroupId, ResourceName};
+use holdfast_types::time::Timestamp;
+use serde_json::json;
+
+use super::State;
+use crate::backup::restoration::{RestoreOrder, RestoredBackup, index_after};
+use crate::log::command::{Actor, ActorKind, Command, Entry};
+
+/// Applies a command of the group itself, which must be possible.
+pub(crate) fn apply(state: &mut State, at: Timestamp, command: Command) {
+    let entry = Entry { at, actor: Actor::system(), request_id: None, command, digest: None };
+    state.apply(state.index() + 1, &entry).outcome.result.expect("possible");
+}
+
+/// Creates a state whose alerts all go to one group, of which people are told at once.
+pub(crate) fn with_route(at: Timestamp) -> State {
+    let mut state = State::new(GroupId(1));
+    apply(&mut state, at, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+    let teams = json!({ "type": "teams", "url": "https://teams.example/workflow" });
+    let route = json!({ "receiver": "chat", "group_wait": "0s" });
+    for (kind, written) in [(ResourceKind::Receiver, teams), (ResourceKind::AlertRoute, route)] {
+        let spec = ResourceSpec::read(kind, written).expect("it can be read");
+        let resource = Resource { name: ResourceName::new("chat").expect("a name"), spec };
+        apply(&mut state, at, Command::ApplyResource { resource, if_revision: None });
+    }
+    state
+}
+
+/// Returns the order of `ann` to restore a backup of this state, which is `age` old.
+pub(crate) fn restore_order(lost: &State, age: core::time::Duration) -> RestoreOrder {
+    let at = lost.data.at + age;
+    let backup = RestoredBackup {
+        generation: at.0,
+        state_hash: alloc::format!("{}", lost.hash()),
+        index: lost.index(),
+        agent: "a1".into(),
+        known_until: lost.data.at,
+        missing_records: 0,
+        reason: "a fire".into(),
+    };
+    let (actor, index) = (Actor::new(ActorKind::Person, "ann"), index_after(lost.index(), age));
+    let (logic_version, audit_after) = (State::LOGIC_VERSION, crate::audit::chain::Head::EMPTY);
+    RestoreOrder { actor, at, index, logic_version, pause: None, audit_after, backup }
+}
+
+/// Restores a backup of this state, which is `age` old, with the members that it had.
+pub(crate) fn restored(lost: &State, age: core::time::Duration) -> State {
+    let order = restore_order(lost, age);
+    State::from_backup(lost.snapshot().clone(), &lost.data.membership, &order).0
+}

@@ -1,0 +1,12 @@
+//! DNS zones: declarations, dynamic updates, secondary zones, and DNSSEC and TSIG keys.
+
+pub(crate) mod apply_zone;
+mod change_signing;
+mod delete_zone;
+mod key_rollover;
+mod name_ownership;
+mod patch_zone;
+pub(crate) mod record_diff;
+mod record_zone_copy;
+mod tsig_keys;
+mod update_zone;

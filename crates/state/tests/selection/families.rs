@@ -1,0 +1,151 @@
+//! The rules of address families, checked against every small case.
+
+use std::collections::BTreeMap;
+
+use holdfast_failover::decision::{Basis, Selection};
+use holdfast_failover::host_names::ResolvedHost;
+use holdfast_failover::quorum::Verdict;
+use holdfast_types::spec::{Address, AddressFamily};
+
+use super::{Brake, Course, Fate, Order, Rule, World, active};
+
+/// Gives each endpoint an address by the end of its description: `4`, `6`, or `h` for a host name with both.
+fn world<const N: usize>(endpoints: [&str; N]) -> World<N> {
+    let mut world = World::new(endpoints.map(|one| &one[..2]));
+    let [v4, v6] = ["192.0.2.1", "2001:db8::1"].map(|ip| ip.parse().expect("an address"));
+    let name = || "lb.cloud.test".parse().expect("a name");
+    world.hosts.0.insert(name(), ResolvedHost { addresses: vec![v4, v6], agent: None });
+    for service in [&mut world.enforcing, &mut world.observing] {
+        let declared = service.pools.iter_mut().flat_map(|pool| &mut pool.endpoints);
+        for (endpoint, description) in declared.zip(endpoints) {
+            endpoint.address = match &description[3..] {
+                "4" => Address::Ip(v4),
+                "6" => Address::Ip(v6),
+                _ => Address::Name(name()),
+            };
+        }
+    }
+    world
+}
+
+fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule; 9] {
+    let (world, order, brake) = (course.case.world, course.case.order, course.case.brake);
+    let (now, before) = (&course.decision.selection, &course.before.selection);
+    let has = |one: &Fate<'_>| {
+        world
+            .enforcing
+            .endpoints()
+            .any(|(_, it)| it.name.as_str() == one.name && world.hosts.has(&it.address, family))
+    };
+    let gets = |selection: &Selection, one: &Fate<'_>| {
+        selection.served_to(family, &world.hosts).any(|it| it.endpoint.as_str() == one.name)
+    };
+    let is_eligible = |one: &Fate<'_>| {
+        has(one)
+            && one.lives()
+            && !one.footing.drained
+            && (order != Order::PinUs || one.is_in("us"))
+    };
+    let is_offered = family == AddressFamily::Ipv4
+        || active(now) == "us"
+        || course.any(|one| one.is_in("eu") && has(one));
+    let uses = |pool| course.any(|one| gets(now, one) && one.is_in(pool));
+    // A flapping endpoint waits for its hold-down.
+    let is_free = matches!(brake, Brake::None | Brake::Cooldown);
+    let was_on_standby = course.had_answer()
+        && before.separate(family).is_some_and(|it| it.pool.is_some())
+        && active(before) == "eu"
+        && !course.any(|one| one.was_served && one.was_down());
+    [
+        ("the rules settle", true, course.decision.settled),
+        (
+            "a family with an eligible endpoint is answered, and with nothing dead",
+            is_free && is_offered && course.any(is_eligible),
+            course.any(|one| gets(now, one)) && !course.any(|one| gets(now, one) && one.is_dead()),
+        ),
+        (
+            "IPv4 is never empty under fail_open, whatever the brakes say",
+            family == AddressFamily::Ipv4 && order == Order::None && !before.served.is_empty(),
+            course.any(|one| gets(now, one)),
+        ),
+        ("a standby adds no IPv6", !is_offered && now.basis != Basis::AllDown, !uses("us")),
+        ("a pin holds for both families", order == Order::PinUs, !uses("eu")),
+        (
+            "a family is answered from the preferred pool where that can",
+            order == Order::None
+                && brake == Brake::None
+                && course.any(|one| one.is_in("eu") && is_eligible(one)),
+            !uses("us"),
+        ),
+        (
+            "a family returns only after the hold-down and the cooldown",
+            was_on_standby && matches!(brake, Brake::HoldDown | Brake::Cooldown),
+            !uses("eu"),
+        ),
+        (
+            "a brake keeps the answer",
+            course.is_by_itself() && brake.holds_all(),
+            now.same_answer(before),
+        ),
+        (
+            "stale and missing verdicts move nothing",
+            course.had_answer() && !course.any(|one| one.verdict() != Verdict::Unknown),
+            now.same_answer(before),
+        ),
+    ]
+}
+
+fn hold_rules<const N: usize>(endpoints: [&str; N], kinds: usize) {
+    let world = world(endpoints);
+    let (states, mut broken, mut separate) = (world.states(), BTreeMap::new(), 0);
+    for case in world.cases(kinds) {
+        for before in &states {
+            let decision = case.decide(&before.automatic, &before.selection);
+            let course = Course::new(&case, before, &decision);
+            separate += usize::from(decision.selection.family_pool().is_some());
+            let again = case.decide(&decision.automatic, &decision.selection).selection;
+            let repeats = (
+                "deciding again changes no answer",
+                // An override that ends in the same entry can delay a removal behind a held move.
+                decision.blocked.is_none() || course.is_by_itself(),
+                again.same_answer(&decision.selection),
+            );
+            let rules = AddressFamily::ALL.into_iter().flat_map(|family| rules(&course, family));
+            for (rule, ..) in
+                rules.chain([repeats]).filter(|(_, applies, holds)| *applies && !*holds)
+            {
+                let given = (case.standings, case.order, case.brake);
+                broken.entry(rule).or_insert_with(|| {
+                    format!("{given:?} after {before:?}: {:?}", decision.selection)
+                });
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{endpoints:?}: {broken:#?}");
+    assert!(separate > 0, "{endpoints:?}: no family failed over");
+}
+
+#[test]
+fn a_dual_stack_pool_fails_over_to_a_host_name() {
+    hold_rules(["e1:4", "e2:6", "u1:h"], 2);
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn a_dual_stack_pool_fails_over_beside_missing_and_stale_verdicts() {
+    hold_rules(["e1:4", "e2:6", "u1:h"], 5);
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn pools_with_different_families_fail_over() {
+    hold_rules(["e1:6", "e2:4", "u1:6"], 3);
+    hold_rules(["e1:6", "u1:4", "u2:6"], 3);
+    hold_rules(["e1:4", "u1:4", "u2:6"], 3);
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn two_dual_stack_pools_fail_over() {
+    hold_rules(["e1:4", "e2:6", "u1:4", "u2:6"], 2);
+}

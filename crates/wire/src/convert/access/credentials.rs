@@ -1,0 +1,129 @@
+//! Revoked certificates and join tokens.
+
+use holdfast_state::access::credentials::{
+    CredentialChange, Credentials, Invitation, JoinStep, JoinToken, Revocation,
+};
+use holdfast_state::cluster::membership::Member;
+use holdfast_types::{AgentId, Timestamp};
+
+use crate::convert::Convert;
+use crate::convert::mapping::{Millis, Raw, Required, message};
+use crate::convert::primitive::{enumeration, from_list, from_ms, hash, list, ms, required};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as internal;
+use crate::pb::internal::v1::change_credentials::Change;
+use crate::pb::v1 as pb;
+
+enumeration!(JoinStep, JoinStep { Invited, Claimed, Joined, Ended });
+
+message!(Revocation => pb::Revocation { serial, holder, until as until_ms: Millis, reason });
+
+impl Convert for Invitation {
+    type Proto = pb::Invitation;
+
+    fn to_proto(&self) -> pb::Invitation {
+        pb::Invitation {
+            member: Some((AgentId(0), self.member.clone()).to_proto()),
+            voter: self.voter,
+            digest: self.digest.0.to_vec(),
+            parcel: self.parcel.clone(),
+            serial: self.serial.clone(),
+            certificate_ends_at_ms: self.certificate_ends.0,
+            lasting_ms: ms(self.lasting),
+        }
+    }
+
+    fn from_proto(proto: pb::Invitation) -> Result<Self, DecodeError> {
+        let (_, member) = required::<(AgentId, Member)>("member", proto.member)?;
+        Ok(Self {
+            member,
+            voter: proto.voter,
+            digest: hash("digest", &proto.digest)?,
+            parcel: proto.parcel,
+            serial: proto.serial,
+            certificate_ends: Timestamp(proto.certificate_ends_at_ms),
+            lasting: from_ms(proto.lasting_ms),
+        })
+    }
+}
+
+message!(JoinToken => internal::JoinToken {
+    id: Raw,
+    invitation: Required,
+    expires_at as expires_at_ms: Millis,
+    claim: Option<Raw>,
+});
+
+impl Convert for Credentials {
+    type Proto = internal::Credentials;
+
+    fn to_proto(&self) -> internal::Credentials {
+        internal::Credentials {
+            revoked: self.revoked.values().map(Convert::to_proto).collect(),
+            revision: self.revision,
+            tokens: self.tokens.values().map(Convert::to_proto).collect(),
+            due_ms: self.due.map(|due| due.0),
+        }
+    }
+
+    fn from_proto(proto: internal::Credentials) -> Result<Self, DecodeError> {
+        let revoked: Vec<Revocation> = from_list("revoked", proto.revoked)?;
+        let tokens: Vec<JoinToken> = from_list("tokens", proto.tokens)?;
+        let named = |token: JoinToken| (token.invitation.member.name.clone(), token);
+        Ok(Self {
+            revoked: revoked.into_iter().map(|one| (one.serial.clone(), one)).collect(),
+            revision: proto.revision,
+            tokens: tokens.into_iter().map(named).collect(),
+            due: proto.due_ms.map(Timestamp),
+        })
+    }
+}
+
+/// The credentials in a snapshot; absent while nothing was ever revoked and no token is open.
+pub(crate) fn state(credentials: &Credentials) -> Option<internal::Credentials> {
+    (*credentials != Credentials::default()).then(|| credentials.to_proto())
+}
+
+impl Convert for CredentialChange {
+    type Proto = internal::ChangeCredentials;
+
+    fn to_proto(&self) -> internal::ChangeCredentials {
+        let change = match self {
+            Self::Revoke { certificates, if_revision } => {
+                Change::Revoke(internal::RevokeCertificates {
+                    certificates: list(certificates),
+                    if_revision: *if_revision,
+                })
+            }
+            Self::Invite(invitation) => Change::Invite(invitation.to_proto()),
+            Self::Cancel { name } => Change::Cancel(name.clone()),
+            Self::Claim { digest, claim } => Change::Claim(internal::ClaimToken {
+                digest: digest.0.to_vec(),
+                claim: claim.0.to_vec(),
+            }),
+            Self::Finish { digest, problem } => Change::Finish(internal::FinishJoin {
+                digest: digest.0.to_vec(),
+                problem: problem.clone(),
+            }),
+        };
+        internal::ChangeCredentials { change: Some(change) }
+    }
+
+    fn from_proto(proto: internal::ChangeCredentials) -> Result<Self, DecodeError> {
+        Ok(match proto.change.ok_or_else(|| DecodeError::missing("change"))? {
+            Change::Revoke(revoke) => Self::Revoke {
+                certificates: from_list("certificates", revoke.certificates)?,
+                if_revision: revoke.if_revision,
+            },
+            Change::Invite(invitation) => Self::Invite(Invitation::from_proto(invitation)?),
+            Change::Cancel(name) => Self::Cancel { name },
+            Change::Claim(claim) => Self::Claim {
+                digest: hash("digest", &claim.digest)?,
+                claim: hash("claim", &claim.claim)?,
+            },
+            Change::Finish(finish) => {
+                Self::Finish { digest: hash("digest", &finish.digest)?, problem: finish.problem }
+            }
+        })
+    }
+}

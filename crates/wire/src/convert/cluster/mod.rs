@@ -1,0 +1,4 @@
+//! Protobuf conversions for cluster membership and settings.
+
+mod membership;
+mod settings;

@@ -1,0 +1,237 @@
+//! Services with their pools, endpoints and rules.
+
+use holdfast_types::spec::{
+    Address, AllDown, Dependency, Endpoint, Failback, FailoverRules, Mode, Pool, ProbeAddress,
+    Quorum, RecoveryObjectives, Redundancy, RegionRule, Service, ServiceContext, ServiceDns,
+    ServiceOwner, Tier, default_ttl,
+};
+
+use crate::convert::Convert;
+use crate::convert::mapping::{List, Millis, Narrow, Nested, Required, Text, message};
+use crate::convert::primitive::{
+    enumeration, from_list, from_ms, list, ms, narrow, optional, parse, parse_option, required,
+};
+use crate::error::DecodeError;
+use crate::pb::v1 as pb;
+
+enumeration!(Mode, Mode { Enforce, Observe, Approve, Manual });
+enumeration!(Failback, Failback { Auto, Manual });
+
+impl Convert for Service {
+    type Proto = pb::Service;
+
+    fn to_proto(&self) -> pb::Service {
+        pb::Service {
+            id: self.id.to_string(),
+            dns: Some(self.dns.to_proto()),
+            policy: Some(self.policy.to_proto()),
+            pools: list(&self.pools),
+            checks: list(&self.checks),
+            quorum: Some(self.quorum.to_proto()),
+            failover: Some(self.failover.to_proto()),
+            owner: (self.context.owner != ServiceOwner::default())
+                .then(|| self.context.owner.to_proto()),
+            depends_on: list(&self.context.depends_on),
+            objectives: (self.context.objectives != RecoveryObjectives::default())
+                .then(|| self.context.objectives.to_proto()),
+            redundancy: (self.context.redundancy != Redundancy::default())
+                .then(|| self.context.redundancy.to_proto()),
+        }
+    }
+
+    fn from_proto(proto: pb::Service) -> Result<Self, DecodeError> {
+        Ok(Self {
+            id: parse("id", &proto.id)?,
+            dns: required("dns", proto.dns)?,
+            policy: required("policy", proto.policy)?,
+            pools: from_list("pools", proto.pools)?,
+            checks: from_list("checks", proto.checks)?,
+            quorum: required("quorum", proto.quorum)?,
+            failover: required("failover", proto.failover)?,
+            context: ServiceContext {
+                owner: optional("owner", proto.owner)?.unwrap_or_default(),
+                depends_on: from_list("depends_on", proto.depends_on)?,
+                objectives: optional("objectives", proto.objectives)?.unwrap_or_default(),
+                redundancy: optional("redundancy", proto.redundancy)?.unwrap_or_default(),
+            },
+        })
+    }
+}
+
+message!(ServiceOwner => pb::ServiceOwner {
+    team,
+    escalation,
+    runbook,
+    chat,
+    steward,
+    runbook_reviewed,
+});
+
+message!(Dependency => pb::Dependency { service: Text, soft });
+
+impl Convert for ServiceDns {
+    type Proto = pb::ServiceDns;
+
+    fn to_proto(&self) -> pb::ServiceDns {
+        pb::ServiceDns {
+            name: self.name.to_string(),
+            ttl_ms: ms(self.ttl),
+            ttl_min_ms: self.ttl_min.map(ms),
+            tier: self.tier.map(|tier| tier.number().into()),
+            txt: self.txt.clone(),
+            flatten: self.flatten,
+            read_name: self.read_name.as_ref().map(ToString::to_string),
+            https: self.https.as_ref().map(Convert::to_proto),
+        }
+    }
+
+    fn from_proto(proto: pb::ServiceDns) -> Result<Self, DecodeError> {
+        let tier = proto.tier.map(tier).transpose()?;
+        Ok(Self {
+            name: parse("name", &proto.name)?,
+            ttl: if proto.ttl_ms == 0 { default_ttl(tier) } else { from_ms(proto.ttl_ms) },
+            ttl_min: proto.ttl_min_ms.map(from_ms),
+            tier,
+            txt: proto.txt,
+            flatten: proto.flatten,
+            read_name: parse_option("read_name", proto.read_name.as_ref())?,
+            https: optional("https", proto.https)?,
+        })
+    }
+}
+
+pub(crate) fn tier(number: u32) -> Result<Tier, DecodeError> {
+    let tier = u8::try_from(number).ok().and_then(Tier::new);
+    tier.ok_or_else(|| DecodeError::invalid("tier", format!("{number} is not 0 to 4")))
+}
+
+message!(Pool => pb::Pool {
+    name: Text,
+    region: Option<Text>,
+    priority: Narrow,
+    weight: Narrow,
+    min_up: Narrow,
+    endpoints: List,
+});
+
+impl Convert for Endpoint {
+    type Proto = pb::Endpoint;
+
+    fn to_proto(&self) -> pb::Endpoint {
+        use pb::endpoint::Address as Kind;
+        let address = match &self.address {
+            Address::Ip(ip) => Kind::Ip(ip.to_string()),
+            Address::Name(name) => Kind::HostName(name.to_string()),
+        };
+        pb::Endpoint {
+            name: self.name.to_string(),
+            address: Some(address),
+            port: self.port.into(),
+            probe: self.probe.as_deref().map(Convert::to_proto),
+            weight: self.weight.into(),
+        }
+    }
+
+    fn from_proto(proto: pb::Endpoint) -> Result<Self, DecodeError> {
+        use pb::endpoint::Address as Kind;
+        let address = match proto.address.ok_or_else(|| DecodeError::missing("address"))? {
+            Kind::Ip(ip) => Address::Ip(parse("ip", &ip)?),
+            Kind::HostName(name) => Address::Name(parse("host_name", &name)?),
+        };
+        Ok(Self {
+            name: parse("name", &proto.name)?,
+            address,
+            port: narrow("port", proto.port)?,
+            probe: optional("probe", proto.probe)?.map(Box::new),
+            weight: narrow("weight", proto.weight)?,
+        })
+    }
+}
+
+impl Convert for ProbeAddress {
+    type Proto = pb::ProbeAddress;
+
+    fn to_proto(&self) -> pb::ProbeAddress {
+        use pb::probe_address::Address as Kind;
+        let address = match &self.address {
+            Address::Ip(ip) => Kind::Ip(ip.to_string()),
+            Address::Name(name) => Kind::HostName(name.to_string()),
+        };
+        pb::ProbeAddress { address: Some(address), port: self.port.into() }
+    }
+
+    fn from_proto(proto: pb::ProbeAddress) -> Result<Self, DecodeError> {
+        use pb::probe_address::Address as Kind;
+        let address = match proto.address.ok_or_else(|| DecodeError::missing("address"))? {
+            Kind::Ip(ip) => Address::Ip(parse("ip", &ip)?),
+            Kind::HostName(name) => Address::Name(parse("host_name", &name)?),
+        };
+        Ok(Self { address, port: narrow("port", proto.port)? })
+    }
+}
+
+impl Convert for Quorum {
+    type Proto = pb::Quorum;
+
+    fn to_proto(&self) -> pb::Quorum {
+        use pb::quorum::Regions;
+        let regions = match self.regions {
+            RegionRule::Any => Regions::Any(pb::AnyRegion {}),
+            RegionRule::Majority => Regions::Majority(pb::MajorityOfRegions {}),
+            RegionRule::All => Regions::All(pb::AllRegions {}),
+            RegionRule::AtLeast(count) => Regions::AtLeast(count.into()),
+            RegionRule::Percent(share) => Regions::Percent(share.into()),
+        };
+        pb::Quorum { regions: Some(regions), veto_percent: self.veto_percent.into() }
+    }
+
+    fn from_proto(proto: pb::Quorum) -> Result<Self, DecodeError> {
+        use pb::quorum::Regions;
+        let regions = match proto.regions.ok_or_else(|| DecodeError::missing("regions"))? {
+            Regions::Any(pb::AnyRegion {}) => RegionRule::Any,
+            Regions::Majority(pb::MajorityOfRegions {}) => RegionRule::Majority,
+            Regions::All(pb::AllRegions {}) => RegionRule::All,
+            Regions::AtLeast(count) => RegionRule::AtLeast(narrow("at_least", count)?),
+            Regions::Percent(share) => RegionRule::Percent(narrow("percent", share)?),
+        };
+        Ok(Self { regions, veto_percent: narrow("veto_percent", proto.veto_percent)? })
+    }
+}
+
+message!(FailoverRules => pb::FailoverRules {
+    mode: Nested,
+    failback: Nested,
+    hold_down as hold_down_ms: Millis,
+    cooldown as cooldown_ms: Millis,
+    max_moves: Narrow,
+    window as window_ms: Millis,
+    all_down: Required,
+    exclusive: Option<Nested>,
+    prevent_cross_region,
+    reroute: Option<Box<Nested>>,
+});
+
+impl Convert for AllDown {
+    type Proto = pb::AllDown;
+
+    fn to_proto(&self) -> pb::AllDown {
+        use pb::all_down::Policy as Kind;
+        let policy = match self {
+            Self::FailOpen => Kind::FailOpen(pb::FailOpen {}),
+            Self::LastKnownGood => Kind::LastKnownGood(pb::LastKnownGood {}),
+            Self::Fallback(pool) => Kind::Fallback(pool.to_string()),
+            Self::FailClosed => Kind::FailClosed(pb::FailClosed {}),
+        };
+        pb::AllDown { policy: Some(policy) }
+    }
+
+    fn from_proto(proto: pb::AllDown) -> Result<Self, DecodeError> {
+        use pb::all_down::Policy as Kind;
+        match proto.policy.ok_or_else(|| DecodeError::missing(""))? {
+            Kind::FailOpen(pb::FailOpen {}) => Ok(Self::FailOpen),
+            Kind::LastKnownGood(pb::LastKnownGood {}) => Ok(Self::LastKnownGood),
+            Kind::Fallback(pool) => Ok(Self::Fallback(parse("fallback", &pool)?)),
+            Kind::FailClosed(pb::FailClosed {}) => Ok(Self::FailClosed),
+        }
+    }
+}

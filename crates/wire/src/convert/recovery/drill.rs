@@ -1,0 +1,194 @@
+//! Drills: their runs, their commands, and their part of a snapshot.
+
+use std::sync::Arc;
+
+use holdfast_ops::resource::{Resource, ResourceSpec};
+use holdfast_state::recovery::drill::{
+    DrillChange, DrillOutcome, DrillPass, DrillRun, DrillSight, DrillSignOff, DrillStage,
+    DrillStanding, DrillTimes, DrilledService, Drills,
+};
+use holdfast_types::id::RunId;
+use holdfast_types::{AgentId, EndpointName, ResourceName, ServiceId, Timestamp};
+
+use crate::convert::Convert;
+use crate::convert::mapping::{Millis, message};
+use crate::convert::primitive::{
+    enumerated, enumeration, from_list, from_ms, list, ms, optional, parse, parse_each, required,
+};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as internal;
+use crate::pb::internal::v1::change_drill::Change;
+use crate::pb::v1 as pb;
+
+enumeration!(DrillStage, DrillStage { Recovering, Propagating, Holding, Reverting, Ended });
+enumeration!(
+    DrillOutcome,
+    DrillOutcome { Pending, Succeeded, Failed, Interrupted, CapacityCheckFailed }
+);
+
+message!(DrillTimes => pb::DrillTimes {
+    started_at as started_at_ms: Millis,
+    detected_at as detected_at_ms: Option<Millis>,
+    decided_at as decided_at_ms: Option<Millis>,
+    acted_at as acted_at_ms: Option<Millis>,
+    switched_at as switched_at_ms: Option<Millis>,
+    seen_at as seen_at_ms: Option<Millis>,
+    reverted_at as reverted_at_ms: Option<Millis>,
+    ended_at as ended_at_ms: Option<Millis>,
+});
+
+message!(DrillSight => pb::DrillSight { servers, resolvers, silent });
+
+message!(DrillSignOff => pb::DrillSignOff { by, at as at_ms: Millis, comment });
+
+fn drilled((id, service): (&ServiceId, &DrilledService)) -> pb::DrilledService {
+    let left = service.left.iter().map(ToString::to_string).collect();
+    pb::DrilledService { service: id.to_string(), left, moved: service.moved }
+}
+
+fn from_drilled(proto: &pb::DrilledService) -> Result<(ServiceId, DrilledService), DecodeError> {
+    let left: Vec<EndpointName> = parse_each("left", &proto.left)?;
+    let service = DrilledService { left: left.into_iter().collect(), moved: proto.moved };
+    Ok((parse("service", &proto.service)?, service))
+}
+
+impl Convert for DrillRun {
+    type Proto = pb::DrillRun;
+
+    fn to_proto(&self) -> pb::DrillRun {
+        let spec = ResourceSpec::Drill(self.spec.clone());
+        let phases = self.times.phases().into_iter().filter_map(|(phase, took)| {
+            Some(pb::DrillPhase { phase: phase.to_owned(), took_ms: ms(took?) })
+        });
+        pb::DrillRun {
+            id: self.id,
+            drill: self.drill.to_string(),
+            declared: Some(Resource { name: self.drill.clone(), spec }.to_proto()),
+            digest: self.digest.clone(),
+            by: self.by.clone(),
+            stage: self.stage.to_proto(),
+            outcome: self.outcome.to_proto(),
+            note: self.note.clone(),
+            services: self.services.iter().map(drilled).collect(),
+            agent: self.agent.map(|agent| agent.0),
+            runs: self.runs.iter().map(|run| run.0).collect(),
+            times: Some(self.times.to_proto()),
+            sight: self.sight.as_ref().map(Convert::to_proto),
+            detection_ms: ms(self.detection),
+            ttl_ms: ms(self.ttl),
+            rto_ms: self.rto.map(ms),
+            rpo_ms: self.rpo.map(ms),
+            rpo_target_ms: self.rpo_target.map(ms),
+            sign_offs: list(&self.sign_offs),
+            phases: phases.collect(),
+            recovery_ms: self.recovery().map(ms),
+            worst_recovery_ms: self.worst_recovery().map(ms),
+        }
+    }
+
+    fn from_proto(proto: pb::DrillRun) -> Result<Self, DecodeError> {
+        let declared: Resource = required("declared", proto.declared)?;
+        let ResourceSpec::Drill(spec) = declared.spec else {
+            return Err(DecodeError::invalid("declared", "it is no drill"));
+        };
+        Ok(Self {
+            id: proto.id,
+            drill: declared.name,
+            spec,
+            digest: proto.digest,
+            by: proto.by,
+            stage: enumerated("stage", proto.stage)?,
+            outcome: enumerated("outcome", proto.outcome)?,
+            note: proto.note,
+            services: proto.services.iter().map(from_drilled).collect::<Result<_, _>>()?,
+            agent: proto.agent.map(AgentId),
+            runs: proto.runs.into_iter().map(RunId).collect(),
+            times: required("times", proto.times)?,
+            sight: optional("sight", proto.sight)?,
+            detection: from_ms(proto.detection_ms),
+            ttl: from_ms(proto.ttl_ms),
+            rto: proto.rto_ms.map(from_ms),
+            rpo: proto.rpo_ms.map(from_ms),
+            rpo_target: proto.rpo_target_ms.map(from_ms),
+            sign_offs: from_list("sign_offs", proto.sign_offs)?,
+        })
+    }
+}
+
+impl Convert for DrillChange {
+    type Proto = internal::ChangeDrill;
+
+    fn to_proto(&self) -> internal::ChangeDrill {
+        let (change, text) = match self {
+            Self::Start { drill, reason } => (Change::Start(drill.to_string()), reason),
+            Self::Abort { run, reason } => (Change::Abort(*run), reason),
+            Self::Sign { run, comment } => (Change::Sign(*run), comment),
+        };
+        internal::ChangeDrill { change: Some(change), text: text.clone() }
+    }
+
+    fn from_proto(proto: internal::ChangeDrill) -> Result<Self, DecodeError> {
+        let text = proto.text;
+        Ok(match proto.change.ok_or_else(|| DecodeError::missing("change"))? {
+            Change::Start(drill) => Self::Start { drill: parse("start", &drill)?, reason: text },
+            Change::Abort(run) => Self::Abort { run, reason: text },
+            Change::Sign(run) => Self::Sign { run, comment: text },
+        })
+    }
+}
+
+fn pass((id, pass): (&ServiceId, &DrillPass)) -> internal::DrillPass {
+    internal::DrillPass {
+        service: id.to_string(),
+        run: pass.run,
+        at_ms: pass.at.0,
+        recovery_ms: ms(pass.recovery),
+        rpo_ms: pass.rpo.map(ms),
+    }
+}
+
+fn from_pass(proto: &internal::DrillPass) -> Result<(ServiceId, DrillPass), DecodeError> {
+    let (recovery, rpo) = (from_ms(proto.recovery_ms), proto.rpo_ms.map(from_ms));
+    let pass = DrillPass { run: proto.run, at: Timestamp(proto.at_ms), recovery, rpo };
+    Ok((parse("service", &proto.service)?, pass))
+}
+
+fn standing((name, standing): (&ResourceName, &DrillStanding)) -> internal::DrillStanding {
+    internal::DrillStanding {
+        drill: name.to_string(),
+        turned_at_ms: standing.turned_at.0,
+        skipped: standing.skipped.clone(),
+        failed: standing.failed,
+    }
+}
+
+fn from_standing(
+    proto: internal::DrillStanding,
+) -> Result<(ResourceName, DrillStanding), DecodeError> {
+    let internal::DrillStanding { drill, turned_at_ms, skipped, failed } = proto;
+    let standing = DrillStanding { turned_at: Timestamp(turned_at_ms), skipped, failed };
+    Ok((parse("drill", &drill)?, standing))
+}
+
+impl Convert for Drills {
+    type Proto = internal::Drills;
+
+    fn to_proto(&self) -> internal::Drills {
+        internal::Drills {
+            runs: self.runs.values().map(|run| run.to_proto()).collect(),
+            passed: self.passed.iter().map(pass).collect(),
+            standings: self.standings.iter().map(standing).collect(),
+            due_ms: self.due.map(|at| at.0),
+        }
+    }
+
+    fn from_proto(proto: internal::Drills) -> Result<Self, DecodeError> {
+        let runs: Vec<DrillRun> = from_list("runs", proto.runs)?;
+        Ok(Self {
+            runs: runs.into_iter().map(|run| (run.id, Arc::new(run))).collect(),
+            passed: proto.passed.iter().map(from_pass).collect::<Result<_, _>>()?,
+            standings: proto.standings.into_iter().map(from_standing).collect::<Result<_, _>>()?,
+            due: proto.due_ms.map(Timestamp),
+        })
+    }
+}

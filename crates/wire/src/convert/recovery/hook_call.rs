@@ -1,0 +1,183 @@
+//! Calls of hooks: the open ones, their results, and what agents say about them.
+
+use std::sync::Arc;
+
+use holdfast_state::Command;
+use holdfast_state::recovery::hook_call::{
+    Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, EndedCall,
+    HookCalls, HookTest,
+};
+use holdfast_types::{AgentId, Epoch, Timestamp};
+
+use crate::convert::Convert;
+use crate::convert::mapping::{Millis, Nested, Raw, Required, Text, message};
+use crate::convert::primitive::{
+    enumeration, from_list, from_ms, ms, parse, parse_option, required,
+};
+use crate::error::DecodeError;
+use crate::pb::internal::v1 as pb;
+use crate::pb::internal::v1::call_owner::Owner;
+use crate::pb::internal::v1::change_call::Change;
+use crate::pb::v1 as holdfast_v1;
+
+enumeration!(CallStatus, CallStatus { Succeeded, Failed, Refused, TimedOut, Unclaimed, Cancelled });
+
+message!(CallResult => holdfast_v1::CallResult {
+    status: Nested,
+    value as millionths: Option<Raw>,
+    output,
+});
+
+message!(CallSide => holdfast_v1::CallSide { pool: Option<Text>, region: Option<Text>, addresses });
+
+impl Convert for CallOwner {
+    type Proto = pb::CallOwner;
+
+    fn to_proto(&self) -> pb::CallOwner {
+        let owner = match self {
+            Self::Test => Owner::Test(true),
+            Self::Run(id) => Owner::Run(*id),
+            Self::Fence(id) => Owner::Fence(id.to_string()),
+            Self::Writer(id) => Owner::Writer(id.to_string()),
+            Self::Drill(name) => Owner::Drill(name.to_string()),
+            Self::Readiness(name) => Owner::Readiness(name.to_string()),
+        };
+        pb::CallOwner { owner: Some(owner) }
+    }
+
+    fn from_proto(proto: pb::CallOwner) -> Result<Self, DecodeError> {
+        Ok(match proto.owner.ok_or_else(|| DecodeError::missing("owner"))? {
+            Owner::Test(_) => Self::Test,
+            Owner::Run(id) => Self::Run(id),
+            Owner::Fence(id) => Self::Fence(parse("fence", &id)?),
+            Owner::Writer(id) => Self::Writer(parse("writer", &id)?),
+            Owner::Drill(name) => Self::Drill(parse("drill", &name)?),
+            Owner::Readiness(name) => Self::Readiness(parse("readiness", &name)?),
+        })
+    }
+}
+
+impl Convert for Call {
+    type Proto = pb::OpenCall;
+
+    fn to_proto(&self) -> pb::OpenCall {
+        let parameter = |(name, value): (&String, &String)| pb::CallParameter {
+            name: name.clone(),
+            value: value.clone(),
+        };
+        pb::OpenCall {
+            id: self.id.0,
+            owner: Some(self.owner.to_proto()),
+            hook: self.hook.to_string(),
+            action: self.action.clone(),
+            service: self.service.as_ref().map(ToString::to_string),
+            from: Some(self.from.to_proto()),
+            to: Some(self.to.to_proto()),
+            epoch: self.epoch.0,
+            parameters: self.parameters.iter().map(parameter).collect(),
+            timeout_ms: ms(self.timeout),
+            attempts: self.attempts,
+            opened_at_ms: self.opened_at.0,
+            claimed_by: self.claimed_by().map(|agent| agent.0),
+            resting: self.phase == CallPhase::Resting,
+            due_ms: self.due.0,
+            claims: self.claims,
+            failures: self.failures,
+        }
+    }
+
+    fn from_proto(proto: pb::OpenCall) -> Result<Self, DecodeError> {
+        let phase = match proto.claimed_by {
+            Some(agent) => CallPhase::Claimed(AgentId(agent)),
+            None if proto.resting => CallPhase::Resting,
+            None => CallPhase::Waiting,
+        };
+        Ok(Self {
+            id: CallId(proto.id),
+            owner: required("owner", proto.owner)?,
+            hook: parse("hook", &proto.hook)?,
+            action: proto.action,
+            service: parse_option("service", proto.service.as_ref())?,
+            from: required("from", proto.from)?,
+            to: required("to", proto.to)?,
+            epoch: Epoch(proto.epoch),
+            parameters: proto.parameters.into_iter().map(|one| (one.name, one.value)).collect(),
+            timeout: from_ms(proto.timeout_ms),
+            attempts: proto.attempts,
+            opened_at: Timestamp(proto.opened_at_ms),
+            phase,
+            due: Timestamp(proto.due_ms),
+            claims: proto.claims,
+            failures: proto.failures,
+        })
+    }
+}
+
+message!(EndedCall => pb::EndedCall {
+    id: Raw,
+    owner: Required,
+    hook: Text,
+    action,
+    service: Option<Text>,
+    epoch: Raw,
+    opened_at as opened_at_ms: Millis,
+    attempts,
+    agent: Option<Raw>,
+    result: Required,
+});
+
+impl Convert for HookCalls {
+    type Proto = pb::HookCalls;
+
+    fn to_proto(&self) -> pb::HookCalls {
+        pb::HookCalls {
+            last: self.last.0,
+            open: self.open.values().map(|call| call.to_proto()).collect(),
+            tests: self.tests.iter().map(Convert::to_proto).collect(),
+        }
+    }
+
+    fn from_proto(proto: pb::HookCalls) -> Result<Self, DecodeError> {
+        let open: Vec<Call> = from_list("open", proto.open)?;
+        let tests: Vec<EndedCall> = from_list("tests", proto.tests)?;
+        Ok(Self {
+            last: CallId(proto.last),
+            open: open.into_iter().map(|call| (call.id, Arc::new(call))).collect(),
+            tests: Arc::new(tests.into()),
+        })
+    }
+}
+
+message!(HookTest => pb::TestHook {
+    hook: Text,
+    action,
+    service: Option<Text>,
+    from: Option<Text>,
+    to: Option<Text>,
+});
+
+/// The calls as a snapshot has them; absent before the first, so that older bytes stay the same.
+pub(crate) fn state(calls: &HookCalls) -> Option<pb::HookCalls> {
+    (calls.last != CallId::default()).then(|| calls.to_proto())
+}
+
+pub(crate) fn change(agent: AgentId, id: CallId, change: &CallChange) -> pb::ChangeCall {
+    let (claim, change) = match change {
+        CallChange::Claim { claim } => (*claim, Change::Take(true)),
+        CallChange::Report { claim, result } => (*claim, Change::Report(result.to_proto())),
+        CallChange::Release { claim } => (*claim, Change::Release(true)),
+    };
+    pb::ChangeCall { agent: agent.0, id: id.0, claim, change: Some(change) }
+}
+
+pub(crate) fn from_change(proto: pb::ChangeCall) -> Result<Command, DecodeError> {
+    let claim = proto.claim;
+    let change = match proto.change.ok_or_else(|| DecodeError::missing("change"))? {
+        Change::Take(_) => CallChange::Claim { claim },
+        Change::Report(result) => {
+            CallChange::Report { claim, result: required("report", Some(result))? }
+        }
+        Change::Release(_) => CallChange::Release { claim },
+    };
+    Ok(Command::ChangeCall { agent: AgentId(proto.agent), id: CallId(proto.id), change })
+}

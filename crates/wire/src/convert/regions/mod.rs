@@ -1,0 +1,4 @@
+//! Protobuf conversions for region groups and zone ownership.
+
+mod inherited_config;
+mod ownership;
