@@ -1,7 +1,8 @@
 //! The written rules of a selection, held against every small case.
 //!
 //! A case has a verdict for each endpoint, an order and a brake. It is decided from each state that earlier decisions
-//! leave. `docs/architecture.md` has the rules of the brakes, and `docs/adr/0006-who-is-heard-decides.md` those of moves.
+//! leave. `docs/internals/decisions.md` has the rules of the brakes, and
+//! `docs/adr/0006-who-is-heard-decides.md` those of moves.
 
 mod families;
 
